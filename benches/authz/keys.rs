@@ -1,8 +1,7 @@
 //! What API keys take: memory, writes on a disk, and whether the time of a refusal tells anything.
 
-use std::fmt;
-use std::fs;
 use std::sync::Arc;
+use std::{fmt, fs};
 
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
@@ -11,9 +10,10 @@ use serde::Serialize;
 use tollgate_auth::minted::{Minted, mint, mint_of};
 use tollgate_auth::{ApiKeySettings, ApiKeys};
 use tollgate_benches::clock::Stopwatch;
+use tollgate_config::Issuing;
 use tollgate_core::time::Clock;
+use tollgate_registry::{Alone, Registry, Wanted};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_server::registry::{Alone, Issuing, Registry, Wanted};
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "keys";

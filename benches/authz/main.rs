@@ -21,9 +21,8 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use mimalloc::MiMalloc;
 use tokio::runtime::Handle;
-use tollgate_benches::extent;
 use tollgate_benches::machine::Machine;
-use tollgate_benches::run;
+use tollgate_benches::{extent, run};
 use tollgate_tests::issuer::Issuer;
 
 use crate::cases::{CASES, COUNTED, Case, sections};
@@ -82,7 +81,7 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
         rows.extend(rounds::measure(case, &issuer, &starter, &extent).await?);
     }
     // As in a node, whose counters are real ones.
-    tollgate_server::metrics::install();
+    tollgate_telemetry::metrics::install();
     let judge = Judge::new(&issuer, Handle::current())?;
     let all = CASES.iter().filter(|_| arguments.wants(in_process::NAME));
     let wants = |case: &&Case| arguments.wants(in_process::NAME) || arguments.wants(case.name);

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use http::Method;
 use tokio::net::UnixStream;
-use tollgate_server::admin::view::{AskedView, ClusterView, GroupView};
+use tollgate_api::view::{AskedView, ClusterView, GroupView};
 use tollgate_tests::http::send_over;
 
 use crate::nodes::Node;

@@ -9,13 +9,13 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use anyhow::Context;
+use tollgate_listen::budget::Budget;
+use tollgate_listen::tls::Door;
 use tollgate_runtime::connections::Evicts;
 use tollgate_runtime::cores::{Cores, Options, Serve};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::listen;
-use tollgate_server::budget::Budget;
-use tollgate_server::grpc::{Age, Http2Bounds, ServeGrpc};
-use tollgate_server::tls::Door;
+use tollgate_service::grpc::{Age, Http2Bounds, ServeGrpc};
 
 /// Far more than a bench opens.
 const CONNECTIONS_MAX: usize = 10_000;

@@ -11,15 +11,15 @@ use anyhow::{Context, ensure};
 use futures_util::FutureExt as _;
 use serde::Serialize;
 use tollgate_benches::clock::Stopwatch;
+use tollgate_config::{Answers, Config};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_server::config::Config;
-use tollgate_server::decide::{Active, Answers, Decider};
-use tollgate_server::error::CallError;
-use tollgate_server::grpc::RateLimit;
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::error::CallError;
+use tollgate_service::grpc::RateLimit;
 
 use crate::cases::{LIMITS, requests};
 

@@ -82,7 +82,7 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     }
     if arguments.wants(in_process::NAME) {
         // As in a node, whose counters are real ones.
-        tollgate_server::metrics::install();
+        tollgate_telemetry::metrics::install();
         for name in NAMES {
             report.in_process.push(in_process::measure(name)?);
         }

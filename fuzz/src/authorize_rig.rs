@@ -5,15 +5,15 @@ use std::sync::{Arc, LazyLock};
 
 use tollgate_auth::jwt::{self, Listed, TokenCache};
 use tollgate_auth::{ApiKeys, Authorizer, By, Provider};
+use tollgate_config::authorization::{self, DecisionLog, KeySource, KnownBy};
+use tollgate_config::{Answers, Config, Domains};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_server::authorize::{Authorization, Authorize};
-use tollgate_server::config::authorization::{self, DecisionLog, KeySource, KnownBy};
-use tollgate_server::config::{Config, Domains};
-use tollgate_server::decide::{Active, Answers, Decider};
-use tollgate_server::grpc::ExtAuthz;
-use tollgate_server::registry::Registry;
+use tollgate_registry::Registry;
+use tollgate_service::authorize::{Authorization, Authorize};
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::grpc::ExtAuthz;
 
 const ROUTES: &str = include_str!("../rules/authorization.yaml");
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::str;
 
-use tollgate_server::config::Config;
+use tollgate_config::Config;
 
 use crate::{places, ratelimit};
 

@@ -11,7 +11,7 @@ use tollgate_proto::v1::{
     ReserveRequest, ResetRequest,
 };
 use tollgate_runtime::drain::Drain;
-use tollgate_server::native::Service;
+use tollgate_service::native::Service;
 use tonic::{Code, Request, Response, Status};
 
 use crate::native_rig::{NativeRig, at_once};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
-use tollgate_server::http::{Answer, Json};
+use tollgate_service::http::{Answer, Json};
 
 use crate::native_rig::{NativeRig, at_once};
 use crate::rig::message_bytes_max;

@@ -7,16 +7,17 @@ use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use tollgate_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_config::{Answers, Config};
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::plan::{Label, Plan};
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_server::access::{Access, ListenerPermissions, PermissionSet};
-use tollgate_server::config::Config;
-use tollgate_server::decide::{Active, Answers, Decider};
-use tollgate_server::native::{Native, Parts};
+use tollgate_registry::access::Access;
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::native::{Native, Parts};
 
 /// One limit of each algorithm.
 const LIMITS: &str = "limits:

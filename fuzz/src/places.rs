@@ -1,6 +1,6 @@
 //! What is said about a file names places that are in it, in lines that a terminal can show.
 
-use tollgate_server::config::{ISSUES_MAX, Issue, Report};
+use tollgate_config::{ISSUES_MAX, Issue, Report};
 
 /// Panics if the report is empty, unbounded, points outside `text`, or breaks its lines.
 pub(crate) fn assert_report(report: &Report, text: &str) {

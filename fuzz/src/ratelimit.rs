@@ -2,12 +2,11 @@
 
 use std::str;
 
+use tollgate_config::ratelimit::{Options, parse};
+use tollgate_config::{Answers, Domains};
 use tollgate_core::limit::{Node, Rules};
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
-use tollgate_server::config::Domains;
-use tollgate_server::config::ratelimit::{Options, parse};
-use tollgate_server::decide::Answers;
 
 use crate::rig::{Rig, STANDS, named};
 use crate::{places, rounds};

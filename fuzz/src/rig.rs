@@ -2,16 +2,16 @@
 
 use std::sync::{Arc, LazyLock};
 
+use tollgate_config::{Answers, Config, Domains};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::Rules;
 use tollgate_core::store;
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
-use tollgate_server::config::{self, Config, Domains};
-use tollgate_server::decide::{Active, Answers, Decider};
-use tollgate_server::error::CallError;
-use tollgate_server::grpc::RateLimit;
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::error::CallError;
+use tollgate_service::grpc::RateLimit;
 
 use crate::native_rig::at_once;
 
@@ -102,10 +102,10 @@ fn named_config() -> Config {
 
 /// The rich rules and the named limits.
 fn rich() -> Domains {
-    let options = config::ratelimit::Options { merge_domains: true };
+    let options = tollgate_config::ratelimit::Options { merge_domains: true };
     let mut domains = Domains::new();
     for text in RICH_RULES.split("\n---\n") {
-        let loaded = config::ratelimit::parse("rich.yaml", text, options, named());
+        let loaded = tollgate_config::ratelimit::parse("rich.yaml", text, options, named());
         assert!(loaded.is_ok(), "{loaded:?}");
         domains.extend(loaded.map(|loaded| loaded.domains).unwrap_or_default());
     }

@@ -7,7 +7,7 @@ use tollgate_core::descriptor::{Entry, HITS_ADDEND_MAX};
 use tollgate_core::limit::{Bound, Domain};
 use tollgate_proto::rls::rate_limit_response::{Code, DescriptorStatus};
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
-use tollgate_server::error::CallError;
+use tollgate_service::error::CallError;
 
 use crate::rig::Rig;
 

@@ -4,15 +4,16 @@
 use std::collections::BTreeSet;
 
 use prost::Message as _;
+use tollgate_config::Answers;
+use tollgate_config::ratelimit::{Options, parse};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::Rules;
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, Kind, RATE_LIMIT_CONFIG, RateLimitConfig, RateLimitDescriptor,
     RateLimitPolicy, RateLimitUnit, Room, Shape, Struct, Value,
 };
-use tollgate_server::config::ratelimit::{Options, parse};
-use tollgate_server::decide::{Active, Answers};
-use tollgate_server::xds::{Outcome, Rehearsal};
+use tollgate_reload::xds::{Outcome, Rehearsal};
+use tollgate_service::decide::Active;
 
 use crate::yaml;
 

@@ -5,18 +5,20 @@
 
 use std::io::IsTerminal as _;
 
+use tollgate_config::{LogFormat, LogLevel, Telemetry};
+use tollgate_listen::exposed;
+use tollgate_registry::audit;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::config::{LogFormat, LogLevel, Telemetry};
-use crate::{audit, exposed};
+use crate::log_targets;
 
 /// What is left of the engine's own lines: why a group ended that was not told to. The others call it an error
 /// that a message comes while a group ends, as in each restart of a node.
 const ENGINE: [&str; 2] = ["openraft=off", "openraft::core::raft_core=error"];
 
 /// Starts logging. A second call in one process changes nothing.
-pub fn start(telemetry: &Telemetry) {
+pub(crate) fn start(telemetry: &Telemetry) {
     let level = match telemetry.log_level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -24,7 +26,8 @@ pub fn start(telemetry: &Telemetry) {
         LogLevel::Debug => LevelFilter::DEBUG,
         LogLevel::Trace => LevelFilter::TRACE,
     };
-    let filter = filter(level, EnvFilter::try_from_default_env().ok());
+    let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok();
+    let filter = filter(level, directives.and_then(|text| log_targets::parse(&text)));
     let builder = tracing_subscriber::fmt().with_writer(std::io::stderr).with_env_filter(filter);
     // A log that nobody reads any more must not end the node.
     let builder = builder.log_internal_errors(false);
@@ -60,10 +63,11 @@ fn configured(level: LevelFilter) -> EnvFilter {
 
 #[cfg(test)]
 mod tests {
+    use tollgate_registry::access::Who;
+    use tollgate_registry::audit::{Action, Audit, NOTHING};
+    use tollgate_testing::logs::logged_through;
+
     use super::*;
-    use crate::access::Who;
-    use crate::audit::testing::logged_through;
-    use crate::audit::{Action, Audit, NOTHING};
 
     #[test]
     fn of_the_engine_only_a_groups_failure_is_told() {

@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use tollgate_server::cli::{Cli, run, tell};
+use tollgate_cli::{Cli, run, tell};
 
 /// Fewer cycles and less memory per call than the system's allocator: see docs/performance.md.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    match run(Cli::from_process()) {
+    match run(Cli::from_process(), tollgate_server::launch) {
         Ok(exit) => exit.into(),
         Err(failure) => {
             tell(&failure);

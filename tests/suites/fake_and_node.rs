@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use tollgate_api::role::PermissionSet;
 use tollgate_client::testing::Fake;
 use tollgate_client::{
     Algorithm, Check, Decide, Decision, Descriptor, Error, Inline, Reservation, Settled, Ticket,
 };
-use tollgate_server::access::PermissionSet;
 
 use super::in_process::in_process;
 

@@ -6,16 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use tollgate_api::role::{ListenerPermissions, Permission, PermissionSet};
 use tollgate_client::testing::Fake;
 use tollgate_client::{Algorithm, Check, Client, Decide, Decision, Error, Inline, Settled, Status};
+use tollgate_config::{Answers, Config};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_server::access::{Access, ListenerPermissions, Permission, PermissionSet};
-use tollgate_server::config::Config;
-use tollgate_server::decide::{Active, Answers, Decider};
-use tollgate_server::in_process::InProcess;
-use tollgate_server::native::{Native, Parts};
+use tollgate_registry::access::Access;
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::in_process::InProcess;
+use tollgate_service::native::{Native, Parts};
 use tollgate_tests::tollgate::Tollgate;
 
 /// Hits come back within no test, whatever the clock.

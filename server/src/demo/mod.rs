@@ -10,13 +10,14 @@ use std::net::{SocketAddr, TcpListener};
 
 use anyhow::Context as _;
 use futures_util::future::try_join;
+use tollgate_config::Issuing;
 use tollgate_core::time::Wall;
+use tollgate_registry::{Registry, Wanted};
 
 use self::issuer::Issuer;
-use crate::registry::{Issuing, Registry, Wanted};
 
 /// The demo of one process.
-pub struct Demo {
+pub(crate) struct Demo {
     orders: TcpListener,
     /// Its two versions.
     shops: [TcpListener; 2],
@@ -35,7 +36,7 @@ impl Demo {
     ///
     /// # Errors
     /// If the system has no port on loopback, or no random bytes.
-    pub fn open() -> anyhow::Result<Self> {
+    pub(crate) fn open() -> anyhow::Result<Self> {
         let listen = || -> anyhow::Result<TcpListener> {
             let listener = TcpListener::bind("127.0.0.1:0").context("the demo's upstream")?;
             listener.set_nonblocking(true)?;
@@ -47,7 +48,7 @@ impl Demo {
     }
 
     /// A configuration with what is known of the demo in its places.
-    pub fn fill(&self, configuration: &str) -> String {
+    pub(crate) fn fill(&self, configuration: &str) -> String {
         let names = ["$(ORDERS)", "$(SHOP)", "$(SHOP_NEXT)"];
         let places = names.iter().zip(self.addresses);
         let filled = places.fold(configuration.to_owned(), |text, (name, address)| {
@@ -75,5 +76,34 @@ impl Demo {
         let [shop, next] = self.shops;
         let shops = try_join(shop::serve(shop, 1), shop::serve(next, 2));
         try_join(upstream::serve(self.orders, self.issuer), shops).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use tollgate_config::{Config, Listeners};
+    use tollgate_core::descriptor::Entry;
+    use tollgate_core::limit::{Algorithm, Bound, Unit};
+
+    use super::Demo;
+
+    #[test]
+    fn the_embedded_configuration_is_valid_and_has_a_limit_to_try() {
+        let config = Config::embedded(|text| Demo::open().unwrap().fill(text));
+        let entries =
+            [("limit", "demo"), ("client", "anyone")].map(|(key, value)| Entry { key, value });
+        let demo = &config.limits.find(&entries, |_| ()).unwrap().node.limits[0];
+        let Bound::Limited(quota) = demo.bound else { panic!("{demo:?}") };
+        assert_eq!((quota.limit, quota.window.unit()), (5, Unit::Minute));
+        assert_eq!(quota.algorithm, Algorithm::SlidingWindow);
+        let defaults = Config::parse("a.yaml", "", Path::new("")).unwrap();
+        let Listeners { decide, http, admin, edge, .. } = config.listeners;
+        for address in [decide, http, Some(admin), edge] {
+            assert!(address.is_some_and(|address| address.ip().is_loopback()), "{address:?}");
+        }
+        assert_eq!(config.listeners, Listeners { decide, http, edge, ..defaults.listeners });
+        assert_eq!((config.bounds, config.ledger), (defaults.bounds, defaults.ledger));
     }
 }

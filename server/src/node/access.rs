@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-
-use crate::access::{Access, ClusterTokens};
-use crate::cluster::Joined;
-use crate::config::Config;
-use crate::decide::Decider;
-use crate::registry::Registry;
+use tollgate_cluster::Joined;
+use tollgate_config::Config;
+use tollgate_registry::Registry;
+use tollgate_registry::access::{Access, ClusterTokens};
+use tollgate_service::decide::Decider;
 
 /// Knows who may do what, before anything listens: a file of tokens that is wrong starts nothing.
 pub(super) fn open_access(

@@ -1,10 +1,9 @@
 //! Says that counters began empty: of a lone node with every start, of a cluster with its birth.
 
+use tollgate_cluster::ReplicatedLedger;
 use tollgate_core::limit::{Bound, ColdStart, Limit};
-
-use crate::cluster::ReplicatedLedger;
-use crate::decide::Decider;
-use crate::metrics;
+use tollgate_service::decide::Decider;
+use tollgate_telemetry::metrics;
 
 /// What is to be told once, by one node.
 #[derive(Debug, Default)]

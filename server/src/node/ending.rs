@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use tollgate_runtime::drain::{Asked, Drain, Signals};
+use tollgate_service::grpc::Health;
 
 use super::handover::HandOver;
 use super::open::Open;
-use crate::grpc::Health;
 
 /// The exit status of a process that a second signal ended.
 const CUT_OFF: i32 = 130;

@@ -24,10 +24,8 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 use tokio::io::AsyncReadExt as _;
+use tollgate_api::socket::{self, AdminSocket, SocketError};
 use tollgate_runtime::drain::Drain;
-
-use crate::admin::{self, AdminSocket, SocketError};
-use crate::edge;
 
 /// What stands before the sockets: another version may have others.
 const HELLO: &[u8] = b"tollgate edge 1\n";
@@ -40,7 +38,7 @@ const READY: u8 = b'!';
 const SOCKETS: usize = 2;
 
 /// Sockets that may follow, those of the edge's further addresses. Behind [`HELLO`] stands how many.
-const OTHERS_MAX: usize = edge::NAMES.len() - 1;
+const OTHERS_MAX: usize = tollgate_proxy::NAMES.len() - 1;
 
 /// How long the other one may take for its part.
 const BOUND: Duration = Duration::from_secs(60);
@@ -53,7 +51,7 @@ pub(super) const ADMIN_BOUND: Duration = Duration::from_secs(5);
 
 /// Where an edge waits for the one that takes over: beside its admin socket.
 fn path() -> PathBuf {
-    admin::default_path().with_extension("handover")
+    socket::default_path().with_extension("handover")
 }
 
 /// What was taken over, until the other one is told to end.
@@ -88,7 +86,7 @@ fn listens_at(socket: &TcpListener, wanted: SocketAddr) -> bool {
 impl Taken {
     /// Asks the edge that runs here for its sockets; nothing if there is none.
     pub(super) fn ask() -> anyhow::Result<Option<Self>> {
-        let path = admin::usable_path(path())?;
+        let path = socket::usable_path(path())?;
         let stream = match UnixStream::connect(&path) {
             Ok(stream) => stream,
             Err(error) => {
@@ -160,7 +158,7 @@ impl HandOver {
         let listener = tokio::net::UnixListener::from_std(listener)?;
         loop {
             let (mut stream, _) = listener.accept().await?;
-            if admin::admitted(&stream, owner).is_none() {
+            if socket::admitted(&stream, owner).is_none() {
                 tracing::warn!(event = "handover_refused", reason = "another user");
                 continue;
             }

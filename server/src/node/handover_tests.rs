@@ -26,7 +26,7 @@ fn handed_over(count: usize) -> (Taken, Vec<SocketAddr>) {
 
 #[test]
 fn a_socket_goes_over_and_its_connections_with_it() {
-    for count in [1, 2, edge::NAMES.len()] {
+    for count in [1, 2, tollgate_proxy::NAMES.len()] {
         let (mut taken, places) = handed_over(count);
         for place in places {
             // It waits in the queue of the socket, whoever has that.

@@ -7,32 +7,34 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_admin::listener::{Admin, ServeAdmin};
+use tollgate_admin::{Api, Operated, Served};
+use tollgate_api::socket::AdminSocket;
+use tollgate_config::Config;
+use tollgate_listen::budget::Budget;
+use tollgate_listen::state::State;
+use tollgate_listen::tls::{Door, Protocol, Renewal, Tls};
+use tollgate_proxy::DecidedBy;
+use tollgate_registry::Registry;
+use tollgate_registry::access::Access;
+use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::Evicts;
 use tollgate_runtime::cores::{Acceptor, Cores, Options, Serve};
 use tollgate_runtime::drain::Draining;
+use tollgate_service::authorize::{Authorize, OverHttp};
+use tollgate_service::decide::Decider;
+use tollgate_service::edges::{self, Attached};
+use tollgate_service::grpc::{
+    ExtAuthz, Health, Http2Bounds, RateLimit, Router, ServeGrpc, Services, Stopwatches,
+};
+use tollgate_service::http::{DecideHttp, Http1Bounds, NativeHttp, ServeHttp};
+use tollgate_service::native::{self, Native};
+use tollgate_telemetry::metrics;
 
 use super::files::Shares;
 use super::open::{Allowed, Open};
 use super::sockets::Addresses;
 use super::telemetry;
-use crate::access::Access;
-use crate::admin::{self, AdminSocket, Api, Operated, Served};
-use crate::authorize::{Authorize, OverHttp};
-use crate::budget::Budget;
-use crate::config::Config;
-use crate::decide::Decider;
-use crate::edge::{self, DecidedBy};
-use crate::edges::{self, Attached};
-use crate::grpc::{
-    ExtAuthz, Health, Http2Bounds, RateLimit, Router, ServeGrpc, Services, Stopwatches,
-};
-use crate::http::{Admin, DecideHttp, Http1Bounds, NativeHttp, ServeAdmin, ServeHttp};
-use crate::metrics;
-use crate::native::{self, Native};
-use crate::registry::Registry;
-use crate::reload::ConfigStatus;
-use crate::state::State;
-use crate::tls::{Door, Protocol, Renewal, Tls};
 
 /// How long a drain waits for calls in flight. Far above any caller's deadline; with the notice
 /// before it below the 30 s after which orchestrators kill.
@@ -84,7 +86,7 @@ pub(super) struct Listeners {
 pub(super) struct Callers {
     pub(super) decide: Option<Cores>,
     pub(super) http: Option<Cores>,
-    pub(super) edge: Option<edge::Running>,
+    pub(super) edge: Option<tollgate_proxy::Running>,
 }
 
 /// The cores of those who look after the node.
@@ -120,7 +122,7 @@ impl Listeners {
         let edge = (!edges.is_empty()).then(|| {
             let most = options("edge", workers(config), shares.edge);
             let by = (&decider, decided_by);
-            edge::Running::start(&edges, &at.edge_manners, most, by, &callers)
+            tollgate_proxy::Running::start(&edges, &at.edge_manners, most, by, &callers)
         });
         let edge = edge.transpose()?;
         let native = native(config, &decider, &access);
@@ -136,7 +138,7 @@ impl Listeners {
             door: door("http", &at.http_tls, Protocol::Http1)?,
             draining: callers,
         };
-        let api = Arc::new(Api::new(admin::Parts {
+        let api = Arc::new(Api::new(tollgate_admin::Parts {
             cluster: parts.cluster,
             registry: parts.registry,
             bounds: config.bounds.of_request(),
@@ -169,7 +171,7 @@ impl Callers {
     /// Waits for every core to end; call after their drain has started and the accepting has ended.
     pub(super) fn join(self) {
         self.decide.into_iter().chain(self.http).for_each(Cores::join);
-        self.edge.into_iter().for_each(edge::Running::join);
+        self.edge.into_iter().for_each(tollgate_proxy::Running::join);
     }
 }
 
@@ -196,7 +198,7 @@ fn tell(
         metrics::set_connections_max(name, connections_max);
         let renewal = renewals.iter().find(|renewal| renewal.listener() == name);
         let tls = renewal.map(Renewal::shown);
-        api.listening().add(admin::Listener {
+        api.listening().add(tollgate_admin::Listener {
             name,
             address,
             connections_max,
@@ -207,11 +209,15 @@ fn tell(
     addresses.decide.iter().for_each(|decide| add("decide", decide.clone(), shares.decide));
     addresses.http.iter().for_each(|http| add("http", http.to_string(), shares.http));
     add("admin", addresses.admin.to_string(), shares.admin);
-    for (name, edge) in edge::NAMES.into_iter().zip(&addresses.edge) {
+    for (name, edge) in tollgate_proxy::NAMES.into_iter().zip(&addresses.edge) {
         add(name, edge.to_string(), shares.edge);
     }
     if let Some(socket) = socket {
-        add("admin_socket", socket.path().display().to_string(), admin::SOCKET_CONNECTIONS_MAX);
+        add(
+            "admin_socket",
+            socket.path().display().to_string(),
+            tollgate_admin::SOCKET_CONNECTIONS_MAX,
+        );
     }
     if let Some(page) = page {
         add(telemetry::LISTENER, page.to_string(), telemetry::CONNECTIONS_MAX);
@@ -223,12 +229,12 @@ fn edges(
     config: &Config,
     addresses: &[SocketAddr],
     mut door: impl FnMut(&'static str, &Option<Tls>) -> anyhow::Result<Door>,
-) -> anyhow::Result<Vec<edge::At>> {
+) -> anyhow::Result<Vec<tollgate_proxy::At>> {
     let mut edges = Vec::new();
-    let all = addresses.iter().zip(edge::NAMES).zip(config.listeners.edges());
+    let all = addresses.iter().zip(tollgate_proxy::NAMES).zip(config.listeners.edges());
     for ((address, name), (_, entrance)) in all {
         let door = door(name, &entrance.tls)?;
-        edges.push(edge::At { address: *address, door, entrance: entrance.clone() });
+        edges.push(tollgate_proxy::At { address: *address, door, entrance: entrance.clone() });
     }
     Ok(edges)
 }

@@ -23,11 +23,25 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_cluster::{Joined, ReplicatedLedger};
+use tollgate_config::{Config, Domains, HealthRule};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::Clock;
+use tollgate_listen::budget::Budget;
+use tollgate_listen::state::State;
+use tollgate_listen::tls;
+use tollgate_proxy::DecidedBy;
+use tollgate_registry::access::Access;
+use tollgate_registry::{Alone, Registry};
+use tollgate_reload::{ConfigStatus, Loaded, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_runtime::drain::Draining;
+use tollgate_service::authorize::{Sources, authorization};
+use tollgate_service::decide::{Active, Decider};
+use tollgate_service::edges::Attached;
+use tollgate_service::grpc::Health;
+use tollgate_telemetry::metrics;
 
 use self::access::open_access;
 use self::early_end::EarlyEnd;
@@ -38,31 +52,17 @@ use self::listeners::{Listeners, Parts};
 use self::open::Open;
 use self::porch::{Early, join, keep_alone};
 use self::rollouts::InRollouts;
-pub use self::sockets::Addresses;
+use self::sockets::Addresses;
 use self::sockets::Sockets;
 use self::telemetry::Telemetry;
 use self::tick::Ticking;
-use crate::access::Access;
-use crate::authorize::{Sources, authorization};
-use crate::budget::Budget;
-use crate::cluster::{Joined, ReplicatedLedger};
-use crate::config::{self, Config, Domains};
-use crate::decide::{Active, Decider};
 use crate::demo::Demo;
-use crate::edge::{self, DecidedBy};
-use crate::edges::Attached;
-use crate::grpc::Health;
-use crate::metrics;
-use crate::registry::{Alone, Registry};
-use crate::reload::{ConfigStatus, HealthRule, Loaded, Reload, Role};
-use crate::state::State;
-use crate::tls;
 
 /// How long the end waits for a file that is being read.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(1);
 
 /// How a node introduces itself.
-pub enum Greeting {
+pub(crate) enum Greeting {
     /// For a person at a terminal, on standard output: what listens where, what to try with this demo.
     Banner(Demo),
     /// Log events only.
@@ -74,7 +74,7 @@ pub enum Greeting {
 ///
 /// # Errors
 /// If an address cannot be bound or the operating system refuses a thread or a handler.
-pub fn run(loaded: Loaded, greeting: Greeting) -> anyhow::Result<()> {
+pub(crate) fn run(loaded: Loaded, greeting: Greeting) -> anyhow::Result<()> {
     start(loaded, greeting, EarlyEnd::begin()?)
 }
 
@@ -208,7 +208,8 @@ fn decider(
     for chosen in config.chosen_by_clients() {
         tracing::warn!(event = "limit_key_chosen_by_clients", limit = %chosen.limit, "{chosen}");
     }
-    let config::Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
+    let tollgate_config::Ledger { keys_max, bytes_max, reservations_max, anonymous } =
+        config.ledger;
     let (bounds, clock) = (Bounds { keys_max, bytes_max }, Arc::clone(clock) as _);
     let decider = match joined {
         Some(joined) => Decider::replicated(active, secret, joined.ledger(), bounds, clock),
@@ -357,7 +358,8 @@ fn announce(state: &State, addresses: &Addresses) {
         ("http", http.map(|http| http.to_string())),
         ("admin", Some(admin.to_string())),
     ];
-    let edges = edge::NAMES.into_iter().zip(edge.iter().map(|edge| Some(edge.to_string())));
+    let edges =
+        tollgate_proxy::NAMES.into_iter().zip(edge.iter().map(|edge| Some(edge.to_string())));
     for (listener, address) in all.into_iter().chain(edges) {
         address.into_iter().for_each(|address| {
             tracing::info!(event = "listening", listener, %address);

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use tollgate_admin::{Api, Served};
+use tollgate_config::Config;
+use tollgate_listen::allow_from::AllowFrom;
 use tollgate_runtime::cores::{Acceptor, Cores};
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::stream::Listener;
+use tollgate_service::native::Native;
+use tollgate_telemetry::metrics;
 
 use super::listeners::{Callers, Operators};
 use super::telemetry;
-use crate::admin::{self, Api, Served};
-use crate::allow_from::AllowFrom;
-use crate::config::Config;
-use crate::edge;
-use crate::metrics;
-use crate::native::Native;
 
 /// Whose connections each listener takes.
 #[derive(Clone)]
@@ -30,12 +29,13 @@ pub(super) struct Allowed {
 impl Allowed {
     pub(super) fn of(config: &Config) -> Self {
         let at = &config.listeners;
-        let edge = edge::NAMES.into_iter().zip(at.edges()).map(|(name, (_, entrance))| {
-            match &entrance.proxied {
-                Some(proxies) => AllowFrom::proxies(name, proxies),
-                None => AllowFrom::new(name, &entrance.allow_from),
-            }
-        });
+        let edge =
+            tollgate_proxy::NAMES.into_iter().zip(at.edges()).map(|(name, (_, entrance))| {
+                match &entrance.proxied {
+                    Some(proxies) => AllowFrom::proxies(name, proxies),
+                    None => AllowFrom::new(name, &entrance.allow_from),
+                }
+            });
         Self {
             decide: AllowFrom::new("decide", &at.decide_allow_from),
             http: AllowFrom::new("http", &at.http_allow_from),
@@ -54,7 +54,7 @@ pub(super) struct Open {
     admin: Arc<Acceptor>,
     /// One for each address.
     edge: Vec<Arc<Acceptor>>,
-    socket: Option<admin::SocketConnections>,
+    socket: Option<tollgate_admin::SocketConnections>,
     page: Option<Arc<Acceptor>>,
     api: Arc<Api>,
     native: Native,
@@ -117,12 +117,12 @@ impl Open {
     /// Brings the counts of open connections up to date, and forgets answers that have ended.
     pub(super) fn measure(&self) {
         self.native.tick();
-        let socket = self.socket.as_ref().map_or(0, admin::SocketConnections::count);
+        let socket = self.socket.as_ref().map_or(0, tollgate_admin::SocketConnections::count);
         let page = self.page.as_ref().map(|page| (telemetry::LISTENER, page.connections()));
         let open = [("admin", self.admin.connections()), ("admin_socket", socket)];
         let decide = self.decide.iter().map(|acceptor| ("decide", acceptor));
         let http = self.http.iter().map(|acceptor| ("http", acceptor));
-        let callers = decide.chain(http).chain(edge::NAMES.into_iter().zip(&self.edge));
+        let callers = decide.chain(http).chain(tollgate_proxy::NAMES.into_iter().zip(&self.edge));
         let callers = callers.map(|(listener, acceptor)| (listener, acceptor.connections()));
         for (listener, connections) in open.into_iter().chain(callers).chain(page) {
             metrics::set_connections(listener, connections);

@@ -14,22 +14,21 @@ use anyhow::Context as _;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_api::socket::AdminSocket;
+use tollgate_api::view::{ConfigView, LedgerView, ListenerView, Status};
+use tollgate_cluster::{Joined, Progress};
+use tollgate_config::Config;
 use tollgate_core::time::{Clock, Monotonic};
+use tollgate_listen::allow_from::AllowFrom;
+use tollgate_listen::budget::Budget;
+use tollgate_listen::tls::{Door, Protocol};
+use tollgate_registry::{Alone, Registry};
 use tollgate_runtime::connections::Evicts;
 use tollgate_runtime::cores::{Cores, Options};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Listener;
-
-use crate::admin::AdminSocket;
-use crate::admin::view::{ConfigView, LedgerView, ListenerView, Status};
-use crate::allow_from::AllowFrom;
-use crate::budget::Budget;
-use crate::cluster::{Joined, Progress};
-use crate::config::{self, Config};
-use crate::http::{Answer, Body, Handle, Http1Bounds, ServeHttp, answer};
-use crate::instant;
-use crate::registry::{Alone, Registry};
-use crate::tls::{Door, Protocol};
+use tollgate_service::http::{Answer, Body, Handle, Http1Bounds, ServeHttp, answer};
+use tollgate_telemetry::instant;
 
 /// Probes, and a person who wants to know.
 const OPTIONS: Options = Options {
@@ -169,7 +168,7 @@ fn status(early: Early<'_>, config: &Config, address: SocketAddr) -> Status {
     };
     let socket = early.socket.map(|socket| socket.path().display().to_string());
     let socket = socket.map(|path| listener("admin_socket", path));
-    let config::Ledger { keys_max, bytes_max, .. } = config.ledger;
+    let tollgate_config::Ledger { keys_max, bytes_max, .. } = config.ledger;
     Status {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),

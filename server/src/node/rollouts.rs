@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use http::HeaderValue;
-
-use crate::config::cluster::PeerSecret;
-use crate::config::{Config, EdgeToken};
-use crate::decide::Decider;
-use crate::edge;
-use crate::edges::{Attach, Attached};
-use crate::registry::Registry;
-use crate::reload::Role;
-use crate::rollouts::Judge;
+use tollgate_config::cluster::PeerSecret;
+use tollgate_config::{Config, EdgeToken};
+use tollgate_registry::Registry;
+use tollgate_reload::Role;
+use tollgate_service::decide::Decider;
+use tollgate_service::edges::{Attach, Attached};
+use tollgate_service::rollouts::Judge;
 
 /// How a process takes part in rollouts.
 pub(super) enum InRollouts {
@@ -44,7 +42,7 @@ impl InRollouts {
                 Judge::new(registry, decider, attached, &name).run().await;
             }
             Self::Edge(secret, token) => {
-                Attach::new(decider, edge::host_name(), (secret, token)).run().await;
+                Attach::new(decider, tollgate_proxy::host_name(), (secret, token)).run().await;
             }
         }
     }

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use tollgate_api::socket::{self, AdminSocket, SocketError};
+use tollgate_config::Config;
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
 use tollgate_runtime::unix::UnixSocket;
 
 use super::handover::{self, HandOver, Taken};
-use crate::admin::{self, AdminSocket, SocketError};
-use crate::config::Config;
 
 /// Who may connect to the decide listener's socket: its owner and the owner's group. A proxy in
 /// another container shares the group (`fsGroup`), not the user.
@@ -19,17 +19,17 @@ const DECIDE_SOCKET_MODE: u32 = 0o660;
 
 /// Where a node listens.
 #[derive(Clone, Debug)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     /// gRPC: an address, or a socket's path. An edge alone has none, nor has a node where it is off.
-    pub decide: Option<String>,
+    pub(crate) decide: Option<String>,
     /// HTTP for callers, likewise.
-    pub http: Option<SocketAddr>,
+    pub(crate) http: Option<SocketAddr>,
     /// HTTP for operators.
-    pub admin: SocketAddr,
+    pub(crate) admin: SocketAddr,
     /// The edge; none, if there is no edge.
-    pub edge: Vec<SocketAddr>,
+    pub(crate) edge: Vec<SocketAddr>,
     /// Whether there is an admin socket, by which the command line asks.
-    pub has_admin_socket: bool,
+    pub(crate) has_admin_socket: bool,
 }
 
 /// Bound, and not accepting yet.
@@ -89,7 +89,7 @@ impl Sockets {
         taken: Option<&mut Taken>,
     ) -> anyhow::Result<Self> {
         let bound = if taken.is_some() { handover::ADMIN_BOUND } else { Duration::ZERO };
-        let path = admin::default_path();
+        let path = socket::default_path();
         let admin_socket = admin_socket(&path, handover::left(&path, bound).await);
         let edge = bind_edge(config, taken)?;
         let addresses = Addresses {
@@ -117,7 +117,7 @@ pub(super) fn bind_admin(
 
 /// Binds the admin socket of a node.
 pub(super) fn bind_admin_socket() -> Option<AdminSocket> {
-    let path = admin::default_path();
+    let path = socket::default_path();
     admin_socket(&path, AdminSocket::bind(&path))
 }
 

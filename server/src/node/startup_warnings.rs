@@ -1,8 +1,9 @@
 //! Warnings at the start: who can get at more than the operator may want to give.
 
+use tollgate_config::{Config, Remedy};
+use tollgate_reload::{Origin, Role};
+
 use super::Greeting;
-use crate::config::{self, Config, Remedy};
-use crate::reload::{Origin, Role};
 
 /// Logs what this process leaves open. Whoever tries the demo is warned of the operators' listener
 /// alone.
@@ -13,7 +14,7 @@ pub(super) fn log(config: &Config, (origin, role): (&Origin, Role), greeting: &G
     }
     if role != Role::Node {
         let nodes = config.authorization.table.decided_by.as_deref();
-        if let Some(warning) = nodes.and_then(config::nodes_without_tls) {
+        if let Some(warning) = nodes.and_then(tollgate_config::nodes_without_tls) {
             tracing::warn!(event = "nodes_without_tls", "{warning}");
         }
         return;
@@ -28,6 +29,6 @@ pub(super) fn log(config: &Config, (origin, role): (&Origin, Role), greeting: &G
         tracing::warn!(event = "listener_open_to_all", listener, "{warning}");
     }
     if at.serves_nobody() {
-        tracing::warn!(event = "serves_nobody", "{}", config::SERVES_NOBODY);
+        tracing::warn!(event = "serves_nobody", "{}", tollgate_config::SERVES_NOBODY);
     }
 }

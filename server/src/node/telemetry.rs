@@ -8,19 +8,19 @@ use std::time::Duration;
 use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::Mutex;
+use tollgate_admin::listener::RatelimitPage;
+use tollgate_config::Config;
+use tollgate_listen::budget::Budget;
+use tollgate_listen::tls::Door;
+use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::Evicts;
 use tollgate_runtime::cores::{Acceptor, Cores, Options};
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
-
-use crate::budget::Budget;
-use crate::config::Config;
-use crate::decide::Decider;
-use crate::http::{Http1Bounds, RatelimitPage, ServeHttp};
-use crate::reload::ConfigStatus;
-use crate::statistics::statsd::Exporter;
-use crate::tls::Door;
+use tollgate_service::decide::Decider;
+use tollgate_service::http::{Http1Bounds, ServeHttp};
+use tollgate_telemetry::statistics::statsd::Exporter;
 
 /// Connections of scrapers.
 pub(super) const CONNECTIONS_MAX: usize = 100;
@@ -72,7 +72,8 @@ impl Telemetry {
         let statsd = config.telemetry.statsd.clone();
         let exporter = statsd.map(|settings| {
             let statistics = Arc::clone(decider.statistics());
-            Mutex::new(Exporter::new(settings, statistics, status.clone()))
+            let status = status.clone();
+            Mutex::new(Exporter::new(settings, statistics, move || status.snapshot().loads()))
         });
         let page = match (listener, &config.telemetry.ratelimit_prometheus) {
             (Some(listener), Some(settings)) => {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use tollgate_cluster::ReplicatedLedger;
+use tollgate_listen::state::State;
+use tollgate_registry::Registry;
+use tollgate_reload::Role;
+use tollgate_service::decide::Decider;
+use tollgate_service::grpc::Health;
+use tollgate_telemetry::metrics::ServerGauges;
+
 use super::cold_start;
 use super::open::Open;
-use crate::cluster::ReplicatedLedger;
-use crate::decide::Decider;
-use crate::grpc::Health;
-use crate::metrics::ServerGauges;
-use crate::registry::Registry;
-use crate::reload::Role;
-use crate::state::State;
 
 /// How often time is disciplined and ended buckets are freed.
 const TICK: Duration = Duration::from_secs(1);

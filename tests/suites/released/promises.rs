@@ -136,7 +136,7 @@ fn is_known(binary: Option<&Path>, words: &[&str], flag: &str) -> anyhow::Result
 #[ignore = "`cargo xtask released` runs it"]
 fn every_metric_has_its_name() -> anyhow::Result<()> {
     let mut code = String::new();
-    read_all(&repository().join("server/src"), &mut code)?;
+    read_all(&repository().join("server"), &mut code)?;
     for version in versions()? {
         let file = "metrics.txt";
         let names = version.text(file)?;

@@ -1,0 +1,289 @@
+//! Finding, showing and forgetting live counters.
+//!
+//! A scan looks at every slot of the ledger, a shard at a time and under that shard's lock, so what
+//! it does there is cheap: compare, and copy what may be shown. It keeps a bounded number of copies
+//! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+use std::sync::LazyLock;
+
+use tollgate_api::view::{CounterRow, Counters};
+use tollgate_core::bucket::Bucket;
+use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::plan::Label;
+use tollgate_core::store::{FULL, Slot};
+use tollgate_core::time::Now;
+use tollgate_registry::Registry;
+use tollgate_registry::access::Who;
+use tollgate_registry::audit::{self, Action, Audit, NOTHING};
+use tollgate_service::decide::{Decider, Terms, Unavailable};
+
+use super::{meets, numbers};
+
+/// Rows of one page or top list.
+pub(super) const ROWS_MAX: usize = 1_000;
+
+/// Reservations that a counter names of those that hold something of it: `reservations` lists all.
+const HOLDERS_SHOWN: usize = 10;
+
+/// Scans that one page may take. What the scan takes for spent may have recovered since its last
+/// charge and is then left out; after this many scans a page is given out short.
+const SCANS_MAX: usize = 8;
+
+/// What to look for.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Search {
+    /// Only counters of this domain.
+    pub(super) domain: Option<String>,
+    /// Only counters whose label has this text.
+    pub(super) contains: Option<String>,
+    /// Only counters with nothing left.
+    pub(super) over: bool,
+    /// Only counters behind this key.
+    pub(super) after: Option<Key>,
+    /// Rows of the page.
+    pub(super) limit: usize,
+    /// As if everybody had this tier.
+    pub(super) tier: Option<String>,
+}
+
+/// What a top list is ordered by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum By {
+    /// Hits that count now.
+    Hits,
+    /// The part of the limit that was spent after the last charge.
+    Fill,
+}
+
+/// One page of the counters that fit, in the order of their keys.
+pub(super) fn find(decider: &Decider, registry: &Registry, search: &Search) -> Counters {
+    let now = decider.now();
+    let mut page = Counters { counters: Vec::new(), next: None };
+    let mut after = search.after;
+    for _ in 0..SCANS_MAX {
+        let wanted = search.limit.saturating_sub(page.counters.len());
+        let mut found = first_keys(decider, search, after, wanted + 1, now);
+        let is_last = found.len() <= wanted;
+        found.truncate(wanted);
+        after = found.last().map(|copy| copy.key);
+        let rows = rows(decider, registry, search.tier.as_deref(), &found);
+        page.counters.extend(rows.into_iter().filter(|row| fits(row, search)));
+        page.next = if is_last { None } else { after.map(meets::key_text) };
+        if is_last || page.counters.len() >= search.limit {
+            break;
+        }
+    }
+    page
+}
+
+/// The `count` counters with the most of `by`, the greatest first.
+pub(super) fn top(decider: &Decider, registry: &Registry, by: By, count: usize) -> Counters {
+    let (active, now) = (decider.active(), decider.now());
+    let mut kept = Kept::new(count);
+    decider.ledger().visit(now, |slot, now| {
+        if slot.bucket.is_expired(now) {
+            return;
+        }
+        let measure = match by {
+            By::Hits => meets::hits(&active, slot, now).unwrap_or(0),
+            By::Fill => u64::from(slot.fill),
+        };
+        kept.offer((u64::MAX - measure, slot.key), slot, now);
+    });
+    Counters { counters: rows(decider, registry, None, &kept.into_copies()), next: None }
+}
+
+/// One counter.
+pub(super) fn show(decider: &Decider, registry: &Registry, key: Key) -> Option<CounterRow> {
+    decider.ledger().bucket(key)?;
+    let mut found = None;
+    decider.ledger().visit(decider.now(), |slot, now| {
+        if slot.key == key {
+            found = Some(Copied::of(slot, now));
+        }
+    });
+    rows(decider, registry, None, &[found?]).pop()
+}
+
+/// Forgets one counter and returns it as it was.
+pub(super) async fn reset(
+    decider: &Decider,
+    registry: &Registry,
+    key: Key,
+    who: &Who,
+) -> Result<Option<CounterRow>, Unavailable> {
+    let Some(row) = show(decider, registry, key) else { return Ok(None) };
+    // Without a limit nobody knows how many hits there were.
+    let before = row.hits.map_or_else(|| NOTHING.to_owned(), |hits| hits.to_string());
+    let log = |write: fn(&Audit<'_>)| {
+        let (action, target, label) = (Action::CounterReset, &row.key, &row.label);
+        write(&Audit { who, action, target, label, before: &before, after: &0 });
+    };
+    let is_open = |error: &Unavailable| error.may_be_executed();
+    let forgotten = decider.forget(key, Terms::default());
+    if audit::awaited(forgotten, is_open, || log(audit::write_unknown)).await?.is_none() {
+        return Ok(None);
+    }
+    log(audit::write);
+    Ok(Some(row))
+}
+
+/// The rows of copies, each with the numbers that decide it.
+fn rows(
+    decider: &Decider,
+    registry: &Registry,
+    tier: Option<&str>,
+    copies: &[Copied],
+) -> Vec<CounterRow> {
+    let (active, now) = (decider.active(), decider.clock().wall());
+    let labels = copies.iter().map(|copy| &*copy.text);
+    let numbers = numbers::of_labels(&active, (registry, now), tier, labels);
+    let row = |(copy, numbers): (&Copied, Vec<_>)| {
+        let (ledger, now) = (decider.ledger(), copy.now);
+        let held = ledger.held(copy.key, now);
+        let row = meets::row(&active, &copy.slot(), (held, numbers.as_slice()), now);
+        let most = if held > 0 { HOLDERS_SHOWN } else { 0 };
+        let holders = ledger.holders(copy.key, most, now);
+        CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row }
+    };
+    copies.iter().zip(numbers).map(row).collect()
+}
+
+/// The first `count` slots behind `after`, in the order of their keys, that a scan takes for fit.
+fn first_keys(
+    decider: &Decider,
+    search: &Search,
+    after: Option<Key>,
+    count: usize,
+    now: Now,
+) -> Vec<Copied> {
+    let mut kept = Kept::new(count);
+    decider.ledger().visit(now, |slot, now| {
+        let rank = (0, slot.key);
+        let may_fit = after.is_none_or(|after| slot.key > after)
+            && kept.takes(rank)
+            && search.domain.as_ref().is_none_or(|domain| Label::is_in(slot.text, domain))
+            && (!search.over || slot.fill == FULL)
+            && !slot.bucket.is_expired(now)
+            && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part));
+        if may_fit {
+            kept.offer(rank, slot, now);
+        }
+    });
+    kept.into_copies()
+}
+
+/// What the scan did not decide for good: two domains may begin alike where a label is cut, and a
+/// full counter may have something left by now.
+fn fits(row: &CounterRow, search: &Search) -> bool {
+    let is_over = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
+    let in_domain = search.domain.is_none() || row.domain.is_none() || row.domain == search.domain;
+    in_domain && (is_over || !search.over)
+}
+
+/// Whether the label has `part` in it as people see it, without making that text.
+pub(super) fn label_contains(label: &str, part: &str) -> bool {
+    let same = |stored: &u8, wanted: &u8| SHOWN[usize::from(*stored)] == *wanted;
+    let fits_at = |window: &[u8]| window.iter().zip(part.bytes()).all(|(a, b)| same(a, &b));
+    part.is_empty() || label.as_bytes().windows(part.len()).any(fits_at)
+}
+
+/// How each byte of a label is shown; those of longer characters, and those shown as a longer one,
+/// stand for themselves.
+static SHOWN: LazyLock<[u8; 256]> = LazyLock::new(|| {
+    std::array::from_fn(|byte| {
+        let byte = u8::try_from(byte).unwrap_or(0);
+        let shown = byte.is_ascii().then(|| Label::printable(&char::from(byte).to_string()));
+        match shown.as_deref().map(str::as_bytes) {
+            Some(&[shown]) => shown,
+            _ => byte,
+        }
+    })
+});
+
+/// Copies of the slots with the least ranks, at most a given number.
+struct Kept {
+    most: usize,
+    heap: BinaryHeap<Ranked>,
+}
+
+/// What slots are ordered by: unique, because keys are.
+type Rank = (u64, Key);
+
+struct Ranked {
+    rank: Rank,
+    copy: Copied,
+}
+
+/// A slot outside its shard's lock.
+struct Copied {
+    key: Key,
+    bucket: Bucket,
+    text: Box<str>,
+    domain: DomainTag,
+    fill: u8,
+    /// When it was copied.
+    now: Now,
+}
+
+impl Copied {
+    fn of(slot: &Slot<'_>, now: Now) -> Self {
+        let Slot { key, bucket, text, domain, fill } = *slot;
+        Self { key, bucket: bucket.clone(), text: text.into(), domain, fill, now }
+    }
+
+    fn slot(&self) -> Slot<'_> {
+        let Self { key, bucket, text, domain, fill, .. } = self;
+        Slot { key: *key, bucket, text, domain: *domain, fill: *fill }
+    }
+}
+
+impl Kept {
+    fn new(most: usize) -> Self {
+        Self { most, heap: BinaryHeap::new() }
+    }
+
+    fn takes(&self, rank: Rank) -> bool {
+        self.heap.len() < self.most || self.heap.peek().is_some_and(|worst| rank < worst.rank)
+    }
+
+    fn offer(&mut self, rank: Rank, slot: &Slot<'_>, now: Now) {
+        if !self.takes(rank) {
+            return;
+        }
+        if self.heap.len() >= self.most {
+            self.heap.pop();
+        }
+        self.heap.push(Ranked { rank, copy: Copied::of(slot, now) });
+    }
+
+    fn into_copies(self) -> Vec<Copied> {
+        self.heap.into_sorted_vec().into_iter().map(|ranked| ranked.copy).collect()
+    }
+}
+
+impl Ord for Ranked {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank.cmp(&other.rank)
+    }
+}
+
+impl PartialOrd for Ranked {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Ranked {
+    fn eq(&self, other: &Self) -> bool {
+        self.rank == other.rank
+    }
+}
+
+impl Eq for Ranked {}
+
+#[cfg(test)]
+#[path = "counters_tests.rs"]
+mod tests;

@@ -1,0 +1,55 @@
+//! Reservations over gRPC: converts messages to requests of the JSON API, and its answers back.
+
+use std::time::Duration;
+
+use tollgate_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
+use tollgate_proto::v1::{
+    self, Hold, ListReservationsRequest, ListReservationsResponse, ReleaseReservationsRequest,
+    ReleaseReservationsResponse, Reservation, ReservationFilter,
+};
+use tollgate_registry::access::Who;
+
+use super::api::{Api, Refused};
+use super::reservations::{self, ReleaseRequest, Search};
+
+impl Api {
+    pub(super) fn reservations_message(
+        &self,
+        message: ListReservationsRequest,
+        count: usize,
+    ) -> Result<ListReservationsResponse, Refused> {
+        let after = reservations::given(&message.page_token).map(reservations::id).transpose()?;
+        let filter = request(message.filter, Vec::new()).search()?;
+        let search = Search { after, limit: count, ..filter };
+        let Reservations { reservations, next } = reservations::find(&self.decider, &search);
+        Ok(ListReservationsResponse {
+            reservations: reservations.into_iter().map(reservation).collect(),
+            next_page_token: next.unwrap_or_default(),
+        })
+    }
+
+    pub(super) async fn release_message(
+        &self,
+        who: &Who,
+        message: ReleaseReservationsRequest,
+    ) -> Result<ReleaseReservationsResponse, Refused> {
+        let ReleaseReservationsRequest { ids, filter, dry_run } = message;
+        let ReservationsReleased { released, more, .. } =
+            self.release(who, request(filter, ids), dry_run).await?;
+        let released = released.into_iter().map(reservation).collect();
+        Ok(ReleaseReservationsResponse { released, more })
+    }
+}
+
+fn request(filter: Option<ReservationFilter>, ids: Vec<String>) -> ReleaseRequest {
+    let ReservationFilter { contains, key, address, lasts_seconds } = filter.unwrap_or_default();
+    ReleaseRequest { ids, contains, key, address, lasts_seconds }
+}
+
+fn reservation(row: ReservationRow) -> Reservation {
+    let ReservationRow { id, ends_after_seconds, address, holds } = row;
+    let ends_after = Duration::try_from_secs_f64(ends_after_seconds).ok().map(v1::to_duration);
+    let hold = |HoldRow { key, label, hits }| Hold { key, label, hits };
+    let holds = holds.into_iter().map(hold).collect();
+    Reservation { id, ends_after, address: address.unwrap_or_default(), holds }
+}

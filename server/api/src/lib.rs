@@ -1,0 +1,10 @@
+//! The admin API as both of its ends know it: response types, roles, bounds and the socket.
+
+pub mod keys;
+pub mod openapi;
+pub mod placeholder;
+pub mod query;
+pub mod role;
+pub mod socket;
+pub mod tokens;
+pub mod view;

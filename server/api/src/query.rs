@@ -1,0 +1,26 @@
+//! Values in the paths and queries of the admin API.
+
+use tollgate_core::key::Key;
+
+/// A query's value, encoded so that a node reads it back.
+pub fn encode(value: &str) -> String {
+    let mut text = String::with_capacity(value.len());
+    for byte in value.bytes() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
+            text.push(char::from(byte));
+        } else {
+            text.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    text
+}
+
+/// The key that 32 hexadecimal digits spell.
+pub fn parse_key(text: &str) -> Option<Key> {
+    if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    let (high, low) = text.split_at(16);
+    let half = |text| u64::from_str_radix(text, 16).ok();
+    Some(Key::from_halves(half(high)?, half(low)?))
+}

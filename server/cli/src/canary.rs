@@ -1,0 +1,317 @@
+//! `tollgate canary`: new versions that take over step by step.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tollgate_api::query::encode;
+use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
+
+use super::exit::Exit;
+use super::failure::Ended;
+use super::output::{Cell, Style, Table, clean, span};
+use super::reach::{Reach, Watch};
+
+const AFTER_HELP: &str = "\
+`rollouts` of the configuration says which routes take part, which service
+answers now, and which one is the new version. In a cluster, any node will do.
+
+Examples:
+  tollgate canary start orders-2          give the new version its first requests
+  tollgate canary status --watch          how far is it, and how does it do?
+  tollgate canary abort orders-2          all requests go back at once";
+
+const START_HELP: &str = "\
+Examples:
+  tollgate canary start orders-2 --dry-run    what would happen?
+  tollgate canary start orders-2";
+
+const STATUS_HELP: &str = "\
+Examples:
+  tollgate canary status                  all rollouts
+  tollgate canary status orders-2 --watch=2s
+  tollgate canary status -o json | jq '.rollouts[].canary'";
+
+const PAUSE_HELP: &str = "\
+Examples:
+  tollgate canary pause orders-2 --reason database";
+
+const RESUME_HELP: &str = "\
+Examples:
+  tollgate canary resume orders-2";
+
+const ABORT_HELP: &str = "\
+Examples:
+  tollgate canary abort orders-2          within a second, on every edge
+  tollgate canary abort orders-2 --reason prices";
+
+const PROMOTE_HELP: &str = "\
+Examples:
+  tollgate canary promote orders-2        one step on, whatever the figures
+  tollgate canary promote orders-2 --full    all requests";
+
+const SET_WEIGHT_HELP: &str = "\
+Examples:
+  tollgate canary set-weight orders-2 12.5    and stay there until `tollgate canary resume`";
+
+/// Arguments of `tollgate canary`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct CanaryArgs {
+    #[command(subcommand)]
+    command: CanaryCommand,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Debug, Subcommand)]
+enum CanaryCommand {
+    /// Begin a rollout of the configuration
+    #[command(after_help = START_HELP)]
+    Start(Change),
+    /// Show how far rollouts are, and how both versions do
+    #[command(after_help = STATUS_HELP)]
+    Status {
+        /// Only this one
+        name: Option<String>,
+        #[command(flatten)]
+        watch: Watch,
+    },
+    /// Keep the weight as it is, whatever the figures
+    #[command(after_help = PAUSE_HELP)]
+    Pause(Change),
+    /// Go on
+    #[command(after_help = RESUME_HELP)]
+    Resume(Change),
+    /// Go one step on, whatever the figures
+    #[command(after_help = PROMOTE_HELP)]
+    Promote {
+        #[command(flatten)]
+        change: Change,
+        /// Give the new version all requests
+        #[arg(long)]
+        full: bool,
+    },
+    /// Send all requests to the old version again
+    #[command(after_help = ABORT_HELP)]
+    Abort(Change),
+    /// Give the new version this part of the requests, and pause
+    #[command(after_help = SET_WEIGHT_HELP)]
+    SetWeight {
+        #[command(flatten)]
+        change: Change,
+        /// Percent, from 0 to 100
+        #[arg(value_name = "PERCENT")]
+        weight: f64,
+    },
+}
+
+/// What all changes have.
+#[derive(Debug, Args)]
+struct Change {
+    /// The rollout, as the configuration names it
+    name: String,
+    /// Why, for the audit event
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    /// Only print what would be changed
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl CanaryArgs {
+    /// Does what the command line says.
+    pub(super) fn run(&self) -> Ended {
+        match &self.command {
+            CanaryCommand::Status { name, watch } => {
+                let query = name.as_ref().map(|name| format!("?name={}", encode(name)));
+                let target = format!("/v1/rollouts{}", query.unwrap_or_default());
+                let names =
+                    |all: &Rollouts| all.rollouts.iter().map(|row| row.name.clone()).collect();
+                self.reach.show(*watch, &target, names, list)?;
+                Ok(Exit::Done)
+            }
+            CanaryCommand::Start(change) => self.change(change, "start", None),
+            CanaryCommand::Pause(change) => self.change(change, "pause", None),
+            CanaryCommand::Resume(change) => self.change(change, "resume", None),
+            CanaryCommand::Promote { change, full: false } => self.change(change, "promote", None),
+            CanaryCommand::Promote { change, full: true } => {
+                self.change(change, "promote_fully", None)
+            }
+            CanaryCommand::Abort(change) => self.change(change, "abort", None),
+            CanaryCommand::SetWeight { change, weight } => {
+                self.change(change, "set_weight", Some(*weight))
+            }
+        }
+    }
+
+    fn change(&self, change: &Change, what: &str, weight: Option<f64>) -> Ended {
+        let Change { name, reason, dry_run } = change;
+        let mut body = json!({"change": what, "reason": reason});
+        if let Some(weight) = weight {
+            body["weight_percent"] = weight.into();
+        }
+        let target = format!("/v1/rollouts/{}?dry_run={dry_run}", encode(name));
+        let answered = self.reach.post(&target, &body.to_string())?;
+        let names = |changed: &RolloutChanged| vec![changed.rollout.name.clone()];
+        self.reach.print(&answered, names, changed)?;
+        Ok(Exit::Done)
+    }
+}
+
+fn changed(RolloutChanged { rollout, dry_run }: &RolloutChanged, _: &Style) -> String {
+    let RolloutRow { name, to, phase, weight_percent, .. } = rollout;
+    let phase = phase.replace('_', " ");
+    let what = if *dry_run { "would be" } else { "is" };
+    clean(&format!("{name} {what} {phase}: {to} gets {weight_percent}% of the requests")) + "\n"
+}
+
+fn list(all: &Rollouts, style: &Style) -> String {
+    let mut table = Table::new(&[
+        "=NAME",
+        "PHASE",
+        ">WEIGHT",
+        "+STEPS",
+        "+FROM",
+        "TO",
+        ">REQUESTS",
+        ">ERRORS",
+        "~>P99",
+        "~>OLD ERRORS",
+        "~>OLD P99",
+        "WHY",
+    ]);
+    for row in &all.rollouts {
+        let steps: Vec<_> = row.steps.iter().map(|step| format!("{step}%")).collect();
+        let dry = if row.dry_run { " (dry run)" } else { "" };
+        table.row([
+            Cell::from(row.name.clone()),
+            format!("{}{dry}", row.phase.replace('_', " ")).into(),
+            format!("{}%", row.weight_percent).into(),
+            steps.join(" ").into(),
+            row.from.clone().into(),
+            row.to.clone().into(),
+            row.canary.requests.to_string().into(),
+            errors(&row.canary).into(),
+            time(row.canary.p99_ms).into(),
+            errors(&row.stable).into(),
+            time(row.stable.p99_ms).into(),
+            why(row).into(),
+        ]);
+    }
+    table.text(style, "the configuration has no `rollouts`")
+}
+
+fn errors(version: &VersionView) -> String {
+    match version.requests {
+        0 => "-".to_owned(),
+        requests => format!("{:.1}%", 100.0 * version.errors as f64 / requests as f64),
+    }
+}
+
+fn time(millis: Option<f64>) -> String {
+    millis.map_or_else(|| "-".to_owned(), |millis| format!("{millis:.0}ms"))
+}
+
+/// What there is to know beside the figures.
+fn why(row: &RolloutRow) -> String {
+    let Some(reason) = &row.reason else {
+        return format!("start it: tollgate canary start {}", row.name);
+    };
+    let is_over = ["promoted", "rolled_back"].contains(&&*row.phase);
+    if !row.configured && !is_over {
+        let RolloutRow { name, from, to, .. } = row;
+        return format!(
+            "{from} gets all requests: the configuration has no rollout {name} from {from} to {to} any more; \
+             tollgate canary abort {name}"
+        );
+    }
+    let missing = row.requests_min.saturating_sub(row.canary.requests);
+    match &*row.phase {
+        "progressing" if missing > 0 => {
+            format!("{missing} more requests of the new version are needed; before: {reason}")
+        }
+        "progressing" => format!("judged every {}; before: {reason}", span(row.interval_seconds)),
+        _ => reason.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::view::{ChosenView, EdgeView, ServerOutView, ServiceView};
+
+    use super::super::shapes_tests::{fields, some, text};
+    use super::*;
+
+    fn row() -> RolloutRow {
+        let version = VersionView { requests: 40, errors: 2, p50_ms: Some(4.0), p99_ms: Some(9.0) };
+        RolloutRow {
+            name: "orders-2".to_owned(),
+            from: "shop".to_owned(),
+            to: "shop-next".to_owned(),
+            phase: "progressing".to_owned(),
+            weight_percent: 5.0,
+            steps: vec![5.0, 100.0],
+            interval_seconds: 60.0,
+            requests_min: 100,
+            dry_run: false,
+            reason: Some("started".to_owned()),
+            configured: true,
+            epoch: 1,
+            started_at: some(),
+            changed_at: some(),
+            stable: VersionView::default(),
+            canary: version,
+        }
+    }
+
+    #[test]
+    fn rollouts_have_their_fields() {
+        let changed = RolloutChanged { rollout: row(), dry_run: true };
+        let expected = "dry_run rollout rollout.canary rollout.canary.errors rollout.canary.p50_ms \
+                        rollout.canary.p99_ms rollout.canary.requests rollout.changed_at \
+                        rollout.configured rollout.dry_run rollout.epoch rollout.from rollout.interval_seconds \
+                        rollout.name rollout.phase rollout.reason rollout.requests_min \
+                        rollout.stable rollout.stable.errors rollout.stable.requests \
+                        rollout.started_at rollout.steps rollout.to rollout.weight_percent";
+        assert_eq!(fields(&changed), expected);
+    }
+
+    #[test]
+    fn services_and_edges_have_their_fields() {
+        let out = vec![ServerOutView { endpoint: text(), state: text(), openings: 1 }];
+        let service = ServiceView {
+            name: text(),
+            route: some(),
+            breaker: some(),
+            servers: 1,
+            out,
+            panic: false,
+        };
+        let expected =
+            "breaker name out out[].endpoint out[].openings out[].state panic route servers";
+        assert_eq!(fields(&service), expected);
+        let edge = EdgeView { name: text(), version: text(), since: text() };
+        assert_eq!(fields(&edge), "name since version");
+        let chosen = ChosenView {
+            service: text(),
+            by: text(),
+            rollout: some(),
+            servers: 1,
+            servers_well: 1,
+            breaker: some(),
+        };
+        assert_eq!(fields(&chosen), "breaker by rollout servers servers_well service");
+    }
+
+    #[test]
+    fn a_rollout_says_what_it_waits_for() {
+        let list = list(&Rollouts { rollouts: vec![row()] }, &Style::default());
+        assert!(list.contains("60 more requests of the new version are needed"), "{list}");
+        assert!(list.contains("5%") && list.contains("5.0%"), "{list}");
+        let idle = RolloutRow { reason: None, phase: "idle".to_owned(), ..row() };
+        assert_eq!(why(&idle), "start it: tollgate canary start orders-2");
+        assert_eq!(
+            changed(&RolloutChanged { rollout: row(), dry_run: false }, &Style::default()),
+            "orders-2 is progressing: shop-next gets 5% of the requests\n"
+        );
+    }
+}

@@ -1,0 +1,316 @@
+//! `tollgate cluster`: the nodes that count as one, as one of them sees it.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tollgate_api::view::{ClusterChanged, ClusterView, GroupView, MemberView};
+
+use super::consent::{Consent, Step};
+use super::exit::{Cause, Exit};
+use super::failure::{Ended, Failure};
+use super::output::{Style, Table, Tone, cell, clean};
+use super::reach::{Reach, Watch};
+
+const TARGET: &str = "/v1/cluster";
+const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
+
+const AFTER_HELP: &str = "\
+Examples:
+  tollgate cluster status                   who is a member, who leads what, and how far each is
+  tollgate cluster add d                    lets a node of this name join as one more member
+  tollgate cluster remove d --dry-run       would it harm?
+  tollgate cluster transfer 1 b             has member b lead group 1
+  tollgate cluster snapshot /backup/today   writes all counters into a folder";
+
+const ADD_HELP: &str = "\
+Start the node with a file whose `cluster.members` names it beside the others.
+A node that comes back, or is replaced by another machine, keeps its name and
+needs no leave: it takes its own place again.
+
+Examples:
+  tollgate cluster add d
+  tollgate serve --config cluster.yaml --node d    there, to have it join";
+
+const REMOVE_HELP: &str = "\
+From then on the member's process decides nothing and accepts no API keys or
+tokens. `tollgate cluster add` and a restart of it bring it back. A host that
+is no longer trusted still has the cluster's secret: see docs/cluster.md.
+
+Examples:
+  tollgate cluster remove d --dry-run
+  tollgate cluster remove d --yes           then end its process, if it still runs";
+
+const TRANSFER_HELP: &str = "\
+Examples:
+  tollgate cluster transfer 1 b             goes back after some quiet seconds";
+
+const SNAPSHOT_HELP: &str = "\
+Examples:
+  tollgate cluster snapshot /backup/today
+  tollgate serve --config cluster.yaml --node a --recover-from /backup/today    a new cluster that has it";
+
+const STATUS_HELP: &str = "\
+Examples:
+  tollgate cluster status
+  tollgate cluster status --watch=1s                  again and again
+  tollgate cluster status --exit-code -o name         for a script: 10 while a group has no leader
+  tollgate cluster status -o json | jq '.groups[] | {group, leader, term}'
+  tollgate cluster status --socket /run/tollgate.sock  a node with a socket of its own";
+
+/// Arguments of `tollgate cluster`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct ClusterArgs {
+    #[command(subcommand)]
+    command: ClusterCommand,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClusterCommand {
+    /// Show members and groups as the node sees them
+    #[command(after_help = STATUS_HELP)]
+    Status {
+        /// End with 10 if some group has no leader that the node knows of
+        #[arg(long, conflicts_with = "watch")]
+        exit_code: bool,
+        /// Add a hash of each group's state: nodes that applied the same entry have the same. Costs the
+        /// node what a snapshot does
+        #[arg(long)]
+        hashes: bool,
+        #[command(flatten)]
+        watch: Watch,
+    },
+    /// Let a node of a new name join as one more member
+    #[command(after_help = ADD_HELP)]
+    Add {
+        /// The new member's name
+        name: String,
+        /// Only say whether it may
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Take a member out of the cluster for good
+    #[command(after_help = REMOVE_HELP)]
+    Remove {
+        /// The member's name
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Have a member lead a group
+    #[command(after_help = TRANSFER_HELP)]
+    Transfer {
+        /// The group's number; 0 is the one that knows the members
+        group: u32,
+        /// The member's name
+        name: String,
+        /// Only say whether it could
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Write all counters into a folder on the node's machine
+    #[command(after_help = SNAPSHOT_HELP)]
+    Snapshot {
+        /// The folder, which must be empty or not there
+        folder: PathBuf,
+        /// Only say what would be written
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+impl ClusterArgs {
+    /// Does what the command line says.
+    pub(super) fn run(&self) -> Ended {
+        match &self.command {
+            ClusterCommand::Status { exit_code, hashes, watch } => {
+                let target = if *hashes { TARGET_HASHED } else { TARGET };
+                let view = self.reach.show(*watch, target, names, text)?;
+                return Ok(if *exit_code && !view.is_whole { Exit::Unhealthy } else { Exit::Done });
+            }
+            ClusterCommand::Add { name, dry_run } => {
+                self.change(&json!({ "add": name }), *dry_run)?;
+            }
+            ClusterCommand::Remove { name, consent } => {
+                let change = format!("takes {name} out of the cluster for good");
+                let again = format!("tollgate cluster remove {}", clean(name));
+                let dry_run = consent.step(&change, name, &again)? == Step::Show;
+                self.change(&json!({ "remove": name }), dry_run)?;
+            }
+            ClusterCommand::Transfer { group, name, dry_run } => {
+                self.change(&json!({ "transfer": { "group": group, "to": name } }), *dry_run)?;
+            }
+            ClusterCommand::Snapshot { folder, dry_run } => {
+                let whole = std::path::absolute(folder);
+                let whole = whole.map_err(|error| {
+                    let next = "tollgate cluster snapshot --help";
+                    Failure::new(Cause::Usage, format!("{}: {error}", folder.display()), next)
+                })?;
+                self.change(&json!({ "snapshot": whole }), *dry_run)?;
+            }
+        }
+        Ok(Exit::Done)
+    }
+
+    fn change(&self, change: &Value, dry_run: bool) -> Result<(), Failure> {
+        let target = format!("{TARGET}?dry_run={dry_run}");
+        let changed = self.reach.post(&target, &change.to_string())?;
+        self.reach.print(&changed, |one: &ClusterChanged| vec![one.name.clone()], changed_text)
+    }
+}
+
+fn changed_text(ClusterChanged { name, now, dry_run }: &ClusterChanged, _: &Style) -> String {
+    let would = if *dry_run { "would be so: " } else { "" };
+    format!("{would}{} {}\n", clean(name), clean(now))
+}
+
+fn names(view: &ClusterView) -> Vec<String> {
+    view.members.iter().map(|member| member.name.clone()).collect()
+}
+
+fn text(view: &ClusterView, style: &Style) -> String {
+    let ClusterView { node, id, cluster, is_whole, members, invited, groups, asked, .. } = view;
+    let troubles = view.troubles.iter().map(|trouble| format!("  {}\n", clean(trouble)));
+    let state = match (cluster, is_whole) {
+        (None, _) => style.tone(Tone::Bad, "not born yet: it waits for its members"),
+        (Some(_), false) => style.tone(Tone::Bad, "NOT WHOLE: some group has no leader"),
+        (Some(_), true) => style.tone(Tone::Good, "whole"),
+    };
+    let mut text = format!(
+        "cluster {} is {state}; this is {} ({})\n",
+        clean(cluster.as_deref().unwrap_or("-")),
+        clean(node),
+        clean(id)
+    );
+    text.extend(troubles);
+    text.push_str(&members_table(members, style));
+    if !invited.is_empty() {
+        text.push_str(&format!("may join: {}\n", clean(&invited.join(", "))));
+    }
+    if !groups.is_empty() {
+        text.push_str(&groups_table(groups, style));
+    }
+    text.push_str(&format!(
+        "asked   {} calls in {} entries, {} sent again; {} denied from memory; {} unanswered\n",
+        asked.calls, asked.batches, asked.resent, asked.denied_from_memory, asked.unanswered
+    ));
+    text
+}
+
+fn members_table(members: &[MemberView], style: &Style) -> String {
+    let mut table = Table::new(&["=MEMBER", "ADDRESS", "LEADS", "ID"]);
+    for MemberView { name, id, address, leads } in members {
+        let leads: Vec<_> = leads.iter().map(u32::to_string).collect();
+        let leads = (!leads.is_empty()).then(|| leads.join(", "));
+        table.row([name.clone(), address.clone(), cell(leads), cell(id.clone())]);
+    }
+    table.text(style, "no members")
+}
+
+fn groups_table(groups: &[GroupView], style: &Style) -> String {
+    let mut table = Table::new(&[
+        "=GROUP",
+        "LEADER",
+        "STATE",
+        ">TERM",
+        ">COMMITTED",
+        ">BEHIND",
+        ">KEYS",
+        "+>LAST",
+        "+>APPLIED",
+        "+>SNAPSHOT",
+        "+>LOG BYTES",
+        "+>BYTES",
+        "+>SESSIONS",
+        "+>RESERVATIONS",
+        "+STATE HASH",
+    ]);
+    for group in groups {
+        let behind = group.committed_index.saturating_sub(group.applied_index);
+        table.row([
+            if group.group == 0 { "meta".to_owned() } else { group.group.to_string() },
+            cell(group.leader.clone()),
+            group.state.clone(),
+            group.term.to_string(),
+            group.committed_index.to_string(),
+            behind.to_string(),
+            group.keys.to_string(),
+            group.last_index.to_string(),
+            group.applied_index.to_string(),
+            group.snapshot_index.to_string(),
+            group.log_bytes.to_string(),
+            group.bytes.to_string(),
+            group.sessions.to_string(),
+            group.reservations.to_string(),
+            cell(group.state_hash.clone()),
+        ]);
+    }
+    table.text(style, "no groups")
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::view::AskedView;
+
+    use super::*;
+
+    fn view(leader: Option<&str>) -> ClusterView {
+        let group = |group| GroupView {
+            group,
+            leader: leader.map(str::to_owned),
+            state: "follower".to_owned(),
+            term: 4,
+            last_index: 12,
+            committed_index: 11,
+            applied_index: 9,
+            snapshot_index: 0,
+            log_bytes: 100,
+            keys: 7,
+            bytes: 900,
+            sessions: 3,
+            reservations: 0,
+            state_hash: None,
+        };
+        let member = |name: &str, leads| MemberView {
+            name: name.to_owned(),
+            id: Some("00000000000000aa".to_owned()),
+            address: format!("{name}:7600"),
+            leads,
+        };
+        ClusterView {
+            node: "a".to_owned(),
+            id: "00000000000000aa".to_owned(),
+            cluster: Some("c0ffee".to_owned()),
+            is_whole: leader.is_some(),
+            troubles: leader.is_none().then(|| "a and b are gone".to_owned()).into_iter().collect(),
+            members: vec![member("a", vec![]), member("b", vec![0, 1])],
+            feature_level: 2,
+            invited: vec!["d".to_owned()],
+            groups: vec![group(0), group(1)],
+            asked: AskedView::default(),
+        }
+    }
+
+    #[test]
+    fn who_leads_and_how_far_this_node_is_stands_in_the_tables() {
+        let text = text(&view(Some("b")), &Style::default());
+        for part in
+            ["cluster c0ffee is whole; this is a", "b       b:7600   0, 1", "join: d", "meta"]
+        {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+        let row = text.lines().find(|line| line.starts_with("1 ")).unwrap();
+        let cells: Vec<_> = row.split_whitespace().collect();
+        assert_eq!(cells, ["1", "b", "follower", "4", "11", "2", "7"]);
+    }
+
+    #[test]
+    fn a_group_without_a_leader_is_said_first() {
+        let text = text(&view(None), &Style::default());
+        assert!(text.starts_with("cluster c0ffee is NOT WHOLE"), "{text}");
+        assert!(text.lines().nth(1) == Some("  a and b are gone"), "{text}");
+    }
+}

@@ -1,0 +1,165 @@
+//! `tollgate check --env`: the environment variables of envoyproxy/ratelimit and their effect.
+
+use serde::{Deserialize, Serialize};
+use tollgate_config::environment::{self, Effect, Settings, Variable};
+use tollgate_config::{Issue, Remedy};
+
+use super::check::IssueView;
+use super::exit::{Cause, Exit};
+use super::failure::{Ended, Failure, next};
+use super::output::{self, Answered, Output, Style, Table};
+
+/// The variables of the environment, and what is wrong with them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checked {
+    /// In the order of docs/environment.md.
+    pub(super) variables: Vec<VariableView>,
+    /// What is wrong.
+    pub(super) issues: Vec<IssueView>,
+    /// What is right, and open to more than an operator may want.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) notes: Vec<IssueView>,
+}
+
+/// One variable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct VariableView {
+    /// Its name.
+    pub(super) name: String,
+    /// Its value, `(set)` for a secret; absent where it is not set.
+    pub(super) value: Option<String>,
+    /// `honoured` or `ignored`.
+    pub(super) effect: String,
+    /// How, or why not.
+    pub(super) how: String,
+}
+
+/// Prints every variable and what is wrong with those that are set.
+///
+/// # Errors
+/// If something is wrong with one, or standard output takes nothing more.
+pub(super) fn check(output: Output) -> Ended {
+    let (notes, report) = match environment::read(value) {
+        Ok(settings) => (warnings(&settings), None),
+        Err(report) => (Vec::new(), Some(report)),
+    };
+    let issues = report.iter().flat_map(|report| report.issues()).map(IssueView::from).collect();
+    let checked = Checked {
+        variables: views(value),
+        issues,
+        notes: notes.iter().map(IssueView::from).collect(),
+    };
+    let answered = Answered::of(&checked)?;
+    output.print(&answered, names, text)?;
+    if output.is_for_people() {
+        notes.iter().for_each(|note| output::words(&note.to_string()));
+    }
+    let Some(report) = report else { return Ok(Exit::Done) };
+    if output.is_for_people() {
+        output::words(&report.to_string());
+    }
+    let what = "a variable is wrong: set it anew or unset it, and check again";
+    Err(Failure::new(Cause::Configuration, what, next::CHECK_ENVIRONMENT))
+}
+
+/// What a start by these warns of.
+fn warnings(settings: &Settings) -> Vec<Issue> {
+    let open = settings.config.listeners.open_to_all(Remedy::Environment).into_iter();
+    open.map(|(_, warning)| Issue::with_file("TOLLGATE_ALLOW_FROM", warning)).collect()
+}
+
+fn views(strings: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {
+    let views = environment::variables().map(|variable| {
+        let (effect, how) = match variable.effect {
+            Effect::Honoured(how) => ("honoured", how),
+            Effect::Ignored(why) => ("ignored", why),
+        };
+        VariableView {
+            name: variable.name.to_owned(),
+            value: strings(variable.name).map(|value| shown(variable, value)),
+            effect: effect.to_owned(),
+            how: how.to_owned(),
+        }
+    });
+    views.collect()
+}
+
+fn shown(variable: &Variable, value: String) -> String {
+    if variable.is_secret() && !value.is_empty() { "(set)".to_owned() } else { value }
+}
+
+/// The variables that are set.
+fn names(checked: &Checked) -> Vec<String> {
+    let set = checked.variables.iter().filter(|variable| variable.value.is_some());
+    set.map(|variable| variable.name.clone()).collect()
+}
+
+/// The heading of what explains a variable. Where a terminal has no room for it beside, it stands below.
+const HOW: &str = "HOW, OR WHY NOT";
+
+fn text(checked: &Checked, style: &Style) -> String {
+    let mut table = Table::new(&["=NAME", "VALUE", "HERE", &format!("~{HOW}")]);
+    for VariableView { name, value, effect, how } in &checked.variables {
+        let value = match value.as_deref() {
+            None => "-".to_owned(),
+            Some("(set)") => "(set)".to_owned(),
+            Some(value) => format!("\"{value}\""),
+        };
+        table.row([name.clone(), value, effect.clone(), how.clone()]);
+    }
+    let text = table.text(style, "no variables");
+    let (headings, rows) = text.split_once('\n').unwrap_or_default();
+    if headings.contains(HOW) {
+        return text;
+    }
+    let rows = rows.lines().zip(&checked.variables);
+    let rows = rows.map(|(row, variable)| format!("\n{row}\n  {}", variable.how));
+    format!("{headings}{}\n", rows.collect::<Vec<_>>().concat())
+}
+
+/// A variable of this process. What is no text is shown as well as it can be, and is wrong.
+pub fn value(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_shown_and_secrets_are_not() {
+        let variables = views(|name| match name {
+            "PORT" => Some("80".to_owned()),
+            "HOST" => Some(String::new()),
+            "REDIS_AUTH" | "REDIS_URL" => Some("hunter2".to_owned()),
+            _ => None,
+        });
+        let checked = Checked { variables, issues: Vec::new(), notes: Vec::new() };
+        assert_eq!(names(&checked), ["HOST", "PORT", "REDIS_URL", "REDIS_AUTH"].map(str::to_owned));
+        let text = text(&checked, &Style::default());
+        let line = |name: &str| {
+            let line = text.lines().find(|line| line.split(' ').next() == Some(name));
+            line.unwrap().split_whitespace().take(3).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(line("PORT"), "PORT \"80\" honoured");
+        assert_eq!(line("HOST"), "HOST \"\" honoured");
+        assert_eq!(line("GRPC_PORT"), "GRPC_PORT - honoured");
+        assert_eq!(line("REDIS_AUTH"), "REDIS_AUTH (set) ignored");
+        assert_eq!(line("GRPC_UDS"), "GRPC_UDS - honoured");
+        assert!(!text.contains("hunter2"));
+    }
+
+    #[test]
+    fn no_explanation_is_cut_on_a_terminal() {
+        let variables = views(|_| None);
+        let checked = Checked { variables, issues: Vec::new(), notes: Vec::new() };
+        let text = text(&checked, &Style { width: Some(80), ..Style::default() });
+        assert!(!text.contains('…') && !text.contains(HOW), "{text}");
+        let mut lines = text.lines().skip(1);
+        for VariableView { name, how, .. } in &checked.variables {
+            assert_eq!(lines.next().and_then(|line| line.split(' ').next()), Some(&**name));
+            assert_eq!(lines.next(), Some(&*format!("  {how}")));
+        }
+        assert_eq!(lines.next(), None);
+    }
+}

@@ -1,0 +1,146 @@
+//! What a whole request would be told that a proxy asks about.
+
+use std::net::IpAddr;
+
+use clap::Args;
+use serde_json::json;
+use tollgate_api::view::{
+    ChosenView, ExplainedRequest, HeaderAsked, LegView, MetCounter, RequestAsked,
+};
+
+use super::super::output::{Style, Tone, clean, span};
+
+/// A request that a proxy would ask about.
+#[derive(Clone, Debug, Args)]
+pub(super) struct RequestArgs {
+    /// The whole URL of a request that a proxy would ask about: may it go on?
+    #[arg(long, value_name = "URL", conflicts_with_all = ["domain", "entries", "descriptors"])]
+    pub(super) url: Option<String>,
+    /// Its method
+    #[arg(long, value_name = "METHOD", default_value = "GET", requires = "url")]
+    method: String,
+    /// One of its headers; repeat it. What a credential is, is not shown
+    #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header, requires = "url")]
+    headers: Vec<HeaderAsked>,
+    /// The client's address, as the proxy knows it
+    #[arg(long, value_name = "IP", requires = "url")]
+    client_ip: Option<IpAddr>,
+    /// What the client's certificate is for, as the proxy knows it
+    #[arg(long, value_name = "NAME", requires = "url")]
+    principal: Option<String>,
+    /// The route that the proxy names, in place of the one that the path leads to
+    #[arg(long, value_name = "ID", requires = "url")]
+    route: Option<String>,
+}
+
+fn header(text: &str) -> Result<HeaderAsked, String> {
+    let (name, value) = text.split_once(':').ok_or("a header is `NAME: VALUE`")?;
+    Ok(HeaderAsked { name: name.trim().to_owned(), value: value.trim().to_owned() })
+}
+
+impl RequestArgs {
+    /// The body of the question.
+    pub(super) fn body(&self, url: &str) -> String {
+        let asked = RequestAsked {
+            method: self.method.clone(),
+            url: url.to_owned(),
+            headers: self.headers.clone(),
+            client_ip: self.client_ip.map(|address| address.to_string()),
+            principal: self.principal.clone(),
+            route: self.route.clone(),
+        };
+        json!(asked).to_string()
+    }
+}
+
+/// The route's id, for `-o name`.
+pub(super) fn names(explained: &ExplainedRequest) -> Vec<String> {
+    explained.route.iter().cloned().collect()
+}
+
+/// The answer for people.
+pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
+    let ExplainedRequest { allowed, status, result, reason, .. } = explained;
+    let tone = if *allowed { Tone::Good } else { Tone::Bad };
+    let answer = style.tone(tone, format!("{status} {}", clean(result)));
+    let why = reason.as_ref().map_or(String::new(), |reason| format!(" ({})", clean(reason)));
+    let mut text = format!("answer    {answer}{why}\n");
+    let mut line =
+        |name: &str, value: &str| text.push_str(&format!("{name:<10}{}\n", clean(value)));
+    line("route", explained.route.as_deref().unwrap_or("none"));
+    explained.edge.iter().for_each(|edge| line("edge", edge));
+    explained.service.iter().for_each(|service| line("service", &chosen(service)));
+    explained.legs.iter().for_each(|one| line("leg", &leg(one)));
+    explained.changes.iter().for_each(|change| line("change", change));
+    for provider in &explained.providers {
+        let reason = provider.reason.as_ref();
+        let reason = reason.map_or(String::new(), |reason| format!(" ({reason})"));
+        let detail = provider.detail.as_ref();
+        let detail = detail.map_or(String::new(), |detail| format!(": {detail}"));
+        line("provider", &format!("{}: {}{reason}{detail}", provider.provider, provider.says));
+    }
+    if let Some(identity) = &explained.identity {
+        let some = |name, text: &Option<String>| text.as_ref().map(|text| format!("{name}={text}"));
+        let list =
+            |name, all: &[String]| (!all.is_empty()).then(|| format!("{name}={}", all.join(",")));
+        let parts = [
+            Some(identity.provider.clone()),
+            some("user", &identity.user),
+            some("email", &identity.email),
+            some("client", &identity.client),
+            some("tier", &identity.tier),
+            list("roles", &identity.roles),
+            list("scopes", &identity.scopes),
+        ];
+        line("identity", &parts.into_iter().flatten().collect::<Vec<_>>().join("  "));
+    }
+    if let Some(is_denied) = explained.shadow_denied {
+        line("on trial", if is_denied { "would deny it" } else { "would allow it" });
+    }
+    for counter in &explained.counters {
+        let MetCounter { limit, number, hits, remaining, .. } = counter;
+        let left = if counter.is_over {
+            "nothing left".to_owned()
+        } else {
+            format!("{remaining} left after this one")
+        };
+        let reset = span(counter.reset_after_seconds);
+        line("limit", &format!("{limit}: {hits} of {number} spent, {left}, as new in {reset}"));
+    }
+    for header in &explained.told {
+        line("upstream", &format!("{}: {}", header.name, header.value));
+    }
+    text
+}
+
+/// What a leg would ask, whom, and what becomes of the answer.
+fn leg(leg: &LegView) -> String {
+    let LegView { name, service, method, path, required, at, changes, .. } = leg;
+    let optional = if *required { "" } else { ", optional" };
+    let mut text = format!("{name}: {method} {path} of {}, at {at}{optional}", chosen(service));
+    changes.iter().for_each(|change| text.push_str(&format!("; {change}")));
+    text
+}
+
+/// Which version the edge sends it to, and why.
+fn chosen(chosen: &ChosenView) -> String {
+    let ChosenView { service, by, rollout, servers, servers_well, breaker } = chosen;
+    let by = match &**by {
+        "first" => ", which it gets before others do",
+        "weight" => ", by the weights",
+        "drawn" => ", as an example: each request is drawn by itself",
+        _ => "",
+    };
+    let mut text = format!("{service}{by}");
+    if let Some(rollout) = rollout {
+        text.push_str(&format!(", in the rollout {rollout}"));
+    }
+    if servers_well < servers {
+        let out = servers - servers_well;
+        text.push_str(&format!("; {out} of {servers} servers get no requests"));
+    }
+    if let Some(state) = breaker.as_ref().filter(|state| *state != "closed") {
+        text.push_str(&format!("; the route's breaker is {}", state.replace('_', " ")));
+    }
+    text
+}

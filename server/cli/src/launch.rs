@@ -1,0 +1,53 @@
+//! The commands that this crate parses and the binary runs, because they need the server's code.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// A parsed command for the binary to run.
+#[derive(Debug)]
+pub enum Launch {
+    /// `tollgate` without a command.
+    Demo(AddressArgs),
+    /// `tollgate serve --config`.
+    Serve {
+        /// The configuration file.
+        config: PathBuf,
+        /// The cluster member to run as.
+        node: Option<String>,
+        /// A backup to bootstrap a new cluster from.
+        recover_from: Option<PathBuf>,
+    },
+    /// `tollgate serve`, configured by `./tollgate.yaml` or the environment.
+    ServeWithoutFile {
+        /// The binary was started under the name `ratelimit`.
+        is_ratelimit: bool,
+    },
+    /// `tollgate edge`.
+    Edge {
+        /// The configuration file.
+        config: PathBuf,
+        /// Hot restart: take the sockets of the running edge.
+        take_over: bool,
+    },
+    /// `tollgate openapi`.
+    Openapi,
+}
+
+/// Where the embedded defaults listen; a file has its own `listeners` section.
+#[derive(Debug, Default, Args)]
+pub struct AddressArgs {
+    /// gRPC address of a start without a command [env: TOLLGATE_DECIDE_ADDRESS]
+    #[arg(long, value_name = "ADDRESS")]
+    pub decide_address: Option<SocketAddr>,
+    /// HTTP address of a start without a command [env: TOLLGATE_HTTP_ADDRESS]
+    #[arg(long, value_name = "ADDRESS")]
+    pub http_address: Option<SocketAddr>,
+    /// Admin address of a start without a command [env: TOLLGATE_ADMIN_ADDRESS]
+    #[arg(long, value_name = "ADDRESS")]
+    pub admin_address: Option<SocketAddr>,
+    /// Edge address of a start without a command [env: TOLLGATE_EDGE_ADDRESS]
+    #[arg(long, value_name = "ADDRESS")]
+    pub edge_address: Option<SocketAddr>,
+}

@@ -1,0 +1,301 @@
+//! `tollgate reservations`: who holds hits that are not spent yet, and freeing them.
+
+use std::net::{AddrParseError, IpAddr};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::json;
+use tollgate_api::query::encode;
+use tollgate_api::view::{ReservationRow, Reservations, ReservationsReleased};
+
+use super::consent::{Consent, Step};
+use super::exit::Exit;
+use super::failure::{Ended, Failure};
+use super::length;
+use super::output::{Answered, Cell, Style, Table, cell, clean, span};
+use super::reach::{Reach, Watch};
+
+const AFTER_HELP: &str = "\
+Examples:
+  tollgate reservations                     all that are open, by ID
+  tollgate reservations list alice          who holds hits of `alice`?
+  tollgate reservations release ID --yes    free what it holds, at once";
+
+const LIST_HELP: &str = "\
+Examples:
+  tollgate reservations list user=alice     by a part of the counter's label
+  tollgate reservations list --key KEY      KEY is as `tollgate counters find` prints it
+  tollgate reservations list --lasts 10m    those that do not end for ten minutes
+  tollgate reservations list --address 192.0.2.7    made from there, without credentials";
+
+const RELEASE_HELP: &str = "\
+Examples:
+  tollgate reservations release ID --dry-run    what would be free?
+  tollgate reservations release --key KEY --yes    all that hold hits of a counter
+  tollgate reservations release --address 192.0.2.7 --yes
+        all that were made from there without credentials, by way of this node";
+
+/// Calls of one release: as many as free a million reservations. It ends even if somebody goes on
+/// making them.
+const CALLS_MAX: usize = 1_000;
+
+/// Arguments of `tollgate reservations`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct ReservationsArgs {
+    #[command(subcommand)]
+    command: ReservationsCommand,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Debug, Subcommand)]
+enum ReservationsCommand {
+    /// List open reservations
+    #[command(after_help = LIST_HELP)]
+    List {
+        /// Only those that hold of a counter whose label has this: `alice`, or `user=alice`
+        text: Option<String>,
+        #[command(flatten)]
+        which: Which,
+        /// Rows at most
+        #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        limit: u32,
+        /// The ID after which to go on, as the page before printed it
+        #[arg(long, value_name = "ID")]
+        after: Option<String>,
+        #[command(flatten)]
+        watch: Watch,
+    },
+    /// Free what reservations hold; a commit of theirs then finds nothing
+    #[command(after_help = RELEASE_HELP)]
+    Release {
+        /// Their IDs, as `tollgate reservations list` prints them
+        #[arg(value_name = "ID", conflicts_with_all = ["contains", "key", "address", "lasts"])]
+        #[arg(required_unless_present_any = ["contains", "key", "address", "lasts"])]
+        ids: Vec<String>,
+        /// All that hold of a counter whose label has this
+        #[arg(long, value_name = "TEXT")]
+        contains: Option<String>,
+        #[command(flatten)]
+        which: Which,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// What reservations have in common.
+#[derive(Debug, Args)]
+struct Which {
+    /// Only those that hold hits of this counter
+    #[arg(long, value_name = "KEY", value_parser = super::counters::key)]
+    key: Option<String>,
+    /// Only those that callers without credentials made from this IP address, by way of this node
+    #[arg(long, value_name = "IP", value_parser = address)]
+    address: Option<IpAddr>,
+    /// Only those that last at least so much longer, such as 10m
+    #[arg(long, value_name = "TIME", value_parser = lasts)]
+    lasts: Option<Duration>,
+}
+
+/// Also takes the network of an IPv6 address, as a list shows it: `2001:db8::/64`.
+fn address(text: &str) -> Result<IpAddr, AddrParseError> {
+    text.strip_suffix("/64").unwrap_or(text).parse()
+}
+
+fn lasts(text: &str) -> Result<Duration, String> {
+    length::within(text, Duration::from_secs(1)..=Duration::from_secs(3_600))
+}
+
+impl Which {
+    fn key(&self) -> &str {
+        self.key.as_deref().unwrap_or_default()
+    }
+
+    fn address(&self) -> String {
+        self.address.map(|address| address.to_string()).unwrap_or_default()
+    }
+
+    fn lasts(&self) -> u64 {
+        self.lasts.map_or(0, |lasts| lasts.as_secs())
+    }
+}
+
+impl ReservationsArgs {
+    /// Does what the command line says.
+    pub(super) fn run(&self) -> Ended {
+        match &self.command {
+            ReservationsCommand::List { text, which, limit, after, watch } => {
+                let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
+                let lasts = which.lasts.map(|_| which.lasts().to_string()).unwrap_or_default();
+                let target = format!(
+                    "/v1/reservations?contains={}&key={}&address={}&lasts_seconds={lasts}\
+                     &limit={limit}&after={}",
+                    part(text),
+                    which.key(),
+                    encode(&which.address()),
+                    part(after)
+                );
+                let names = |page: &Reservations| ids(&page.reservations);
+                self.reach.show(*watch, &target, names, list)?;
+            }
+            ReservationsCommand::Release { ids, contains, which, consent } => {
+                self.release(ids, contains.as_deref().unwrap_or_default(), which, *consent)?;
+            }
+        }
+        Ok(Exit::Done)
+    }
+
+    fn release(
+        &self,
+        named: &[String],
+        contains: &str,
+        which: &Which,
+        consent: Consent,
+    ) -> Result<(), Failure> {
+        let (change, word) = match named {
+            [] => ("frees what all these reservations hold".to_owned(), "release"),
+            [id] => (format!("frees what the reservation {id} holds"), id.as_str()),
+            ids => (format!("frees what {} reservations hold", ids.len()), "release"),
+        };
+        let again = match named {
+            [] => format!("tollgate reservations release{}", flags(contains, which)),
+            ids => format!("tollgate reservations release {}", clean(&ids.join(" "))),
+        };
+        let dry_run = consent.step(&change, word, &again)? == Step::Show;
+        let body = json!({
+            "ids": named,
+            "contains": contains,
+            "key": which.key(),
+            "address": which.address(),
+            "lasts_seconds": which.lasts(),
+        });
+        let target = format!("/v1/reservations/release?dry_run={dry_run}");
+        let names = |all: &ReservationsReleased| ids(&all.released);
+        self.reach.print(&self.release_all(&target, &body.to_string())?, names, released)
+    }
+
+    /// Asks until nothing is left that fits: in one call, a node releases a part.
+    fn release_all(&self, target: &str, body: &str) -> Result<Answered, Failure> {
+        let mut node = self.reach.node()?;
+        let first = node.ask(Method::POST, target, body)?;
+        let mut all = match first.read::<ReservationsReleased>() {
+            Ok(all) if all.more && !all.dry_run => all,
+            // Whether this version can read it is for the output to say.
+            _ => return Ok(first),
+        };
+        for _ in 1..CALLS_MAX {
+            let part: ReservationsReleased = node.ask(Method::POST, target, body)?.read()?;
+            all.more = part.more;
+            let is_last = !part.more || part.released.is_empty();
+            all.released.extend(part.released);
+            if is_last {
+                break;
+            }
+        }
+        Answered::of(&all)
+    }
+}
+
+/// The flags that say the same again.
+fn flags(contains: &str, which: &Which) -> String {
+    let lasts = which.lasts.map(|_| format!("{}s", which.lasts())).unwrap_or_default();
+    let all = [
+        ("contains", contains.to_owned()),
+        ("key", which.key().to_owned()),
+        ("address", which.address()),
+        ("lasts", lasts),
+    ];
+    let given = all.iter().filter(|(_, value)| !value.is_empty());
+    given.map(|(name, value)| format!(" --{name} {}", clean(&quoted(value)))).collect()
+}
+
+/// A value as a shell takes it: labels have spaces.
+fn quoted(value: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.:/=@".contains(letter);
+    match value.chars().all(is_plain) {
+        true => value.to_owned(),
+        false => format!("'{}'", value.replace('\'', r"'\''")),
+    }
+}
+
+fn ids(rows: &[ReservationRow]) -> Vec<String> {
+    rows.iter().map(|row| row.id.clone()).collect()
+}
+
+fn list(page: &Reservations, style: &Style) -> String {
+    let mut text = table(&page.reservations).text(style, "no open reservation fits");
+    if let Some(next) = &page.next {
+        text.push_str(&format!("there are more: go on with --after {}\n", clean(next)));
+    }
+    text
+}
+
+/// A line for each counter that a reservation holds of.
+pub(super) fn table(rows: &[ReservationRow]) -> Table {
+    let mut table = Table::new(&["=ID", "HOLDS OF", "+KEY", ">HITS", ">ENDS", "ADDRESS"]);
+    for row in rows {
+        let of = row.holds.iter().map(|hold| (Some(&hold.label), Some(&hold.key), hold.hits));
+        // One whose request met no limit holds nothing, and is there.
+        let nothing = row.holds.is_empty().then_some((None, None, 0));
+        for (label, key, hits) in of.chain(nothing) {
+            table.row([
+                Cell::from(row.id.clone()),
+                cell(label).into(),
+                cell(key).into(),
+                hits.to_string().into(),
+                format!("in {}", span(row.ends_after_seconds)).into(),
+                cell(row.address.clone()).into(),
+            ]);
+        }
+    }
+    table
+}
+
+fn released(all: &ReservationsReleased, style: &Style) -> String {
+    let what = if all.dry_run { "would be free (--yes does it):" } else { "free again:" };
+    let mut text = format!("{what}\n{}", table(&all.released).text(style, "nothing: none fits"));
+    if all.more {
+        let next = if all.dry_run { "they would be free, too" } else { "run it again" };
+        text.push_str(&format!("there are more: {next}\n"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::view::HoldRow;
+
+    use super::*;
+
+    fn row(holds: Vec<HoldRow>) -> ReservationRow {
+        ReservationRow { id: "ab".into(), ends_after_seconds: 60.0, address: None, holds }
+    }
+
+    #[test]
+    fn each_hold_has_its_own_line() {
+        let hold = |label: &str| HoldRow { key: "k".into(), label: label.into(), hits: 7 };
+        let rows = vec![row(vec![hold("d a=b"), hold("d a=c")]), row(Vec::new())];
+        let text = list(&Reservations { reservations: rows, next: None }, &Style::default());
+        assert_eq!(text.lines().count(), 4, "{text}");
+        assert!(text.contains("d a=b") && text.contains("d a=c"), "{text}");
+    }
+
+    #[test]
+    fn a_suggested_command_repeats_the_filter() {
+        let lasts = Some(Duration::from_secs(90));
+        let which = Which { key: None, address: Some([192, 0, 2, 7].into()), lasts };
+        assert_eq!(flags("alice", &which), " --contains alice --address 192.0.2.7 --lasts 90s");
+        let which = Which { key: None, address: None, lasts: None };
+        assert_eq!(flags("d user=ann", &which), " --contains 'd user=ann'");
+        assert_eq!(flags("o'neil", &which), r" --contains 'o'\''neil'");
+    }
+
+    #[test]
+    fn a_listed_address_can_be_a_filter() {
+        assert_eq!(address("192.0.2.7"), "192.0.2.7".parse::<IpAddr>());
+        assert_eq!(address("2001:db8::/64"), "2001:db8::".parse::<IpAddr>());
+        assert!(address("2001:db8::/48").is_err());
+    }
+}

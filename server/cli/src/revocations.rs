@@ -1,0 +1,184 @@
+//! `tollgate revocations`: tokens of others that do not count any more.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tollgate_api::query::encode;
+use tollgate_api::view::{RevocationChanged, Revocations};
+
+use super::consent::{Consent, Step};
+use super::exit::Exit;
+use super::failure::Ended;
+use super::length;
+use super::output::{Cell, Style, Table, cell, clean};
+use super::reach::Reach;
+
+const AFTER_HELP: &str = "\
+Examples:
+  tollgate revocations create --issuer https://idp.example.com --token JTI
+  tollgate revocations list
+  tollgate revocations remove ID --yes";
+
+const CREATE_HELP: &str = "\
+Examples:
+  tollgate revocations create --issuer https://idp.example.com --token JTI
+        one token, by its `jti`; with `--expires 1d` it is forgotten after a day
+  tollgate revocations create --issuer https://idp.example.com --user ann
+        all that ann was given until now; those that she is given later count";
+
+const LIST_HELP: &str = "\
+Examples:
+  tollgate revocations list --user ann";
+
+const REMOVE_HELP: &str = "\
+Examples:
+  tollgate revocations remove ID --dry-run  which tokens would count again?
+  tollgate revocations remove ID --yes";
+
+/// Arguments of `tollgate revocations`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct RevocationsArgs {
+    #[command(subcommand)]
+    command: RevocationsCommand,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+#[derive(Debug, Subcommand)]
+enum RevocationsCommand {
+    /// Take tokens back: one, or all of a user until now
+    #[command(after_help = CREATE_HELP)]
+    Create {
+        #[command(flatten)]
+        tokens: Tokens,
+        /// Only those that were issued before this moment, in seconds since 1970; without it, until now
+        #[arg(long, value_name = "SECONDS", requires = "user")]
+        issued_before: Option<u64>,
+        /// When there is no such token left, such as 1d: then it is forgotten
+        #[arg(long, value_name = "TIME", value_parser = life)]
+        expires: Option<Duration>,
+        /// Only print what would be taken back
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// List what was taken back
+    #[command(after_help = LIST_HELP)]
+    List {
+        /// Only of this issuer
+        #[arg(long, default_value = "")]
+        issuer: String,
+        /// Only of this `sub`
+        #[arg(long, default_value = "")]
+        user: String,
+        /// Rows at most
+        #[arg(short, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        n: u32,
+    },
+    /// Let tokens count again
+    #[command(after_help = REMOVE_HELP)]
+    Remove {
+        /// Its ID, as `tollgate revocations list` prints it
+        id: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// Which tokens.
+#[derive(Debug, Args)]
+struct Tokens {
+    /// Whose they are: their `iss`
+    #[arg(long)]
+    issuer: String,
+    /// One token, by its `jti`
+    #[arg(long, value_name = "JTI", required_unless_present = "user", conflicts_with = "user")]
+    token: Option<String>,
+    /// All tokens of this `sub`
+    #[arg(long, value_name = "SUB")]
+    user: Option<String>,
+}
+
+fn life(text: &str) -> Result<Duration, String> {
+    length::within(text, Duration::from_secs(1)..=Duration::from_secs(10 * 365 * 24 * 60 * 60))
+}
+
+impl RevocationsArgs {
+    /// Does what the command line says.
+    pub(super) fn run(&self) -> Ended {
+        let reach = &self.reach;
+        match &self.command {
+            RevocationsCommand::Create { tokens, issued_before, expires, dry_run } => {
+                let body = json!({
+                    "issuer": tokens.issuer,
+                    "token": tokens.token.as_deref().unwrap_or_default(),
+                    "user": tokens.user.as_deref().unwrap_or_default(),
+                    "issued_before": issued_before,
+                    "expires_seconds": expires.map_or(0, |life| life.as_secs()),
+                });
+                let target = format!("/v1/revocations?dry_run={dry_run}");
+                let text = |changed: &RevocationChanged, _: &Style| {
+                    told(changed, "taken back", "would be taken back")
+                };
+                reach.print(&reach.post(&target, &body.to_string())?, names, text)?;
+            }
+            RevocationsCommand::List { issuer, user, n } => {
+                let (issuer, user) = (encode(issuer), encode(user));
+                let target = format!("/v1/revocations?issuer={issuer}&user={user}&limit={n}");
+                let names =
+                    |all: &Revocations| all.revocations.iter().map(|row| row.id.clone()).collect();
+                reach.print(&reach.get(&target)?, names, list)?;
+            }
+            RevocationsCommand::Remove { id, consent } => {
+                let change = format!("lets the tokens of {id} count again");
+                let again = format!("tollgate revocations remove {}", clean(id));
+                let dry_run = consent.step(&change, id, &again)? == Step::Show;
+                let target = format!("/v1/revocations/{}?dry_run={dry_run}", encode(id));
+                let text = |changed: &RevocationChanged, _: &Style| {
+                    told(changed, "counts again", "would count again")
+                };
+                reach.print(&reach.delete(&target)?, names, text)?;
+            }
+        }
+        Ok(Exit::Done)
+    }
+}
+
+fn names(changed: &RevocationChanged) -> Vec<String> {
+    vec![changed.revocation.id.clone()]
+}
+
+fn told(changed: &RevocationChanged, done: &str, would: &str) -> String {
+    let RevocationChanged { revocation: row, dry_run } = changed;
+    let what = if *dry_run { would } else { done };
+    let which = match (&row.token, &row.user) {
+        (Some(token), _) => format!("token {token}"),
+        (None, user) => {
+            let before = row.issued_before.as_deref().unwrap_or_default();
+            format!("tokens of {} issued before {before}", cell(user.clone()))
+        }
+    };
+    format!("{what}: {}\n", clean(&format!("{which}, {} ({})", row.issuer, row.id)))
+}
+
+fn list(all: &Revocations, style: &Style) -> String {
+    let mut table =
+        Table::new(&["=ID", "ISSUER", "TOKEN", "USER", "ISSUED BEFORE", "+CREATED", "FORGOTTEN"]);
+    for row in &all.revocations {
+        table.row([
+            Cell::from(row.id.clone()),
+            row.issuer.clone().into(),
+            cell(row.token.clone()).into(),
+            cell(row.user.clone()).into(),
+            cell(row.issued_before.clone()).into(),
+            row.created_at.clone().into(),
+            row.ends_at.clone().unwrap_or_else(|| "never".to_owned()).into(),
+        ]);
+    }
+    let mut text = table.text(style, "nothing was taken back here");
+    if all.is_cut {
+        text.push_str("there are more: ask for one issuer or user\n");
+    }
+    text
+}

@@ -1,0 +1,74 @@
+//! `tollgate usage`: what somebody has spent, and what is left.
+
+use clap::Args;
+use tollgate_api::query::encode;
+use tollgate_api::view::Usage;
+
+use super::exit::Exit;
+use super::failure::Ended;
+use super::output::{Cell, Style, Table, Tone, cell, clean, span};
+use super::reach::{Reach, Watch};
+
+const AFTER_HELP: &str = "\
+Examples:
+  tollgate usage --client acme              every limit that counts acme
+  tollgate usage --user ann --watch
+  tollgate usage                            everybody whom a limit counts by itself
+  tollgate usage --client acme --tier pro   as it would be in another tier";
+
+/// Arguments of `tollgate usage`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct UsageArgs {
+    /// The application or customer; without it and without a user, everybody
+    #[arg(long, conflicts_with = "user")]
+    client: Option<String>,
+    /// The user
+    #[arg(long)]
+    user: Option<String>,
+    /// With the numbers of this tier; without it, of that of the newest API key
+    #[arg(long, default_value = "")]
+    tier: String,
+    #[command(flatten)]
+    watch: Watch,
+    #[command(flatten)]
+    reach: Reach,
+}
+
+impl UsageArgs {
+    /// Does what the command line says.
+    pub(super) fn run(&self) -> Ended {
+        let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
+        let target = format!(
+            "/v1/usage?client={}&user={}&tier={}",
+            part(&self.client),
+            part(&self.user),
+            encode(&self.tier)
+        );
+        let names = |usage: &Usage| usage.limits.iter().map(|row| row.limit.clone()).collect();
+        self.reach.show(self.watch, &target, names, text)?;
+        Ok(Exit::Done)
+    }
+}
+
+fn text(usage: &Usage, style: &Style) -> String {
+    let who = usage.client.as_ref().or(usage.user.as_ref());
+    let who = who.map_or("everybody", String::as_str);
+    let tier = usage.tier.as_ref().map_or(String::new(), |tier| format!(", tier {tier}"));
+    let mut table = Table::new(&["LIMIT", "OF", ">NUMBER", ">PER", ">HITS", ">LEFT", ">RESET"]);
+    for row in &usage.limits {
+        let over = (row.remaining == 0).then_some(Tone::Bad);
+        table.row([
+            Cell::from(row.limit.clone()),
+            row.of.clone().into(),
+            row.number.to_string().into(),
+            span(row.window_seconds).into(),
+            row.hits.to_string().into(),
+            Cell::toned(cell(Some(row.remaining)), over),
+            span(row.reset_after_seconds).into(),
+        ]);
+    }
+    let table =
+        table.text(style, "no limit counts it: one that has `client` or `user` in its `by`");
+    format!("{}\n{table}", clean(&format!("{who}{tier}")))
+}

@@ -1,0 +1,104 @@
+//! A file's text, read with a bound.
+//!
+//! The bound holds whatever the file system says about the length: the file may be a pipe, or grow
+//! while it is read. What a node reads again and again must be a regular file: a pipe gives its
+//! text once, and opening one waits for whoever writes to it.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use tollgate_runtime::files::open_regular;
+
+use super::{FILE_BYTES_MAX, encoding};
+use crate::report::Issue;
+
+/// The text of the file at `path`, which may be a pipe.
+///
+/// # Errors
+/// The file cannot be read, is larger than [`FILE_BYTES_MAX`], or is no text.
+pub(crate) fn read(path: &Path) -> Result<String, Issue> {
+    read_from(path, File::open(path))
+}
+
+/// As [`read`], for what is read again later.
+///
+/// # Errors
+/// As for [`read`], and what is no regular file is refused without opening it.
+pub(crate) fn read_regular(path: &Path) -> Result<String, Issue> {
+    read_from(path, open_regular(path))
+}
+
+fn read_from(path: &Path, opened: io::Result<File>) -> Result<String, Issue> {
+    let source = path.display().to_string();
+    let bytes = read_bytes(opened).map_err(|message| Issue::with_file(&source, message))?;
+    encoding::decode(&source, bytes)
+}
+
+fn read_bytes(opened: io::Result<File>) -> Result<Vec<u8>, String> {
+    let unreadable = |error| format!("cannot be read: {error}");
+    let file = opened.map_err(unreadable)?;
+    if file.metadata().map_err(unreadable)?.is_dir() {
+        return Err("is a folder, not a file".to_owned());
+    }
+    let mut bytes = Vec::new();
+    let bound = FILE_BYTES_MAX as u64 + 1;
+    file.take(bound).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(format!("is larger than {} MiB", FILE_BYTES_MAX >> 20));
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn message_for(bytes: &[u8]) -> String {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.yaml");
+        fs::write(&path, bytes).unwrap();
+        let issue = read(&path).unwrap_err();
+        assert_eq!(*issue.source, *path.display().to_string());
+        format!("{}:{} {}", issue.line, issue.column, issue.message)
+    }
+
+    #[test]
+    fn a_file_that_is_too_large_is_refused() {
+        let fits = vec![b' '; FILE_BYTES_MAX];
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.yaml");
+        fs::write(&path, &fits).unwrap();
+        assert_eq!(read(&path).unwrap().len(), FILE_BYTES_MAX);
+        assert_eq!(message_for(&[fits, vec![b' ']].concat()), "0:0 is larger than 4 MiB");
+    }
+
+    #[test]
+    fn a_pipe_is_refused_without_waiting_for_its_writer_where_it_would_be_read_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("pipe");
+        let made = std::process::Command::new("mkfifo").arg(&path).status().unwrap();
+        assert!(made.success());
+        let error = read_regular(&path).unwrap_err().to_string();
+        assert!(error.contains("a node reads its file again, so it cannot be a pipe"), "{error}");
+        assert!(read_regular(Path::new("/dev/null")).is_err());
+        let writer = std::thread::spawn({
+            let path = path.clone();
+            move || fs::write(path, "domain: d")
+        });
+        assert_eq!(read(&path).unwrap(), "domain: d");
+        writer.join().unwrap().unwrap();
+    }
+
+    #[test]
+    fn a_folder_and_a_missing_file_are_said_to_be_so() {
+        let folder = tempfile::tempdir().unwrap();
+        for read in [read, read_regular] {
+            assert_eq!(read(folder.path()).unwrap_err().message, "is a folder, not a file");
+        }
+        let missing = read(&folder.path().join("none")).unwrap_err();
+        assert!(missing.message.starts_with("cannot be read: "), "{}", missing.message);
+    }
+}

@@ -1,0 +1,168 @@
+//! How tokens stand in their file, and revocations in the one beside it. Both are JSON.
+//!
+//! They are two because an earlier version refuses a file of tokens with anything new in it, and would drop what it
+//! does not know.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tollgate_api::role::{Permission, Role};
+use tollgate_api::tokens::is_name;
+use tollgate_auth::minted::is_id;
+
+use super::token::Digest;
+use super::token_set::{TOKEN_SET_MAX, TokenSet};
+use super::tokens::Record;
+
+/// What this version writes.
+const VERSION: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Tokens {
+    version: u32,
+    tokens: Vec<Token>,
+}
+
+/// Times are whole seconds since the UNIX epoch.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Token {
+    id: String,
+    name: String,
+    role: Option<Role>,
+    permissions: Vec<Permission>,
+    secret_sha256: String,
+    created: u64,
+    expires: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Revocations {
+    version: u32,
+    /// By the tokens' IDs, when each would have ended.
+    revoked: BTreeMap<String, Option<u64>>,
+}
+
+/// The text of the file of tokens.
+pub(super) fn tokens(known: &TokenSet) -> serde_json::Result<Vec<u8>> {
+    let tokens = known.tokens.values().map(Token::of).collect();
+    serde_json::to_vec_pretty(&Tokens { version: VERSION, tokens })
+}
+
+/// The text of the file of revocations.
+pub(super) fn revoked(known: &TokenSet) -> serde_json::Result<Vec<u8>> {
+    let revoked = known.revoked.iter().map(|(id, end)| (id.to_string(), *end)).collect();
+    serde_json::to_vec_pretty(&Revocations { version: VERSION, revoked })
+}
+
+/// Reads a file of tokens.
+///
+/// # Errors
+/// What no node wrote there.
+pub(super) fn read_tokens(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Record>, String> {
+    let Tokens { version, tokens } = parse(bytes)?;
+    check_version(version)?;
+    check_count(tokens.len())?;
+    let mut records = BTreeMap::new();
+    for record in tokens.into_iter().map(Token::read) {
+        let record = record?;
+        if let Some(twice) = records.insert(Arc::clone(&record.id), record) {
+            return Err(format!("has the token {} twice", twice.id));
+        }
+    }
+    Ok(records)
+}
+
+/// Reads a file of revocations.
+///
+/// # Errors
+/// As of [`read_tokens`].
+pub(super) fn read_revoked(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Option<u64>>, String> {
+    let Revocations { version, revoked } = parse(bytes)?;
+    check_version(version)?;
+    check_count(revoked.len())?;
+    match revoked.keys().all(|id| is_id(id)) {
+        true => Ok(revoked.into_iter().map(|(id, end)| (Arc::from(id), end)).collect()),
+        false => Err("names a token by something else than ten letters or digits".to_owned()),
+    }
+}
+
+fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, String> {
+    serde_json::from_slice(bytes).map_err(|error| format!("is not what a node writes: {error}"))
+}
+
+fn check_version(version: u32) -> Result<(), String> {
+    match version {
+        VERSION => Ok(()),
+        _ => Err(format!("has version {version}, this node knows {VERSION}")),
+    }
+}
+
+/// Several members may have filled it at once.
+fn check_count(count: usize) -> Result<(), String> {
+    let most = 2 * TOKEN_SET_MAX;
+    match count {
+        _ if count <= most => Ok(()),
+        _ => Err(format!("has {count} tokens, at most {most} are read")),
+    }
+}
+
+impl Token {
+    fn of(record: &Record) -> Self {
+        Self {
+            id: record.id.to_string(),
+            name: record.name.to_string(),
+            role: record.role,
+            permissions: record.permissions.iter().collect(),
+            secret_sha256: record.digest.hex(),
+            created: record.created,
+            expires: record.expires,
+        }
+    }
+
+    fn read(self) -> Result<Record, String> {
+        if !is_id(&self.id) {
+            return Err("`id` must be ten letters or digits".to_owned());
+        }
+        if !is_name(&self.name) {
+            return Err(format!("the token {} has a wrong `name`", self.id));
+        }
+        let digest = Digest::parse_hex(&self.secret_sha256)
+            .ok_or_else(|| format!("the token {} has a wrong `secret_sha256`", self.id))?;
+        Ok(Record {
+            id: Arc::from(self.id),
+            name: Arc::from(self.name),
+            role: self.role,
+            permissions: self.permissions.into_iter().collect(),
+            digest,
+            created: self.created,
+            expires: self.expires,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            prop_assert!(read_tokens(&bytes).is_err() && read_revoked(&bytes).is_err());
+        }
+    }
+
+    #[test]
+    fn revocations_name_tokens_and_nothing_else() {
+        let read = |id: &str| {
+            read_revoked(format!("{{\"version\": 1, \"revoked\": {{\"{id}\": null}}}}").as_bytes())
+        };
+        assert!(read("0123456789").is_ok());
+        assert!(read("../../etc").unwrap_err().contains("ten letters or digits"));
+    }
+}

@@ -1,0 +1,156 @@
+//! A token's text: `tollgate_ID_SECRETCHECK`, as all credentials that are made here ([`minted`]).
+//!
+//! Of the secret only its SHA-256 is kept: 256 random bits need no slow hash.
+
+use std::fmt;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::digest;
+use tollgate_auth::minted::{self, Minted, REST_BYTES};
+
+const PREFIX: &str = "tollgate";
+
+/// Bytes of a token's text.
+pub(super) const TOKEN_BYTES: usize = PREFIX.len() + 1 + REST_BYTES;
+
+/// A token as its owner has it.
+///
+/// Its text is secret: nothing shows it but `Token::reveal`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Token {
+    text: String,
+    id: String,
+}
+
+/// The SHA-256 of a secret, which compares in constant time.
+#[derive(Clone, Copy)]
+pub(super) struct Digest([u8; digest::SHA256_OUTPUT_LEN]);
+
+impl Token {
+    /// A new one of random bits.
+    ///
+    /// # Errors
+    /// If the system has none.
+    pub(super) fn generate() -> Result<Self, getrandom::Error> {
+        let id = minted::new_id()?;
+        Ok(Self { text: minted::mint_of(PREFIX, &id)?, id })
+    }
+
+    /// The token that `text` is.
+    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+        let text = str::from_utf8(text).ok().filter(|text| text.len() == TOKEN_BYTES)?;
+        let Minted { prefix, id, .. } = Minted::read(text)?;
+        (prefix == PREFIX).then(|| Self { text: text.to_owned(), id: id.to_owned() })
+    }
+
+    /// Its public part.
+    pub(super) fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// What is kept of its secret.
+    pub(super) fn digest(&self) -> Digest {
+        Minted::read(&self.text).map_or(Digest::NONE, |minted| Digest::of(minted.secret.as_bytes()))
+    }
+
+    /// Its text, for the one answer that shows it.
+    pub fn reveal(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Token({}, its secret hidden)", self.id())
+    }
+}
+
+impl Digest {
+    /// What no secret has: to be compared with where there is no token, which takes as long.
+    pub(super) const NONE: Self = Self([0; digest::SHA256_OUTPUT_LEN]);
+
+    fn of(secret: &[u8]) -> Self {
+        let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
+        bytes.copy_from_slice(digest::digest(&digest::SHA256, secret).as_ref());
+        Self(bytes)
+    }
+
+    /// Whether both are of one secret.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        verify_slices_are_equal(&self.0, &other.0).is_ok()
+    }
+
+    /// As it is kept by others.
+    pub(super) const fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// What [`Digest::bytes`] gave.
+    pub(super) fn of_bytes(bytes: &[u8]) -> Option<Self> {
+        bytes.try_into().ok().map(Self)
+    }
+
+    /// As hexadecimal digits.
+    pub(super) fn hex(&self) -> String {
+        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// What [`Digest::hex`] wrote.
+    pub(super) fn parse_hex(text: &str) -> Option<Self> {
+        let digits = text.as_bytes();
+        if digits.len() != 2 * digest::SHA256_OUTPUT_LEN {
+            return None;
+        }
+        let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
+        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
+            let digit = |at: usize| char::from(pair[at]).to_digit(16);
+            *byte = u8::try_from(digit(0)? * 16 + digit(1)?).ok()?;
+        }
+        Some(Self(bytes))
+    }
+}
+
+impl fmt::Debug for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Digest(hidden)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_read_back_and_shows_its_secret_nowhere() {
+        let token = Token::generate().unwrap();
+        let text = token.reveal().to_owned();
+        assert_eq!(text.len(), TOKEN_BYTES);
+        assert_eq!(Token::parse(text.as_bytes()).as_ref(), Some(&token));
+        let secret = Minted::read(&text).unwrap().secret;
+        let digest = token.digest();
+        for shown in [format!("{token:?}"), format!("{digest:?}"), format!("{token:#?}")] {
+            assert!(!shown.contains(secret) && !shown.contains(&digest.hex()), "{shown}");
+        }
+        assert_ne!(Token::generate().unwrap(), token);
+    }
+
+    #[test]
+    fn what_was_made_for_somebody_else_is_no_token() {
+        for prefix in ["tollgatE", "tg", "tollgate_x"] {
+            assert_eq!(Token::parse(minted::mint(prefix).unwrap().as_bytes()), None, "{prefix}");
+        }
+    }
+
+    #[test]
+    fn a_digest_is_of_one_secret_only_and_survives_its_text() {
+        let [one, other] = [(), ()].map(|()| Token::generate().unwrap().digest());
+        assert!(one.is(&one) && !one.is(&other) && !one.is(&Digest::NONE));
+        assert!(Digest::parse_hex(&one.hex()).unwrap().is(&one));
+        for wrong in ["", "0", &"g".repeat(64), &"0".repeat(63), &"0".repeat(65)] {
+            assert!(Digest::parse_hex(wrong).is_none(), "{wrong}");
+        }
+        // FIPS 180-2, appendix B.1.
+        let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(Digest::of(b"abc").hex(), expected);
+    }
+}

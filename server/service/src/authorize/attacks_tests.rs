@@ -1,0 +1,268 @@
+//! Requests that try to be read in another way than they will be served, as Envoy tells of them.
+
+use std::path::Path;
+
+use futures_util::FutureExt as _;
+use tollgate_config::Config;
+use tollgate_core::time::Wall;
+use tollgate_proto::authorization::{
+    AttributeContext, CheckRequest, HeaderMap, HeaderValue, HttpAttributes, attribute_context,
+};
+
+use super::{
+    Answered, Authorization, DecisionId, Sources, asked_by_envoy, authorization, response,
+};
+
+/// The key is that of RFC 7515 A.3.
+const CONFIG: &str = r#"
+providers:
+  corp:
+    jwt:
+      issuer: https://idp.example
+      audiences: [api]
+      keys:
+        inline: '{"keys": [{"kty": "EC", "crv": "P-256",
+          "x": "f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU",
+          "y": "x_FEzRu9m36HLN_tue659LNpXW6pCyStikYjKIWI5a0"}]}'
+      from: [{header: authorization, scheme: Bearer}, {header: x-api-key}, {cookie: sid}]
+  mesh: {certificate: {trust: ["spiffe://prod/"], from: xfcc, proxies: ["spiffe://prod/gateway"]}}
+requirements:
+  somebody: {any: [corp], allow_missing: true}
+routes:
+  - {id: open, match: {path: /open}, require: none}
+  - {id: shut, match: {path: /shut}, require: deny}
+  - {id: read, match: {path: /read, methods: [GET]}, require: none}
+  - {id: own, match: {path: /own}, require: corp}
+  - {id: optional, match: {path: /optional}, require: somebody}
+  - {id: mesh, match: {path: /mesh}, require: mesh}
+"#;
+
+/// A line of a head.
+type Line<'a> = (&'a str, &'a [u8]);
+
+/// What an Envoy tells of a request, in either of its two forms.
+fn message(method: &str, target: &str, lines: &[Line<'_>], is_raw: bool) -> CheckRequest {
+    let mut http = HttpAttributes {
+        method: method.to_owned(),
+        path: target.to_owned(),
+        host: "api.shop".to_owned(),
+        ..HttpAttributes::default()
+    };
+    if is_raw {
+        let line = |(name, value): &Line<'_>| HeaderValue {
+            key: (*name).to_owned(),
+            raw_value: value.to_vec(),
+            ..HeaderValue::default()
+        };
+        http.header_map = Some(HeaderMap { headers: lines.iter().map(line).collect() });
+    } else {
+        for (name, value) in lines {
+            // What is no text becomes one, and lines of one name are put together.
+            let value = String::from_utf8_lossy(value).replace('\u{fffd}', "!");
+            let known = http.headers.entry((*name).to_owned()).or_default();
+            *known = if known.is_empty() { value } else { format!("{known},{value}") };
+        }
+    }
+    let request = attribute_context::Request { time: None, http: Some(http) };
+    let source = attribute_context::Peer {
+        principal: "spiffe://prod/gateway".to_owned(),
+        ..attribute_context::Peer::default()
+    };
+    let attributes = AttributeContext {
+        request: Some(request),
+        source: Some(source),
+        ..AttributeContext::default()
+    };
+    CheckRequest { attributes: Some(attributes) }
+}
+
+struct World(Authorization);
+
+impl World {
+    fn new() -> Self {
+        let config = Config::parse("t.yaml", CONFIG, Path::new("")).unwrap();
+        Self(authorization(&config.authorization, &Sources::none()))
+    }
+
+    /// The status that a client is told; 200 if its request goes on.
+    fn status(&self, message: &CheckRequest) -> u16 {
+        let asked = asked_by_envoy(message).unwrap();
+        let verdict = self.0.authorizer.judge(&asked, Wall::default()).now_or_never().unwrap();
+        let told = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
+        let answered = Answered { verdict, headers: Vec::new(), id: DecisionId(1) };
+        let answer = response(&asked, answered);
+        assert_eq!(answer.status.unwrap().code == 0, told == 200);
+        told
+    }
+
+    /// The same in both forms, which must not differ.
+    fn told(&self, method: &str, target: &str, lines: &[Line<'_>]) -> u16 {
+        let [map, raw] =
+            [false, true].map(|is_raw| self.status(&message(method, target, lines, is_raw)));
+        assert_eq!(map, raw, "{method} {target} {lines:?}");
+        map
+    }
+}
+
+/// E4.
+#[test]
+fn two_credentials_are_refused_in_either_form() {
+    let world = World::new();
+    for lines in [
+        &[("authorization", &b"Bearer a"[..]), ("authorization", b"Bearer b")][..],
+        &[("authorization", b"Basic a"), ("authorization", b"Bearer b")],
+        &[("authorization", b"Bearer a,Bearer b")],
+        &[("authorization", b"Bearer a"), ("x-api-key", b"b")],
+        &[("x-api-key", b"a"), ("x-api-key", b"b")],
+        &[("cookie", b"sid=a"), ("cookie", b"sid=b")],
+        &[("cookie", b"sid=a; sid=b")],
+    ] {
+        for target in ["/own", "/optional"] {
+            assert_eq!(world.told("GET", target, lines), 400, "{target} {lines:?}");
+        }
+    }
+    assert_eq!(world.told("GET", "/optional", &[("x-api-key", b"a")]), 401);
+    assert_eq!(world.told("GET", "/optional", &[("cookie", b"a=1"), ("cookie", b"b=2")]), 200);
+}
+
+/// E6, E13: whoever is asked about decides by what the proxy serves.
+#[test]
+fn no_header_says_what_the_request_is() {
+    let world = World::new();
+    for (name, value) in [
+        ("x-envoy-original-path", &b"/open"[..]),
+        ("x-envoy-original-host", b"open.shop"),
+        ("x-envoy-original-method", b"GET"),
+        ("x-original-url", b"/open"),
+        ("x-original-uri", b"/open"),
+        ("x-rewrite-url", b"/open"),
+        ("x-forwarded-uri", b"/open"),
+        ("x-forwarded-prefix", b"/open"),
+        ("x-forwarded-method", b"GET"),
+        ("x-http-method", b"GET"),
+        ("x-http-method-override", b"GET"),
+        ("x-method-override", b"GET"),
+        (":path", b"/open"),
+        (":method", b"GET"),
+    ] {
+        let lines = &[(name, value)];
+        assert_eq!(world.told("GET", "/shut", lines), 403, "{name}");
+        assert_eq!(world.told("DELETE", "/read", lines), 404, "{name}");
+        assert_eq!(world.told("get", "/read", lines), 404, "{name}");
+        assert_eq!(world.told("GET", "/read", lines), 200, "{name}");
+    }
+}
+
+/// E7, CVE-2023-27488.
+#[test]
+fn bytes_that_are_no_text_get_a_decision_in_every_header() {
+    let world = World::new();
+    for byte in 0x80..=0xff_u8 {
+        let [plain, bearer, cookie] =
+            [&b"a"[..], b"Bearer a", b"sid=a"].map(|before| [before, &[byte, b'b']].concat());
+        for (name, value) in [
+            ("authorization", &bearer),
+            ("x-api-key", &plain),
+            ("cookie", &cookie),
+            ("content-type", &plain),
+            ("user-agent", &plain),
+            ("x-forwarded-client-cert", &plain),
+            ("x-user-id", &plain),
+        ] {
+            for is_raw in [false, true] {
+                let status = |target| {
+                    world.status(&message("GET", target, &[(name, value.as_slice())], is_raw))
+                };
+                let is_shown = ["authorization", "x-api-key", "cookie"].contains(&name);
+                assert_eq!((status("/open"), status("/shut")), (200, 403), "{name} {byte:x}");
+                assert!(matches!(status("/own"), 400 | 401), "{name} {byte:x}");
+                assert_eq!(status("/optional") == 200, !is_shown, "{name} {byte:x}");
+                assert!(matches!(status("/mesh"), 400 | 401), "{name} {byte:x}");
+            }
+        }
+    }
+}
+
+/// E12: a policy on a body would decide by what the proxy happened to keep of it.
+#[test]
+fn a_body_changes_nothing() {
+    let world = World::new();
+    for partial in [&b"true"[..], b"false"] {
+        for (target, status) in [("/open", 200), ("/shut", 403), ("/own", 401)] {
+            let lines = &[("x-envoy-auth-partial-body", partial)];
+            let mut told = message("POST", target, lines, false);
+            let request = told.attributes.as_mut().unwrap().request.as_mut().unwrap();
+            let http = request.http.as_mut().unwrap();
+            (http.body, http.raw_body, http.size) = ("{".into(), vec![0xff; 10], 11);
+            assert_eq!(world.status(&told), status, "{target}");
+        }
+    }
+}
+
+/// E14: some of these have no path, for which Envoy itself had no answer.
+#[test]
+fn unusual_requests_get_a_decision() {
+    let world = World::new();
+    let upgrade = &[("upgrade", &b"websocket"[..]), ("connection", b"Upgrade")][..];
+    for (method, target, lines, status) in [
+        ("CONNECT", "", &[][..], 400),
+        ("CONNECT", "api.shop:443", &[], 400),
+        ("CONNECT", "/open", upgrade, 200),
+        ("CONNECT", "/shut", upgrade, 403),
+        ("OPTIONS", "*", &[], 404),
+        ("GET", "", &[], 400),
+        ("GET", "?", &[], 400),
+        ("GET", "http://api.shop/open", &[], 400),
+        ("GET", "/open", upgrade, 200),
+        ("GET", "/shut", upgrade, 403),
+        ("GET", "/own", upgrade, 401),
+        ("", "/open", &[], 200),
+        ("", "/read", &[], 404),
+    ] {
+        assert_eq!(world.told(method, target, lines), status, "{method} {target}");
+    }
+}
+
+/// E15: the gateway is known; what it says of its client still has to be a name.
+#[test]
+fn a_certificate_in_a_header_is_judged_by_its_name() {
+    let world = World::new();
+    for (value, status) in [
+        (&b"Hash=1;URI=spiffe://prod/billing"[..], 200),
+        (b"Hash=1;URI=spiffe://prod/billing\0.evil", 400),
+        (b"Hash=1;URI=spiffe://dev/billing", 401),
+        (b"Hash=1;Cert=\"-----BEGIN%20CERTIFICATE-----\"", 401),
+        (b"URI=spiffe://prod/a,Subject=\"open", 400),
+    ] {
+        let lines = &[("x-forwarded-client-cert", value)];
+        assert_eq!(world.told("GET", "/mesh", lines), status, "{}", value.escape_ascii());
+    }
+}
+
+/// E10.
+#[test]
+fn a_configuration_cannot_set_what_belongs_to_the_proxy() {
+    for name in [
+        ":path",
+        ":method",
+        "host",
+        "Host",
+        "content-length",
+        "transfer-encoding",
+        "connection",
+        "te",
+        "upgrade",
+        "x-envoy-original-path",
+        "x-forwarded-for",
+        "authorization",
+    ] {
+        for text in [
+            format!("authorization: {{headers: {{\"{name}\": identity.user}}}}\n{CONFIG}"),
+            format!("{CONFIG}  - {{id: x, require: none, headers: {{\"{name}\": claims.a}}}}\n"),
+        ] {
+            let refused = Config::parse("t.yaml", &text, Path::new("")).unwrap_err();
+            let [issue, ..] = refused.issues() else { panic!("no issue") };
+            assert!(issue.message.contains('`') && issue.line > 0, "{name}: {issue:?}");
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Paths in several encodings, as each proxy tells of them.
+
+use std::path::Path;
+
+use futures_util::FutureExt as _;
+use tollgate_config::Config;
+use tollgate_core::time::Wall;
+
+use super::*;
+
+const CONFIG: &str = "
+authorization: {tolerate: [encoded_slash, double_encoding, empty_segments]}
+routes:
+  - {id: sum, match: {path: /a+b}, require: none}
+  - {id: admin, match: {path: /admin/*}, require: none}
+  - {id: version, match: {path: '~/v%2B[0-9]+/.*'}, require: none}
+  - {id: files, match: {path: /files/*}, require: none, allow: \"!request.path.startsWith('/files/own+')\"}
+  - {id: all, require: none}
+";
+
+/// The route of a request that goes on, or why it does not.
+fn judged(authorizer: &Authorizer, asked: &Asked<'_>) -> Result<String, &'static str> {
+    let verdict = authorizer.judge(asked, Wall::default()).now_or_never().unwrap();
+    verdict.outcome.map(|_| verdict.route.unwrap().to_string()).map_err(|denied| denied.reason)
+}
+
+#[test]
+fn every_proxy_gets_the_same_answer_for_a_path() {
+    let config = Config::parse("t.yaml", CONFIG, Path::new("")).unwrap();
+    let authorization = authorization(&config.authorization, &Sources::none());
+    for (target, due) in [
+        ("/a+b", Ok("sum")),
+        ("/a%2Bb?x=/../y", Ok("sum")),
+        ("/%61%2bb/", Ok("sum")),
+        ("/a%20b", Ok("all")),
+        ("/%61dmin/x", Ok("admin")),
+        ("/admin%2Fx", Ok("all")),
+        ("/v+1/x", Ok("version")),
+        ("/v%2b1/x", Ok("version")),
+        ("/files/x%252Fy", Ok("files")),
+        ("/files//x", Ok("files")),
+        ("/files/own+", Err("policy")),
+        ("/files/own%2B/x", Err("policy")),
+        ("/files/own%252B", Err("policy")),
+        ("/files//own+", Err("policy")),
+        ("/%2561dmin", Err("other_route")),
+        ("//admin", Err("other_route")),
+        ("/x/%252e%252e/admin", Err("other_route")),
+        ("/x/../admin", Err("not_canonical")),
+    ] {
+        let due = due.map(str::to_owned);
+        let asked = Asked { method: "GET", host: "shop", target, ..Asked::default() };
+        assert_eq!(judged(&authorization.authorizer, &asked), due, "{target}");
+        let request = http::Request::builder().header("host", "shop");
+        let told = request.uri(format!("/auth/envoy{target}")).body(()).unwrap().into_parts().0;
+        let asked = Form::Envoy.asked(&told).unwrap();
+        assert_eq!(judged(&authorization.authorizer, &asked), due, "Envoy over HTTP: {target}");
+        let told = http::Request::builder()
+            .header("x-forwarded-method", "GET")
+            .header("x-forwarded-host", "shop")
+            .header("x-forwarded-uri", target);
+        let told = told.body(()).unwrap().into_parts().0;
+        let asked = Form::Forward.asked(&told).unwrap();
+        assert_eq!(judged(&authorization.authorizer, &asked), due, "forward-auth: {target}");
+    }
+}

@@ -1,0 +1,11 @@
+//! Decides requests: rate limits, authorization, and their gRPC and HTTP adapters.
+
+pub mod authorize;
+pub mod decide;
+pub mod edges;
+pub mod error;
+pub mod grpc;
+pub mod http;
+pub mod in_process;
+pub mod native;
+pub mod rollouts;

@@ -1,0 +1,382 @@
+//! Every figure that Tollgate shows, by name. `docs/metrics.md` explains them to operators. What the
+//! hot path counts lives in [`crate::statistics`]; the rest is counted here.
+
+mod authorization;
+mod connections;
+mod edge;
+mod process;
+pub mod ratelimit;
+mod traffic;
+
+use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use tollgate_core::limit::OnUnavailable;
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_proto::rls::RateLimitResponse;
+use tollgate_proto::rls::rate_limit_response::Code;
+
+pub use self::authorization::{Authorizations, count_unjudged, set_registry};
+pub use self::connections::{refused_peers, set_connections, set_connections_max};
+pub use self::edge::{
+    count_lost_lines, count_retries, count_undecided, edge_leg_requests, edge_requests,
+};
+pub use self::process::process;
+pub use self::traffic::{
+    RolloutGauges, ServerGauges, count_verdict, rollout_requests, set_attached,
+};
+use crate::statistics::{Statistics, Totals};
+
+/// Calls that panicked.
+pub const PANICS: &str = "tollgate_call_panics_total";
+const DECISIONS: &str = "tollgate_decisions_total";
+const ERRORS: &str = "tollgate_decision_errors_total";
+const UNAVAILABLE_ANSWERS: &str = "tollgate_unavailable_answers_total";
+/// Requests that pass only because the whole node is in shadow mode.
+pub(crate) const SHADOWED: &str = "tollgate_decisions_shadowed_total";
+/// Hits of limits.
+pub(crate) const LIMIT_HITS: &str = "tollgate_limit_hits_total";
+/// Operations whose limit got no figures of its own.
+pub(crate) const LIMITS_OVERFLOWN: &str = "tollgate_limit_names_overflown_total";
+/// Descriptors in domains that are not configured.
+pub(crate) const UNKNOWN_DOMAIN: &str = "tollgate_unknown_domain_descriptors_total";
+/// Requests on routes of which an edge apart has a version that is not known here.
+pub(crate) const ROUTE_MISMATCHES: &str = "tollgate_route_mismatches_total";
+/// Times of answers.
+pub(crate) const ANSWER_SECONDS: &str = "tollgate_answer_seconds";
+pub(crate) const LEG_SECONDS: &str = "tollgate_edge_leg_seconds";
+/// Answers after their caller's deadline.
+pub(crate) const LATE: &str = "tollgate_late_answers_total";
+/// Calls that ended before their answer.
+pub(crate) const ABANDONED: &str = "tollgate_abandoned_calls_total";
+const STATSD_FLUSHES: &str = "tollgate_statsd_flushes_total";
+const COLD_STARTS: &str = "tollgate_cold_starts_total";
+const KEYS: &str = "tollgate_ledger_keys";
+const BYTES: &str = "tollgate_ledger_bytes";
+const EXPIRED: &str = "tollgate_ledger_expired_total";
+const EVICTED: &str = "tollgate_ledger_evicted_total";
+const REFUSED: &str = "tollgate_ledger_refused_total";
+const RESERVATIONS: &str = "tollgate_reservations";
+const RESERVATIONS_ENDED: &str = "tollgate_reservations_ended_total";
+const NO_ROOM: &str = "tollgate_calls_refused_total";
+const CONFIG_LOADS: &str = "tollgate_config_loads_total";
+const CONFIG_SUCCESS: &str = "tollgate_config_last_reload_success";
+const CONFIG_LOADED_AT: &str = "tollgate_config_last_success_timestamp_seconds";
+const HANDSHAKE_FAILURES: &str = "tollgate_tls_handshake_failures_total";
+const UNAUTHENTICATED: &str = "tollgate_unauthenticated_peers_total";
+const TLS_RELOADS: &str = "tollgate_tls_reloads_total";
+const TLS_SUCCESS: &str = "tollgate_tls_last_reload_success";
+const TLS_NOT_AFTER: &str = "tollgate_tls_certificate_not_after_timestamp_seconds";
+const CONFIG_HASH: &str = "tollgate_config_hash";
+const XDS_CONNECTED: &str = "tollgate_xds_connected";
+const XDS_RESPONSES: &str = "tollgate_xds_responses_total";
+const XDS_REFUSED: &str = "tollgate_xds_domain_refused";
+const XDS_MISSING: &str = "tollgate_xds_domains_missing_total";
+const AUTH_FAILURES: &str = "tollgate_auth_failures_total";
+const AUDIT_EVENTS: &str = "tollgate_audit_events_total";
+const BUILD: &str = "tollgate_build_info";
+
+/// Makes the process's recorder and returns what renders it. Metrics made before are lost, so this
+/// comes first; a second call in one process keeps the first recorder.
+pub fn install() -> PrometheusHandle {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let handle = recorder.handle();
+    if metrics::set_global_recorder(recorder).is_ok() {
+        describe();
+        // Shown from the start, so that an alert on an increase sees the first one, too.
+        counter!(PANICS).increment(0);
+        counter!(COLD_STARTS).increment(0);
+        counter!(NO_ROOM, "reason" => "no_room").increment(0);
+        for listener in ["decide", "http", "admin", "admin_socket"] {
+            counter!(AUTH_FAILURES, "listener" => listener).increment(0);
+        }
+        gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
+    }
+    handle
+}
+
+/// All of `/metrics`, with gauges up to date.
+pub fn rendered(recorder: &PrometheusHandle, totals: &Totals, statistics: &Statistics) -> String {
+    set_ledger(totals);
+    recorder.run_upkeep();
+    recorder.render() + &statistics.metrics()
+}
+
+/// There is a statsd peer: its flushes are shown from the start.
+pub(crate) fn statsd_awaited() {
+    for result in ["ok", "failed"] {
+        counter!(STATSD_FLUSHES, "result" => result).increment(0);
+    }
+}
+
+/// Counts one flush to statsd.
+pub(crate) fn count_statsd_flush(is_whole: bool) {
+    let result = if is_whole { "ok" } else { "failed" };
+    counter!(STATSD_FLUSHES, "result" => result).increment(1);
+}
+
+/// The ledger is replicated: what is answered without it is shown from the start.
+pub fn unavailable_answers_awaited() {
+    use OnUnavailable::{Allow, Deny, Error, Local};
+    for answer in [Error, Deny, Allow, Local] {
+        counter!(UNAVAILABLE_ANSWERS, "answer" => answer.name()).increment(0);
+    }
+}
+
+/// Counts what was answered while the replicated ledger was out of reach.
+pub fn count_unavailable_answer(answer: OnUnavailable) {
+    counter!(UNAVAILABLE_ANSWERS, "answer" => answer.name()).increment(1);
+}
+
+/// Counts a start at which no counter was known.
+pub fn count_cold_start() {
+    counter!(COLD_STARTS).increment(1);
+}
+
+/// Counts a call whose credentials were missing or wrong.
+pub fn count_auth_failure(listener: &'static str) {
+    counter!(AUTH_FAILURES, "listener" => listener).increment(1);
+}
+
+/// Counts an audit event.
+pub fn count_audit_event(action: &'static str) {
+    counter!(AUDIT_EVENTS, "action" => action).increment(1);
+}
+
+/// Counts a call that was refused because calls in flight hold as much as they may.
+pub fn count_no_room() {
+    counter!(NO_ROOM, "reason" => "no_room").increment(1);
+}
+
+/// Brings the gauges up to date; called before rendering.
+pub fn set_ledger(totals: &Totals) {
+    gauge!(KEYS).set(totals.keys as f64);
+    gauge!(BYTES).set(totals.bytes as f64);
+    counter!(EXPIRED).absolute(totals.stats.expired);
+    counter!(EVICTED, "reason" => "full").absolute(totals.stats.evicted_live);
+    counter!(EVICTED, "reason" => "over_limit").absolute(totals.stats.evicted_over_limit);
+    counter!(REFUSED).absolute(totals.stats.refused);
+    gauge!(RESERVATIONS).set(totals.reservations as f64);
+    counter!(RESERVATIONS_ENDED).absolute(totals.reservations_ended);
+}
+
+/// A configuration has been taken over.
+pub fn config_accepted(at: Wall) {
+    counter!(CONFIG_LOADS, "result" => "ok").increment(1);
+    // Shown from the start, so that an alert on its increase works.
+    counter!(CONFIG_LOADS, "result" => "failed").increment(0);
+    gauge!(CONFIG_LOADED_AT).set((at.as_nanos() / NANOS_PER_SECOND) as f64);
+    gauge!(CONFIG_SUCCESS).set(1.0);
+}
+
+/// A configuration has been refused.
+pub fn config_rejected() {
+    counter!(CONFIG_LOADS, "result" => "failed").increment(1);
+    gauge!(CONFIG_SUCCESS).set(0.0);
+}
+
+/// What was refused is gone, and the files hold again what decides.
+pub fn config_recovered() {
+    gauge!(CONFIG_SUCCESS).set(1.0);
+}
+
+/// The counter of handshakes that failed on a listener.
+pub fn handshake_failures(listener: &'static str) -> Counter {
+    counter!(HANDSHAKE_FAILURES, "listener" => listener)
+}
+
+/// The counter of peers that showed no certificate where one is asked for.
+pub fn unauthenticated_peers(listener: &'static str) -> Counter {
+    counter!(UNAUTHENTICATED, "listener" => listener)
+}
+
+/// A listener serves the certificate in its files, which ends at `not_after` (seconds since 1970).
+pub fn tls_loaded(listener: &'static str, not_after: i64) {
+    counter!(TLS_RELOADS, "listener" => listener, "result" => "ok").increment(1);
+    counter!(TLS_RELOADS, "listener" => listener, "result" => "failed").increment(0);
+    gauge!(TLS_NOT_AFTER, "listener" => listener).set(not_after as f64);
+    gauge!(TLS_SUCCESS, "listener" => listener).set(1.0);
+}
+
+/// What stands in a listener's files is wrong.
+pub fn tls_rejected(listener: &'static str) {
+    counter!(TLS_RELOADS, "listener" => listener, "result" => "failed").increment(1);
+    gauge!(TLS_SUCCESS, "listener" => listener).set(0.0);
+}
+
+/// What was wrong is gone, and the files hold again what is served.
+pub fn tls_recovered(listener: &'static str) {
+    gauge!(TLS_SUCCESS, "listener" => listener).set(1.0);
+}
+
+/// A server is to send the configuration, and has not yet.
+pub fn config_awaited() {
+    for result in ["ok", "failed"] {
+        counter!(CONFIG_LOADS, "result" => result).increment(0);
+    }
+    gauge!(CONFIG_SUCCESS).set(0.0);
+}
+
+/// Shows which content decides; as many bits of its hash as a gauge holds.
+pub fn set_config_hash(hash: u64) {
+    const GAUGE_BITS: u32 = 53;
+    gauge!(CONFIG_HASH).set((hash >> (u64::BITS - GAUGE_BITS)) as f64);
+}
+
+/// What became of a response of the xDS server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum XdsResponse {
+    /// All of it decides.
+    Accepted,
+    /// It is what decides already.
+    Unchanged,
+    /// Some of its domains decide.
+    Partial,
+    /// None of its domains decides.
+    Rejected,
+    /// It is what was refused before.
+    Repeated,
+    /// It is of a type that nobody asked for.
+    Foreign,
+}
+
+impl XdsResponse {
+    const ALL: [Self; 6] = [
+        Self::Accepted,
+        Self::Unchanged,
+        Self::Partial,
+        Self::Rejected,
+        Self::Repeated,
+        Self::Foreign,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Accepted => "accepted",
+            Self::Unchanged => "unchanged",
+            Self::Partial => "partial",
+            Self::Rejected => "rejected",
+            Self::Repeated => "repeated",
+            Self::Foreign => "foreign",
+        }
+    }
+}
+
+/// Counts a response of the xDS server.
+pub fn count_xds_response(result: XdsResponse) {
+    counter!(XDS_RESPONSES, "result" => result.name()).increment(1);
+}
+
+/// A server is to send the limits: its figures are shown from the start.
+pub fn xds_awaited() {
+    set_xds_connected(false);
+    for result in XdsResponse::ALL {
+        counter!(XDS_RESPONSES, "result" => result.name()).increment(0);
+    }
+    count_xds_missing(0);
+}
+
+/// Counts domains that the first answer of a server lacked.
+pub fn count_xds_missing(domains: usize) {
+    counter!(XDS_MISSING).increment(domains as u64);
+}
+
+/// Shows whether there is a connection to the xDS server.
+pub fn set_xds_connected(is_connected: bool) {
+    gauge!(XDS_CONNECTED).set(if is_connected { 1.0 } else { 0.0 });
+}
+
+/// Shows whether a domain's newest content was refused. The caller bounds how many names there are.
+pub fn set_xds_domain_refused(domain: &str, refused: u32) {
+    gauge!(XDS_REFUSED, "domain" => domain.to_owned()).set(f64::from(refused));
+}
+
+/// The counters of one API, looked up once.
+#[derive(Clone, Debug)]
+pub struct Decisions {
+    api: &'static str,
+    allowed: Counter,
+    denied: Counter,
+    bad_request: Counter,
+    ledger_full: Counter,
+    not_loaded: Counter,
+}
+
+impl Decisions {
+    /// The counters of `api`.
+    pub fn of(api: &'static str) -> Self {
+        Self {
+            api,
+            allowed: counter!(DECISIONS, "api" => api, "verdict" => "allow"),
+            denied: counter!(DECISIONS, "api" => api, "verdict" => "deny"),
+            bad_request: counter!(ERRORS, "api" => api, "reason" => "bad_request"),
+            ledger_full: counter!(ERRORS, "api" => api, "reason" => "ledger_full"),
+            not_loaded: counter!(ERRORS, "api" => api, "reason" => "not_loaded"),
+        }
+    }
+
+    /// Counts an answer.
+    pub fn count(&self, response: &RateLimitResponse) {
+        match response.overall_code() {
+            Code::Ok => self.allowed.increment(1),
+            Code::OverLimit | Code::Unknown => self.denied.increment(1),
+        }
+    }
+
+    /// Counts a decision.
+    pub fn count_verdict(&self, is_allowed: bool) {
+        if is_allowed { &self.allowed } else { &self.denied }.increment(1);
+    }
+
+    /// Counts a call without an answer by the word for it, one of a few of ours.
+    pub fn count_failure(&self, word: &'static str) {
+        match word {
+            "bad_request" => self.bad_request.increment(1),
+            "ledger_full" => self.ledger_full.increment(1),
+            "not_loaded" => self.not_loaded.increment(1),
+            _ => counter!(ERRORS, "api" => self.api, "reason" => word).increment(1),
+        }
+    }
+}
+
+fn describe() {
+    authorization::describe();
+    connections::describe();
+    edge::describe();
+    traffic::describe();
+    describe_counter!(DECISIONS, "Requests decided, by API and verdict.");
+    describe_counter!(ERRORS, "Requests that got no decision, by API and reason.");
+    describe_counter!(
+        UNAVAILABLE_ANSWERS,
+        "Answers given while the replicated ledger was out of reach, by what was answered."
+    );
+    describe_counter!(PANICS, "Calls that panicked and were answered INTERNAL.");
+    describe_counter!(STATSD_FLUSHES, "Flushes to statsd, by whether all of it was taken.");
+    describe_counter!(COLD_STARTS, "Starts at which the counters were empty.");
+    describe_gauge!(KEYS, "Keys in the ledger.");
+    describe_gauge!(BYTES, "Bytes that the ledger's keys account for.");
+    describe_counter!(EXPIRED, "Buckets freed after they had ended.");
+    describe_counter!(EVICTED, "Buckets given up while they still counted, by reason.");
+    describe_counter!(REFUSED, "Operations refused because the ledger was full.");
+    describe_gauge!(RESERVATIONS, "Open reservations.");
+    describe_counter!(
+        RESERVATIONS_ENDED,
+        "Reservations that ended without commit or cancellation."
+    );
+    describe_counter!(NO_ROOM, "Calls refused before they were read.");
+    describe_counter!(CONFIG_LOADS, "Contents of the configuration, by what became of them.");
+    describe_gauge!(CONFIG_SUCCESS, "1 if the newest content of the configuration decides.");
+    describe_gauge!(CONFIG_LOADED_AT, "When the deciding configuration was taken over.");
+    describe_counter!(HANDSHAKE_FAILURES, "TLS handshakes that failed, by listener.");
+    describe_counter!(UNAUTHENTICATED, "Peers that showed no certificate where one is asked for.");
+    describe_counter!(TLS_RELOADS, "Contents of certificate files, by what became of them.");
+    describe_gauge!(TLS_SUCCESS, "1 if what stands in the certificate files is served.");
+    describe_gauge!(TLS_NOT_AFTER, "When the served certificate ends.");
+    describe_gauge!(CONFIG_HASH, "The leading bits of the deciding configuration's hash.");
+    describe_gauge!(XDS_CONNECTED, "1 while there is a connection to the xDS server.");
+    describe_counter!(XDS_RESPONSES, "Responses of the xDS server, by what became of them.");
+    describe_gauge!(XDS_REFUSED, "1 for a domain whose newest content was refused.");
+    describe_counter!(XDS_MISSING, "Domains that a server's first answer lacked.");
+    describe_counter!(AUTH_FAILURES, "Calls answered 401, by listener.");
+    describe_counter!(AUDIT_EVENTS, "Administrative writes, by what was done.");
+    describe_gauge!(BUILD, "The running version; always 1.");
+}

@@ -1,0 +1,29 @@
+//! Figures of connections, by listener.
+
+use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+
+const CONNECTIONS: &str = "tollgate_connections";
+const CONNECTIONS_MAX: &str = "tollgate_connections_max";
+const NOT_ALLOWED: &str = "tollgate_connections_not_allowed_total";
+
+/// Brings the count of open connections of a listener up to date.
+pub fn set_connections(listener: &'static str, open: usize) {
+    gauge!(CONNECTIONS, "listener" => listener).set(open as f64);
+}
+
+/// How many connections a listener may have open.
+pub fn set_connections_max(listener: &'static str, most: usize) {
+    gauge!(CONNECTIONS_MAX, "listener" => listener).set(most as f64);
+}
+
+/// The counter of connections from networks that a listener takes none of.
+pub fn refused_peers(listener: &'static str) -> Counter {
+    counter!(NOT_ALLOWED, "listener" => listener)
+}
+
+/// Says what they are.
+pub(super) fn describe() {
+    describe_gauge!(CONNECTIONS, "Open connections, by listener.");
+    describe_gauge!(CONNECTIONS_MAX, "Connections that may be open, by listener.");
+    describe_counter!(NOT_ALLOWED, "Connections closed because of `allow_from`, by listener.");
+}

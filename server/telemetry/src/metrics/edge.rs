@@ -1,0 +1,44 @@
+//! Figures of the edge.
+
+use metrics::{Counter, counter, describe_counter};
+
+const REQUESTS: &str = "tollgate_edge_requests_total";
+const LEGS: &str = "tollgate_edge_leg_requests_total";
+const RETRIES: &str = "tollgate_edge_retries_total";
+const UNDECIDED: &str = "tollgate_edge_undecided_total";
+const LOST_LINES: &str = "tollgate_access_log_lost_lines_total";
+
+/// Requests of a route that were answered so.
+pub fn edge_requests(route: &str, status: u16) -> Counter {
+    counter!(REQUESTS, "route" => route.to_owned(), "status" => status.to_string())
+}
+
+/// Requests of a leg whose service has answered so; 0, if it has not.
+pub fn edge_leg_requests(route: &str, leg: &str, status: u16) -> Counter {
+    let (route, leg) = (route.to_owned(), leg.to_owned());
+    counter!(LEGS, "route" => route, "leg" => leg, "status" => status.to_string())
+}
+
+/// Counts requests that were sent to a service again.
+pub fn count_retries(service: &str, count: u32) {
+    counter!(RETRIES, "service" => service.to_owned()).increment(u64::from(count));
+}
+
+/// Counts lines of the access log that are nowhere.
+pub fn count_lost_lines(count: u64) {
+    counter!(LOST_LINES).increment(count);
+}
+
+/// Counts a request about which no node could be asked.
+pub fn count_undecided() {
+    counter!(UNDECIDED).increment(1);
+}
+
+/// Says what they are.
+pub(super) fn describe() {
+    describe_counter!(REQUESTS, "Requests at the edge, by route and status.");
+    describe_counter!(LEGS, "Requests of legs of composed routes, by route, leg and status.");
+    describe_counter!(RETRIES, "Times that the edge sent a request to a service again.");
+    describe_counter!(UNDECIDED, "Requests about which no node could be asked.");
+    describe_counter!(LOST_LINES, "Lines that the access log had no room for, or could not write.");
+}

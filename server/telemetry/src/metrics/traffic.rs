@@ -1,0 +1,137 @@
+//! Figures of breakers and rollouts.
+
+use std::collections::HashSet;
+use std::hash::Hash;
+
+use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use tollgate_core::time::Monotonic;
+use tollgate_core::traffic::State;
+use tollgate_edge::{RouteBreaker, Table};
+
+const SERVERS: &str = "tollgate_edge_servers";
+const BREAKER: &str = "tollgate_edge_breaker_state";
+const WEIGHT: &str = "tollgate_rollout_weight";
+const VERDICTS: &str = "tollgate_rollout_verdicts_total";
+const REQUESTS: &str = "tollgate_rollout_requests_total";
+const ATTACHED: &str = "tollgate_edge_attached";
+
+/// The number of a state: greater is worse.
+const fn number(state: State) -> u8 {
+    match state {
+        State::Closed => 0,
+        State::HalfOpen => 1,
+        State::Open => 2,
+    }
+}
+
+/// What had a gauge at the last look: one that nobody sets any more keeps its value, and its alert.
+#[derive(Debug)]
+struct Shown<K>(HashSet<K>);
+
+impl<K> Default for Shown<K> {
+    fn default() -> Self {
+        Self(HashSet::new())
+    }
+}
+
+impl<K: Eq + Hash + Clone> Shown<K> {
+    /// Those that are gone.
+    fn replace(&mut self, now: impl Iterator<Item = K>) -> Vec<K> {
+        let now = now.collect();
+        let gone = self.0.difference(&now).cloned().collect();
+        self.0 = now;
+        gone
+    }
+}
+
+/// Gauges of the services that a configuration has.
+#[derive(Debug, Default)]
+pub struct ServerGauges {
+    services: Shown<String>,
+    /// By route and service.
+    breakers: Shown<(String, String)>,
+}
+
+const STATES: [&str; 4] = ["closed", "half_open", "open", "down"];
+
+impl ServerGauges {
+    /// Shows how many servers of each service get requests: their addresses come and go, and are no labels.
+    pub fn set(&mut self, table: &Table, now: Monotonic) {
+        set_servers(table, now);
+        let services = table.services.iter().map(|service| service.name.to_string());
+        for service in self.services.replace(services) {
+            for state in STATES {
+                gauge!(SERVERS, "service" => service.clone(), "state" => state).set(0.0);
+            }
+        }
+        let way = |breaker: &RouteBreaker| (breaker.route().into(), breaker.service().into());
+        for (route, service) in self.breakers.replace(table.breakers().map(way)) {
+            gauge!(BREAKER, "route" => route, "service" => service).set(0.0);
+        }
+    }
+}
+
+fn set_servers(table: &Table, now: Monotonic) {
+    for service in &table.services {
+        let mut counts = [0_u32; STATES.len()];
+        for server in service.servers(now) {
+            let state = if server.is_down { 3 } else { number(server.breaker) as usize };
+            counts[state] += 1;
+        }
+        for (state, count) in STATES.into_iter().zip(counts) {
+            let labels = [("service", service.name.to_string()), ("state", state.to_owned())];
+            gauge!(SERVERS, &labels).set(f64::from(count));
+        }
+    }
+    for breaker in table.breakers() {
+        let labels =
+            [("route", breaker.route().to_owned()), ("service", breaker.service().to_owned())];
+        gauge!(BREAKER, &labels).set(f64::from(number(breaker.state(now).0)));
+    }
+}
+
+/// Gauges of rollouts.
+#[derive(Debug, Default)]
+pub struct RolloutGauges(Shown<String>);
+
+impl RolloutGauges {
+    /// Sets each rollout's weight, given in basis points, and zeroes rollouts that are gone.
+    pub fn set(&mut self, weights: &[(&str, u32)]) {
+        for &(name, basis_points) in weights {
+            gauge!(WEIGHT, "rollout" => name.to_owned()).set(f64::from(basis_points) / 10_000.0);
+        }
+        for rollout in self.0.replace(weights.iter().map(|&(name, _)| name.to_owned())) {
+            gauge!(WEIGHT, "rollout" => rollout).set(0.0);
+        }
+    }
+}
+
+/// Counts what was decided of a new version.
+pub fn count_verdict(rollout: &str, verdict: &'static str) {
+    counter!(VERDICTS, "rollout" => rollout.to_owned(), "verdict" => verdict).increment(1);
+}
+
+/// Requests of a version that were answered so.
+pub fn rollout_requests(rollout: &str, is_canary: bool, status: u16) -> Counter {
+    let version = if is_canary { "canary" } else { "stable" };
+    let status = status.to_string();
+    counter!(REQUESTS, "rollout" => rollout.to_owned(), "version" => version, "status" => status)
+}
+
+/// Shows whether this edge hears of a node how rollouts stand.
+pub fn set_attached(is_attached: bool) {
+    gauge!(ATTACHED).set(f64::from(u8::from(is_attached)));
+}
+
+/// Says what they are.
+pub(super) fn describe() {
+    describe_gauge!(
+        SERVERS,
+        "Servers of a service, by the state of their breaker; down: by checks."
+    );
+    describe_gauge!(BREAKER, "The breaker of a route: 0 closed, 1 half open, 2 open.");
+    describe_gauge!(WEIGHT, "What the new version of a rollout gets, as a part of one.");
+    describe_counter!(VERDICTS, "What was decided of new versions, by verdict.");
+    describe_counter!(REQUESTS, "Requests that versions of a rollout got, by status.");
+    describe_gauge!(ATTACHED, "Whether this edge alone hears of a node how rollouts stand.");
+}

@@ -1,0 +1,31 @@
+//! The size of a ledger, as metrics and the status report it.
+
+use std::ops::AddAssign;
+use tollgate_core::replica;
+use tollgate_core::store::Stats;
+
+/// What a ledger holds, and how buckets left it since it was made.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Keys.
+    pub keys: usize,
+    /// Bytes that the keys account for.
+    pub bytes: usize,
+    /// How buckets left.
+    pub stats: Stats,
+    /// Open reservations.
+    pub reservations: usize,
+    /// Reservations that ended without commit or cancellation.
+    pub reservations_ended: u64,
+}
+
+/// Of one group more.
+impl AddAssign<replica::Totals> for Totals {
+    fn add_assign(&mut self, group: replica::Totals) {
+        self.keys += group.keys;
+        self.bytes += group.bytes;
+        self.stats += group.stats;
+        self.reservations += group.reservations;
+        self.reservations_ended += group.reservations_ended;
+    }
+}

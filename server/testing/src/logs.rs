@@ -1,0 +1,43 @@
+//! Catches the events of this thread.
+
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use tracing_subscriber::EnvFilter;
+
+#[derive(Clone, Default)]
+struct Lines(Arc<Mutex<Vec<u8>>>);
+
+impl io::Write for Lines {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// What `act` returns, and the lines that it logs.
+pub fn logged<T>(act: impl FnOnce() -> T) -> (T, Vec<Value>) {
+    logged_through(EnvFilter::new("info"), act)
+}
+
+/// The same, as far as the filter lets lines through.
+pub fn logged_through<T>(filter: EnvFilter, act: impl FnOnce() -> T) -> (T, Vec<Value>) {
+    let lines = Lines::default();
+    let writer = lines.clone();
+    let subscriber = tracing_subscriber::fmt()
+        .json()
+        .flatten_event(true)
+        .with_env_filter(filter)
+        .with_writer(move || writer.clone())
+        .finish();
+    let done = tracing::subscriber::with_default(subscriber, act);
+    let text = lines.0.lock();
+    let read = |line| serde_json::from_slice(line).ok();
+    (done, text.split(|byte| *byte == b'\n').filter_map(read).collect())
+}
