@@ -1,8 +1,7 @@
 //! Who somebody is.
 
 use std::sync::Arc;
-
-use crate::Number;
+use std::time::Duration;
 
 /// What a token says, as JSON.
 pub type Claims = serde_json::Map<String, serde_json::Value>;
@@ -37,4 +36,15 @@ impl Identity {
     pub fn anonymous(tier: Option<Box<str>>) -> Self {
         Self { provider: "anonymous".into(), tier, is_anonymous: true, ..Self::default() }
     }
+}
+
+/// What one named limit allows somebody, in place of its own number and of the tier's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Number {
+    /// The limit's name.
+    pub limit: Box<str>,
+    /// Hits in each window.
+    pub hits: u32,
+    /// The window. Where the limit has got another one since, the number does not count.
+    pub per: Duration,
 }

@@ -21,14 +21,15 @@ mod policy;
 mod requirement;
 mod told;
 mod tried;
+mod unavailable;
 #[cfg(test)]
 mod vectors;
 mod voucher;
 
 pub use self::algorithm::Algorithm;
 pub use self::api_key::{
-    ApiKey, ApiKeySettings, ApiKeys, KeySecret, KeyStatus, KnownKey, KnownKeys, Number,
-    PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, Sealed, TEXT_BYTES_MAX,
+    ApiKey, ApiKeySettings, ApiKeys, KeySecret, KeyStatus, KnownKey, KnownKeys, PEPPER_BYTES_MIN,
+    PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, Sealed, TEXT_BYTES_MAX,
 };
 pub use self::asked::{Asked, Headers};
 pub use self::authorizer::{
@@ -41,10 +42,11 @@ pub use self::certificate::{
 };
 pub use self::credential::{Place, Shown};
 pub use self::denied::{Denied, Kind};
-pub use self::identity::{Claims, Identity};
+pub use self::identity::{Claims, Identity, Number};
 pub use self::issuer::Issuer;
 pub use self::policy::{BadPolicy, Judgement, Policy, PolicyContext};
 pub use self::requirement::{Judged, Requirement};
 pub use self::told::{BadHeader, HeaderSource, Injection, Reserved, Telling, Told};
-pub use self::tried::{Invalid, Tried, Unavailable};
+pub use self::tried::{Invalid, Tried};
+pub use self::unavailable::Unavailable;
 pub use self::voucher::{Voucher, is_in, network};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::unavailable::Unavailable;
 use crate::{Identity, jwt};
 
 /// What a provider says of a request.
@@ -38,7 +39,10 @@ pub enum Invalid {
     Suspended(&'static str),
 }
 
-/// What is missing to say anything; a word for logs and metrics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Unavailable(pub &'static str);
+/// Whatever is wrong with a token, its owner needs another one: `invalid_token` is for malformed ones
+/// too (RFC 6750 §3.1).
+impl From<jwt::Refused> for Invalid {
+    fn from(refused: jwt::Refused) -> Self {
+        Self::Token(refused)
+    }
+}

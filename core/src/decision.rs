@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-use crate::command::Shown;
 use crate::limit::{Limit, Quota};
 use crate::plan::{Item, Operation, Plan};
 
@@ -219,6 +218,27 @@ pub(crate) fn is_over<'a>(statuses: impl IntoIterator<Item = Status<'a>>) -> boo
         quotas_over += usize::from(status.quota_mode && over);
     }
     quotas > 0 && quotas == quotas_over
+}
+
+/// What stands for one descriptor of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shown {
+    /// No rule, or only limits that others replace.
+    Unmatched,
+    /// A rule without bound.
+    Unlimited,
+    /// These charges of the command.
+    Counted(Range<usize>),
+}
+
+impl From<&Item<'_>> for Shown {
+    fn from(item: &Item<'_>) -> Self {
+        match item {
+            Item::Unmatched | Item::Replaced => Self::Unmatched,
+            Item::Unlimited(_) => Self::Unlimited,
+            Item::Counted(range) => Self::Counted(range.clone()),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -4,29 +4,14 @@
 //! its own. Nothing is validated here: empty keys and values are legal on the wire and simply meet
 //! no rule; the adapters bound sizes and counts before they build these.
 
+pub use crate::charge::Charge;
+pub use crate::entry::Entry;
+pub use crate::limit::INLINE_DOMAIN;
 use crate::limit::{Quota, Unit};
 
 /// The greatest number of hits that one descriptor may add. Envoy caps its addends at the same
 /// number; a larger one is cut down to it, which for any limit below it decides alike.
 pub const HITS_ADDEND_MAX: u64 = 1_000_000_000;
-
-/// One `key = value` pair of a descriptor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry<'a> {
-    /// The pair's key.
-    pub key: &'a str,
-    /// The pair's value; may be empty.
-    pub value: &'a str,
-}
-
-/// What a descriptor does to the bucket it meets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Charge {
-    /// Spends this many hits. Zero looks without spending.
-    Hits(u64),
-    /// Gives this many hits back.
-    Refund(u64),
-}
 
 /// A limit that the caller brought along instead of the configured one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +31,6 @@ pub enum Override {
     /// kind.
     Inline(Quota),
 }
-
-/// The domain of requests with inline limits. No configured domain is called so, and every wire
-/// refuses a request that calls its own domain so.
-pub const INLINE_DOMAIN: &str = "";
 
 /// An ordered list of entries that is matched against the domain's rules as a whole.
 #[derive(Clone, Copy, Debug)]

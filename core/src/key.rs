@@ -11,8 +11,8 @@ use std::hash::Hasher as _;
 
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
-use crate::command::{KeySlot, SLOTS};
-use crate::descriptor::Entry;
+use crate::entry::Entry;
+use crate::time::LogTime;
 
 /// A bucket's identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -249,6 +249,23 @@ impl KeyHasher {
         self.0.write_u64(text.len() as u64);
         self.0.write(text.as_bytes());
     }
+}
+
+/// Slots that keys are spread over; each belongs to one group.
+pub const SLOTS: u16 = 4_096;
+
+/// Which of the [`SLOTS`] a key is in: chosen by the domain and the first entry of its descriptor, so
+/// that the limits of one principal meet in one group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct KeySlot(pub u16);
+
+/// Identifies the holds of one reservation. Ordered by expiry first, so that expired holds come first in an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HoldKey {
+    /// When the reservation expires.
+    pub end: LogTime,
+    /// The reservation.
+    pub id: ReservationId,
 }
 
 #[cfg(test)]

@@ -8,14 +8,17 @@
 //! (what will be charged), [`store`] (the charge), [`decision`] (the answer).
 
 pub mod bucket;
+mod charge;
 pub mod command;
 pub mod decision;
 pub mod descriptor;
+mod entry;
 pub mod idempotency;
 pub mod key;
 pub mod limit;
 pub mod metadata;
 pub mod names;
+mod operands;
 pub mod path;
 pub mod plan;
 pub mod query;

@@ -9,10 +9,11 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-use crate::command::{Combining, Holding};
 use crate::decision::{Behind, Modes, Status};
 use crate::descriptor::{Charge, Request};
+use crate::key::HoldKey;
 pub use crate::key::{NotAnId, ReservationId};
+use crate::operands::{Combining, Holding};
 use crate::plan::Plan;
 use crate::store::{Asked, Cost, Part};
 use crate::time::{LogTime, Now};
@@ -49,7 +50,7 @@ impl Reservation {
     /// What `plan`, made of `request`, holds after these outcomes of
     /// [`hold_all_or_none`](crate::store::hold_all_or_none).
     pub fn new(
-        of: (LogTime, ReservationId),
+        of: HoldKey,
         plan: &Plan<'_>,
         request: &Request<'_>,
         outcomes: &[Outcome],
@@ -64,7 +65,7 @@ impl Reservation {
     /// What these holdings, of which `combining` tells which descriptor they belong to, hold after
     /// these outcomes of [`hold_all_or_none`](crate::store::hold_all_or_none).
     pub fn of_holdings(
-        of: (LogTime, ReservationId),
+        of: HoldKey,
         holdings: &[Holding],
         outcomes: &[Outcome],
         combining: Combining,
@@ -75,7 +76,7 @@ impl Reservation {
     }
 
     fn made<'a>(
-        (end, id): (LogTime, ReservationId),
+        hold: HoldKey,
         parts: impl Iterator<Item = (Asked<'a>, Behind<'a>, bool)>,
         outcomes: &[Outcome],
         combining: Combining,
@@ -84,7 +85,7 @@ impl Reservation {
             part(asked, behind, is_fixed, outcome, combining.modes)
         };
         let parts = parts.zip(outcomes).map(part).collect();
-        Self { id, end, parts, combining }
+        Self { id: hold.id, end: hold.end, parts, combining }
     }
 
     /// How many parts one of these holdings would count as.
@@ -102,8 +103,8 @@ impl Reservation {
     }
 
     /// By what its holds are found.
-    pub fn hold(&self) -> (LogTime, ReservationId) {
-        (self.end, self.id)
+    pub fn hold(&self) -> HoldKey {
+        HoldKey { end: self.end, id: self.id }
     }
 
     /// What each descriptor of its request is told, where `outcomes` belong to its parts.
@@ -151,7 +152,7 @@ impl<'a> From<&'a Part> for Behind<'a> {
 #[derive(Clone, Debug)]
 pub struct Reservations<T> {
     by_id: BTreeMap<ReservationId, (Reservation, T)>,
-    by_end: BTreeSet<(LogTime, ReservationId)>,
+    by_end: BTreeSet<HoldKey>,
     parts: usize,
     most: usize,
     made: u64,
@@ -210,7 +211,7 @@ impl<T> Reservations<T> {
     }
 
     /// End and name of the one that ends next.
-    pub fn ends_next(&self) -> Option<(LogTime, ReservationId)> {
+    pub fn ends_next(&self) -> Option<HoldKey> {
         self.by_end.first().copied()
     }
 
@@ -232,7 +233,7 @@ impl<T> Reservations<T> {
     /// Takes out the next reservation that ended by `now`. Its holds in the store count no more, and
     /// are to be cleared away.
     pub fn sweep_one(&mut self, now: Now) -> Option<(Reservation, T)> {
-        let (end, id) = *self.by_end.first()?;
+        let HoldKey { end, id } = *self.by_end.first()?;
         if end > now.log { None } else { self.take_ended(id) }
     }
 

@@ -5,6 +5,7 @@
 #   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 tollgate:0.1.0
 #
 # Arguments are those of `tollgate`; without any it serves a small API to try.
+# After `cargo xtask dist`, add `--build-context build=target/dist` to skip the build stage.
 
 # The toolchain is the rust-version of Cargo.toml. A release names the image by its digest, too, which
 # docs/operations.md has the command for.
@@ -13,27 +14,13 @@ FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --release --locked --bin tollgate \
-    && mkdir -p /image/usr/bin \
-    && strip --strip-debug -o /image/usr/bin/tollgate target/release/tollgate \
-    && mkdir -p /image/usr/share/doc/tollgate \
-    && cp LICENSE /image/usr/share/doc/tollgate/ \
-    && cargo --locked xtask notices > /image/usr/share/doc/tollgate/THIRD-PARTY-NOTICES
-# The authorities vouch for an xDS server. Started as `ratelimit`, the binary obeys the variables of
-# envoyproxy/ratelimit: Envoy Gateway needs no other command.
-RUN ldd /image/usr/bin/tollgate | grep -o '/[^ ]*' | xargs cp --dereference --parents -t /image \
-    && cp --parents /etc/ssl/certs/ca-certificates.crt /image \
-    && cp --dereference --parents -t /image /usr/share/doc/libc6/copyright \
-       /usr/share/doc/libgcc-s1/copyright /usr/share/doc/ca-certificates/copyright \
-    && echo 'hosts: files dns' > /image/etc/nsswitch.conf \
-    && mkdir -p /image/bin /own \
-    && ln -s /usr/bin/tollgate /image/bin/ratelimit
+    cargo --locked xtask dist --only image --out /dist && mv /dist/image /image
 
 FROM scratch
-COPY --from=build /image/ /
+COPY --from=build /image/rootfs/ /
 # The only folders that are written to: the admin socket's, and `cluster.data_dir`.
-COPY --from=build --chown=65532:65532 /own /run/tollgate
-COPY --from=build --chown=65532:65532 /own /var/lib/tollgate
+COPY --from=build --chown=65532:65532 /image/empty /run/tollgate
+COPY --from=build --chown=65532:65532 /image/empty /var/lib/tollgate
 USER 65532:65532
 # The demo listens on loopback, where nobody outside of the container could try it.
 ENV PATH=/usr/bin TOLLGATE_ADMIN_SOCKET=/run/tollgate/admin.sock \

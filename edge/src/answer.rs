@@ -6,20 +6,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, RETRY_AFTER};
-use http::{HeaderMap, HeaderValue, Response, StatusCode, Version};
+use http::header::CONTENT_LENGTH;
+use http::{Method, Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
 use tollgate_core::time::Clock;
 
-use crate::framing::{Answering, Refused};
-use crate::headers::value;
+use crate::failure::Failure;
+use crate::framing::Answering;
+use crate::grpc::grpc_status;
 use crate::record::{Record, Watch};
 use crate::upstream::{OnWay, Passage, Relayed, Upload};
-
-const GRPC: &str = "application/grpc";
-const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// What logs have for the status of a request that was cancelled before its answer, since nginx has it.
 const CANCELLED: u16 = 499;
@@ -48,30 +45,6 @@ pub(crate) struct Ending {
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// Why a request is answered here.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
-    pub(crate) status: StatusCode,
-    /// A word for programs.
-    pub(crate) word: &'static str,
-    /// For people.
-    pub(crate) message: &'static str,
-    /// Methods that there are instead.
-    pub(crate) allow: Option<String>,
-    /// Seconds after which it may be sent again.
-    pub(crate) retry_after: Option<u64>,
-}
-
-/// Whether somebody asks who speaks gRPC.
-pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()))
-}
-
-/// What gRPC says of an answer, at its beginning or behind it.
-pub(crate) fn grpc_status(headers: &HeaderMap) -> Option<u16> {
-    headers.get(GRPC_STATUS)?.to_str().ok()?.parse().ok()
-}
-
 /// The version that an answer is written with: an upstream's own is for its own connection. Whoever speaks HTTP/1.0
 /// knows the end of a body by its length, or by the connection's: hyper keeps none that is answered with that version.
 pub(crate) fn version(asked: Version, body: &Answer) -> Version {
@@ -93,59 +66,6 @@ pub(crate) fn without_body(response: Response<Answer>) -> Response<Answer> {
         head.headers.insert(CONTENT_LENGTH, length.into());
     }
     Answer::here(Response::from_parts(head, Bytes::new()))
-}
-
-impl Failure {
-    pub(crate) const fn new(status: StatusCode, word: &'static str, message: &'static str) -> Self {
-        Self { status, word, message, allow: None, retry_after: None }
-    }
-
-    pub(crate) fn answer(&self) -> Response<Bytes> {
-        self.answer_of(None)
-    }
-
-    /// The same, about a leg of a composed answer.
-    pub(crate) fn answer_of(&self, leg: Option<&str>) -> Response<Bytes> {
-        let Self { word, message, .. } = self;
-        let leg = leg.map(|leg| format!(r#","leg":"{leg}""#)).unwrap_or_default();
-        let body = format!(r#"{{"error":"{word}","message":"{message}"{leg}}}"#);
-        let mut response = Response::new(Bytes::from(body));
-        *response.status_mut() = self.status;
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        headers.extend(self.allow.as_ref().map(|allow| (ALLOW, value(allow))));
-        headers.extend(self.retry_after.map(|seconds| (RETRY_AFTER, seconds.into())));
-        response
-    }
-
-    /// The same for whoever speaks gRPC: its status stands in headers, behind a 200.
-    pub(crate) fn grpc_answer(&self) -> Response<Bytes> {
-        let mut response = Response::new(Bytes::new());
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
-        headers.insert(GRPC_STATUS, self.grpc_status().into());
-        headers.insert(GRPC_MESSAGE, HeaderValue::from_static(self.word));
-        headers.extend(self.retry_after.map(|seconds| (RETRY_AFTER, seconds.into())));
-        response
-    }
-
-    /// As gRPC's own mapping of HTTP statuses has it, where that says something.
-    fn grpc_status(&self) -> u16 {
-        match self.status.as_u16() {
-            404 | 405 => 12,
-            413 | 414 | 431 => 8,
-            502 | 503 => 14,
-            504 => 4,
-            _ => 13,
-        }
-    }
-}
-
-impl std::convert::From<Refused> for Failure {
-    fn from(Refused { status, reason }: Refused) -> Self {
-        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
-        Self::new(status, reason, "the request is not as HTTP has it, or beyond a bound")
-    }
 }
 
 impl Answer {
@@ -252,5 +172,27 @@ impl Drop for Ending {
         record.took = clock.monotonic().since(record.began);
         record.count_version(*is_answered);
         watch.ended(record);
+    }
+}
+
+impl Record {
+    /// The answer of a request that was refused here, as every other one.
+    pub(crate) fn refused(
+        &mut self,
+        answered: Result<Response<Answer>, Failure>,
+    ) -> Response<Answer> {
+        answered.unwrap_or_else(|failure| {
+            (self.reason, self.status) = (failure.word, failure.status);
+            Answer::here(failure.answer())
+        })
+    }
+}
+
+/// Answers a request whose target is `*` (RFC 9112 §3.2.4).
+pub(crate) fn asterisk_form(method: &Method) -> Result<Response<Answer>, Failure> {
+    if method == Method::OPTIONS {
+        Ok(Answer::here(Response::new(Bytes::new())))
+    } else {
+        Err(Failure::new(StatusCode::BAD_REQUEST, "not_a_path", "only OPTIONS asks for *"))
     }
 }

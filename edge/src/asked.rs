@@ -1,18 +1,17 @@
 //! What a client asks for, once its path and its host have their one spelling.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use http::header::HOST;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, Version};
 use tollgate_core::path::{Ambiguous, Canonical};
-use tollgate_core::route::{Match, Wanted};
+use tollgate_core::route::Match;
 
-use crate::answer::Failure;
-use crate::connection::Client;
-use crate::headers::forwarded::Source;
-use crate::headers::{Lines, value};
-use crate::preflight;
-use crate::table::{Route, Table};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::header_value::value;
+use crate::proxies::Source;
 
 /// A request, and the route that it is on.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +23,7 @@ pub(crate) struct Asked<'a> {
     /// The same.
     pub(crate) authority: &'a HeaderValue,
     pub(crate) matches: &'a Match,
-    pub(crate) route: &'a Route,
+    pub(crate) route_id: &'a Arc<str>,
     /// Whom it comes from, behind all proxies that are believed.
     pub(crate) client: Option<IpAddr>,
     pub(crate) from: &'a Client,
@@ -75,31 +74,4 @@ pub(crate) fn authority(
             if host.is_none_or(is_same) { Ok(value(named.as_str())) } else { Err(NO_HOST) }
         }
     }
-}
-
-/// The route of a request. A preflight is on that of the request which it asks for, if that has rules for browsers.
-pub(crate) fn find<'t>(
-    table: &'t Table,
-    (host, path): (&str, &Canonical<'_>),
-    (method, headers): (&Method, &HeaderMap),
-    client: Option<IpAddr>,
-) -> Result<(&'t Match, &'t Route), Failure> {
-    let wanted = Wanted {
-        host,
-        path: path.matched(),
-        method: method.as_str(),
-        query: path.query.unwrap_or_default(),
-        headers: &Lines(headers),
-        source: client,
-    };
-    if let Some(method) = preflight::method(method, headers).and_then(|method| method.to_str().ok())
-        && let Some(found) = preflight::find(table, &Wanted { method, ..wanted }, headers)
-    {
-        return Ok(found);
-    }
-    let readings = path.other_readings().map_err(unclear)?;
-    table.routes.find_for_all(&wanted, &readings).map_err(unclear)?.ok_or_else(|| {
-        let methods: Vec<_> = table.routes.methods(&wanted).into_iter().collect();
-        if methods.is_empty() { NO_ROUTE } else { not_allowed(Some(methods.join(", "))) }
-    })
 }

@@ -12,7 +12,7 @@ use http::header::{
 use http::{HeaderValue, Response, StatusCode};
 use tollgate_core::limit::headers;
 
-use crate::headers::value;
+use crate::header_value::value;
 
 /// What scripts may read of every answer: without these, none learns when to come back.
 static ALWAYS_EXPOSED: LazyLock<String> = LazyLock::new(|| {

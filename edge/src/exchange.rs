@@ -19,29 +19,27 @@ use tollgate_core::path::canonical;
 use tollgate_core::route;
 use tollgate_core::time::Clock;
 
-use crate::answer::{Answer, Ending, Failure, grpc_status, is_grpc, version, without_body};
+use crate::answer::{Answer, Ending, asterisk_form, version, without_body};
 use crate::asked::{self, Asked, NO_HOST, NO_ROUTE, not_allowed};
 use crate::bodies::Buffers;
-use crate::connection::{Client, Line};
+use crate::client::Client;
+use crate::connection_context::Line;
 use crate::cors::Cors;
 use crate::decide::{Decide, Leave, Question, Verdict};
+use crate::failure::{Failure, TOO_LONG};
 use crate::framing::{Answering, Refused};
-use crate::headers::forwarded::Source;
+use crate::grpc::{grpc_status, is_grpc};
 use crate::headers::hop;
 use crate::headers::ids::{Ids, is_name};
-use crate::http2::{Unread, judge};
+use crate::http2_request::{Unread, judge};
 use crate::preflight;
+use crate::proxies::Source;
 use crate::record::{Record, Watch};
+use crate::routing::{self, RoutedRequest};
 use crate::table::{Action, Table};
 use crate::upstream::{Upload, Upstreams};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-
-pub(crate) const TOO_LONG: Failure = Failure::new(
-    StatusCode::PAYLOAD_TOO_LARGE,
-    "body_too_long",
-    "the body is longer than its route allows",
-);
 
 /// What every connection of one core is served with.
 pub struct Edge<D> {
@@ -104,12 +102,12 @@ impl<D: Decide> Edge<D> {
             (head.version, head.headers) = (refused.version, refused.headers.clone());
         }
         let snapshot = self.decide.snapshot();
-        let now = (self.clock.wall(), self.clock.monotonic());
+        let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let is_trusted_proxy = line.client.is_trusted_proxy(&snapshot);
         let named = head.headers.get(REQUEST_ID).filter(|name| is_trusted_proxy && is_name(name));
-        let id = named.cloned().unwrap_or_else(|| self.ids.request(now.0));
+        let id = named.cloned().unwrap_or_else(|| self.ids.request(wall));
         head.headers.insert(REQUEST_ID, id.clone());
-        let record = Box::new(Record::new(&head, id.clone(), &line.client, now));
+        let record = Box::new(Record::new(&head, id.clone(), &line.client, wall, monotonic));
         let (watch, clock) = (Rc::clone(&self.watch), Arc::clone(&self.clock));
         let mut ending = Ending { record, upload: None, is_answered: false, watch, clock };
         let (record, upload) = (&mut *ending.record, &mut ending.upload);
@@ -162,11 +160,11 @@ impl<D: Decide> Edge<D> {
 
     /// Answers a request over HTTP/2 that nobody could read, and tells of it.
     pub(crate) fn refuse(&self, refused: Refused, line: &Line) -> Response<Bytes> {
-        let now = (self.clock.wall(), self.clock.monotonic());
+        let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let (mut head, ()) = Request::new(()).into_parts();
         head.version = Version::HTTP_2;
-        let id = self.ids.request(now.0);
-        let mut record = Record::new(&head, id.clone(), &line.client, now);
+        let id = self.ids.request(wall);
+        let mut record = Record::new(&head, id.clone(), &line.client, wall, monotonic);
         let failure = Failure::from(refused);
         (record.reason, record.status, record.is_whole) = (failure.word, failure.status, true);
         record.refused_head = Some(Box::default());
@@ -194,11 +192,7 @@ impl<D: Decide> Edge<D> {
         })?;
         let target = uri.path_and_query().map_or("/", PathAndQuery::as_str);
         if target == "*" {
-            return if method == Method::OPTIONS {
-                Ok(Answer::here(Response::new(Bytes::new())))
-            } else {
-                Err(Failure::new(StatusCode::BAD_REQUEST, "not_a_path", "only OPTIONS asks for *"))
-            };
+            return asterisk_form(&method);
         }
         let path = canonical(target, table.tolerated).map_err(asked::unclear)?;
         let authority = asked::authority(&uri, &headers, version)?;
@@ -212,21 +206,22 @@ impl<D: Decide> Edge<D> {
         let found = from.peer.map(|peer| from.trusted_proxies(table).client(peer, &headers));
         let (client, source) = found.map_or((None, Source::Connection), |(it, by)| (Some(it), by));
         serving.record.client = client;
-        let found = asked::find(table, (&host, &path), (&method, &headers), client);
+        let found = routing::find(table, &host, &path, &method, &headers, client);
         if let Some(to_https) = &from.to_https {
             let route = found.as_ref().ok().map(|(matches, _)| *matches);
             let came_by_https = source.came_by_https(&headers);
-            if let Some(answer) = to_https.answer(from, (spelled, &path), came_by_https, route) {
+            if let Some(answer) = to_https.answer(from, spelled, &path, came_by_https, route) {
                 return Ok(Answer::here(answer));
             }
         }
         let (matches, route) = found?;
         serving.record.route = Some(Arc::clone(&route.id));
         let id = serving.record.id.clone();
-        let (method, path) = (&method, &path);
+        let (method, path, route_id) = (&method, &path, &route.id);
         let (host, authority, id, source) = (spelled, &authority, &id, &source);
-        let asked =
-            Asked { method, path, host, authority, matches, route, client, from, source, id };
+        let request =
+            Asked { method, path, host, authority, matches, route_id, client, from, source, id };
+        let asked = RoutedRequest { request, route };
         // Whoever says something before the other side has agreed asks for no other protocol.
         let has_body = serving.unread.as_ref().is_some_and(|body| !body.is_end_stream());
         let is_switching = wanted.websocket && !has_body;
@@ -249,7 +244,7 @@ impl<D: Decide> Edge<D> {
     async fn for_browsers(
         &self,
         cors: &Cors,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         message: Message,
         serving: Serving<'_, D::Snapshot>,
     ) -> Result<Response<Answer>, Failure> {
@@ -278,7 +273,7 @@ impl<D: Decide> Edge<D> {
     /// What the route of a request makes of it, with errors in the form that it has for them.
     async fn formed(
         &self,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         message: Message,
         serving: Serving<'_, D::Snapshot>,
     ) -> Result<Response<Answer>, Failure> {
@@ -291,7 +286,7 @@ impl<D: Decide> Edge<D> {
     /// What the route of a request makes of it.
     pub(crate) async fn on_route(
         &self,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         message: Message,
         serving: Serving<'_, D::Snapshot>,
     ) -> Result<Response<Answer>, Failure> {
@@ -315,14 +310,14 @@ impl<D: Decide> Edge<D> {
         match &asked.route.action {
             Action::None => Err(NO_ROUTE),
             Action::Forward(forward) => match &forward.transform {
-                None => self.forward(asked, forward, (message, leave), serving).await,
+                None => self.forward(asked, forward, message, leave, serving).await,
                 Some(transform) => {
-                    let how = (forward, &**transform);
-                    Box::pin(self.transform(asked, how, (message, leave), serving)).await
+                    Box::pin(self.transform(asked, forward, transform, message, leave, serving))
+                        .await
                 }
             },
             Action::Compose(compose) => {
-                Box::pin(self.compose(asked, compose, (message, leave), serving)).await
+                Box::pin(self.compose(asked, compose, message, leave, serving)).await
             }
             Action::Redirect(redirect) => {
                 let response = Answer::here(redirect.answer(asked)?);
@@ -334,7 +329,7 @@ impl<D: Decide> Edge<D> {
 
     async fn decide(
         &self,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         headers: &HeaderMap,
         snapshot: &D::Snapshot,
     ) -> Verdict {
@@ -367,7 +362,7 @@ fn declared(headers: &HeaderMap) -> Option<u64> {
 /// The answer as the client gets it: with what is left of its limits, and what caches must know of it.
 pub(crate) fn told(
     mut response: Response<Answer>,
-    asked: &Asked<'_>,
+    asked: &RoutedRequest<'_>,
     leave: Leave,
 ) -> Response<Answer> {
     let headers = response.headers_mut();

@@ -9,38 +9,52 @@ use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 
-use crate::answer::{Answer, Failure, is_grpc};
+use crate::answer::Answer;
 use crate::asked::Asked;
-use crate::connection::Protocol;
 use crate::decide::{Decide, Leave};
 use crate::exchange::{Edge, Message, Serving, told};
+use crate::failure::Failure;
 use crate::framing::Answering;
+use crate::grpc::is_grpc;
+use crate::header_value::value;
 use crate::headers::forwarded::{self, Came};
-use crate::headers::{hop, leave_out, trace, value};
+use crate::headers::{hop, leave_out, trace};
 use crate::on_route::{OnRoute, Trying};
-use crate::rewrite::{self, UNCLEAR};
+use crate::protocol::Protocol;
+use crate::rewrite::{UNCLEAR, rewritten};
+use crate::routing::RoutedRequest;
 use crate::table::Forward;
+use crate::template::Facts;
 use crate::upstream::{Answered, Call, Failed, Head, Tried, Tunnel, Upload};
 
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
+/// The client's side of a WebSocket upgrade that the upstream has not accepted yet.
+struct PendingUpgrade<'a> {
+    /// Receives the tunnel once the upstream accepts.
+    tunnel: &'a RefCell<Option<Tunnel>>,
+    client: OnUpgrade,
+    answering: &'a Answering,
+}
+
 impl<D: Decide> Edge<D> {
     pub(crate) async fn forward(
         &self,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         forward: &Forward,
-        (message, leave): (Message, Leave),
+        message: Message,
+        leave: Leave,
         serving: Serving<'_, D::Snapshot>,
     ) -> Result<Response<Answer>, Failure> {
         let Message { mut headers, wanted, upgrade, edited } = message;
-        let service = self.version(forward, asked, (&leave, &headers), &mut serving.record.served);
+        let service = self.version(forward, asked, &leave, &headers, &mut serving.record.served);
         serving.record.service = Some(Arc::clone(&service.name));
-        let target = rewrite::target(forward, asked, &leave)?;
+        let target = target(forward, asked, &leave)?;
         let uri = Uri::try_from(target).map_err(|_| UNCLEAR)?;
         let deadline = headers.get(GRPC_TIMEOUT).and_then(grpc_timeout);
         let on_route =
             OnRoute { forward, client: asked.client, deadline, trailers: wanted.trailers };
-        self.tell_upstream(&mut headers, (asked, &serving.line.came), forward, &leave);
+        self.tell_upstream(&mut headers, asked, &serving.line.came, forward, &leave);
         let mut head =
             Head { method: forward.method.as_ref().unwrap_or(asked.method).clone(), uri, headers };
         let is_h1 = service.protocol == Protocol::Http1;
@@ -48,21 +62,19 @@ impl<D: Decide> Edge<D> {
             (upgrade, serving.answering, asked.method, is_h1)
         {
             switching(&mut head.headers);
-            let tunnel = (serving.line.tunnel(), client);
+            let upgrade = PendingUpgrade { tunnel: serving.line.tunnel(), client, answering };
             let (record, nothing) = (serving.record, Upload::nothing());
             let mut trying = Trying { record: &mut *record, tried: Tried::default() };
-            let switch =
-                self.switch(on_route.call(service), &head, (tunnel, answering), &mut trying.tried);
+            let switch = self.switch(on_route.call(service), &head, upgrade, &mut trying.tried);
             // Seldom, and long: in a box, what waits for answers stays short.
-            let answered = Box::pin(self.guarded(&on_route, (service, &nothing), switch)).await;
+            let answered = Box::pin(self.guarded(&on_route, service, &nothing, switch)).await;
             drop(trying);
             record.judge(&answered, deadline);
             return Ok(told(answered?, asked, leave));
         }
         // Streams of gRPC are silent for good reason.
         let silence = serving.line.silence.filter(|_| !is_grpc(&head.headers));
-        let silence = (&self.clock, silence);
-        let upload = |body| Upload::new(body, forward.body_bytes_max, silence);
+        let upload = |body| Upload::new(body, forward.body_bytes_max, &self.clock, silence);
         let upload = match &edited {
             // Only as long as it may have to be sent again.
             Some(edited) => edited,
@@ -74,10 +86,10 @@ impl<D: Decide> Edge<D> {
         let record = serving.record;
         let call = on_route.call(service);
         let answered = if forward.breakers.is_empty() {
-            self.ask(call, (&head, upload), record).await
+            self.ask(call, &head, upload, record).await
         } else {
-            let ask = self.ask(call, (&head, upload), record);
-            Box::pin(self.guarded(&on_route, (service, upload), ask)).await
+            let ask = self.ask(call, &head, upload, record);
+            Box::pin(self.guarded(&on_route, service, upload, ask)).await
         };
         record.judge(&answered, deadline);
         let answered = match (answered, forward.fallback.as_deref()) {
@@ -87,8 +99,7 @@ impl<D: Decide> Edge<D> {
                     && upload.is_kept()
                     && !fallback.is(service) =>
             {
-                let fallback = (fallback, failed);
-                Box::pin(self.fall_back(&on_route, fallback, (&head, upload), record)).await
+                Box::pin(self.fall_back(&on_route, fallback, failed, &head, upload, record)).await
             }
             (answered, _) => answered,
         };
@@ -101,9 +112,10 @@ impl<D: Decide> Edge<D> {
         &self,
         call: Call<'_>,
         head: &Head,
-        ((tunnel, client), answering): ((&RefCell<Option<Tunnel>>, OnUpgrade), &Answering),
+        upgrade: PendingUpgrade<'_>,
         tried: &mut Tried,
     ) -> Result<Response<Answer>, Failed> {
+        let PendingUpgrade { tunnel, client, answering } = upgrade;
         let mut response = match self.upstreams.switch(call, head, tried).await? {
             Answered::Stays(response) => Answer::relayed(response),
             Answered::Switched(response, upstream) => {
@@ -123,7 +135,8 @@ impl<D: Decide> Edge<D> {
     pub(crate) fn tell_upstream(
         &self,
         headers: &mut HeaderMap,
-        (asked, came): (&Asked<'_>, &Came),
+        asked: &RoutedRequest<'_>,
+        came: &Came,
         forward: &Forward,
         leave: &Leave,
     ) {
@@ -179,4 +192,18 @@ fn grpc_timeout(value: &HeaderValue) -> Option<Duration> {
         _ => return None,
     };
     Some(Duration::from_nanos(number.saturating_mul(nanos)))
+}
+
+/// Path and query of what is asked for next: those that were judged, or what `target` makes of them, without
+/// the parameters that are `hidden`, spelled as they came.
+fn target(forward: &Forward, asked: &Asked<'_>, leave: &Leave) -> Result<String, Failure> {
+    let hidden = &*leave.hidden_parameters;
+    let target = rewritten(forward.target.as_ref(), asked, hidden)?;
+    Ok(match &forward.query {
+        Some(edits) => {
+            let facts = Facts { identity: &leave.identity, hidden, ..Facts::of(asked) };
+            edits.apply(&target, &facts)
+        }
+        None => target,
+    })
 }

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tollgate_runtime::drain::Draining;
 
-use crate::connection::Line;
+use crate::connection_context::Line;
 use crate::decide::Decide;
 use crate::exchange::Edge;
 use crate::framing::{HEADERS_MAX, Scanned, Seen, Waiting};
@@ -37,7 +37,7 @@ pub(crate) async fn serve<D: Decide>(
 ) -> hyper::Result<()> {
     let seen = Arc::new(Seen::of(line.client.own.clone()));
     let head_bytes_max = line.head_bytes_max;
-    let stream = Scanned::new(stream, Arc::clone(&seen), (waiting, head_bytes_max));
+    let stream = Scanned::new(stream, Arc::clone(&seen), waiting, head_bytes_max);
     let (line, asking) = (Rc::clone(line), Rc::new(Asking::default()));
     let asked = Rc::clone(&asking);
     let service = service_fn(move |request: Request<Incoming>| {

@@ -1,6 +1,6 @@
 //! Connections that speak HTTP/2: many requests at once, and more ways to keep a server busy.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -9,34 +9,28 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use http::header::COOKIE;
-use http::{HeaderMap, HeaderValue, Request, Uri};
+use http::Request;
 use http_body::{Body, Frame, SizeHint};
-use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 use tollgate_runtime::connections::InUse;
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::turns::Owner;
 
 use crate::answer::Answer;
-use crate::connection::{Line, PING_INTERVAL, PING_TIMEOUT};
+use crate::connection_context::Line;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{HEADERS_MAX, Opened, Refused, Watched};
+use crate::framing::{Opened, Watched};
 
 /// Requests of one HTTP/2 connection at once.
 const STREAMS_MAX: u32 = 100;
-
-/// What a header counts for beside its name and its value (RFC 9113 §6.5.2).
-const HEADER_BYTES: usize = 32;
 
 /// Bytes of a body that a client may send before they are passed on, and the same for all bodies on its connection.
 struct Windows {
@@ -50,10 +44,6 @@ const OF_CLIENTS: Windows = Windows { stream: 4 << 20, connection: 16 << 20 };
 
 /// A proxy is near, and the uploads of one of its clients hold up no others: there is room for each.
 const OF_PROXIES: Windows = Windows { stream: 1 << 20, connection: STREAMS_MAX << 20 };
-
-/// Bytes of a body that nobody wants, which are thrown away at most, and for how long.
-const DISCARDED_MAX: usize = 16 << 20;
-const DISCARDING_MAX: Duration = Duration::from_secs(2);
 
 /// Streams that a client opens and resets before anybody has looked at them (CVE-2023-44487).
 const PENDING_RESETS_MAX: usize = 20;
@@ -135,57 +125,6 @@ fn builder(streams: &Streams, head_bytes_max: usize, windows: &Windows) -> Build
         .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
         .max_local_error_reset_streams(LOCAL_RESETS_MAX);
     builder
-}
-
-/// Judges the headers of a request over HTTP/2 as the framing does those of HTTP/1, and has them go on as they
-/// would have come there.
-pub(crate) fn judge(uri: &Uri, headers: &mut HeaderMap, head_bytes_max: usize) -> Option<Refused> {
-    let target = uri.path_and_query().map_or(0, |target| target.as_str().len());
-    let (mut bytes, mut is_misread) = (target, false);
-    for (name, value) in &*headers {
-        bytes += name.as_str().len() + value.len() + HEADER_BYTES;
-        is_misread |= name.as_str().contains('_');
-    }
-    if target > head_bytes_max {
-        return Some(Refused::TARGET);
-    }
-    // RFC 9113 §8.2.3: cookies may come one by one, which nobody knows who speaks HTTP/1.
-    let cookies: Vec<_> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if cookies.len() > 1
-        && let Ok(all) = HeaderValue::from_bytes(&cookies.join(&b"; "[..]))
-    {
-        headers.insert(COOKIE, all);
-    }
-    if headers.len() > HEADERS_MAX || bytes > head_bytes_max {
-        return Some(Refused::HEADERS);
-    }
-    is_misread.then_some(Refused::malformed("underscore"))
-}
-
-/// Bodies over HTTP/2 that nobody wants. What a client sends of them soon is thrown away: some clients lose the answer
-/// if their stream is reset while they send.
-#[derive(Debug, Default)]
-pub(crate) struct Unread(RefCell<JoinSet<()>>);
-
-impl Unread {
-    pub(crate) fn add(&self, body: Incoming) {
-        if body.is_end_stream() {
-            return;
-        }
-        let mut tasks = self.0.borrow_mut();
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn_local(async { drop(timeout(DISCARDING_MAX, discard(body)).await) });
-    }
-}
-
-async fn discard(mut body: Incoming) {
-    let mut left = DISCARDED_MAX;
-    while let Some(Ok(frame)) = body.frame().await {
-        left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
-        if left == 0 {
-            return;
-        }
-    }
 }
 
 /// The requests of one HTTP/2 connection, each a task of this core.
@@ -294,6 +233,10 @@ impl Drop for Piece {
         }
     }
 }
+
+/// When a client of HTTP/2 is asked whether it is still there, and how long it may take to say so.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests {

@@ -5,30 +5,13 @@ use http::{Response, StatusCode};
 use tollgate_core::path::Canonical;
 use tollgate_core::route::Match;
 
-use crate::connection::Client;
+use crate::client::{Client, HTTPS_PORT, ToHttps};
 use crate::redirect;
 
 /// Where certificate authorities look, in the clear, whether a host is somebody's (ACME, RFC 8555 §8.3).
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
 
 const HTTP_PORT: u16 = 80;
-const HTTPS_PORT: u16 = 443;
-
-/// Which port clients are sent to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ToHttps {
-    /// The same for all, if it is known.
-    pub port: Option<u16>,
-    /// The port of TLS here, for clients that name the port of the address that they came to. Between others and
-    /// this edge ports are mapped, and to them `https` has the port that it has everywhere.
-    pub here: u16,
-}
-
-impl Default for ToHttps {
-    fn default() -> Self {
-        Self { port: None, here: HTTPS_PORT }
-    }
-}
 
 impl ToHttps {
     /// The redirect for a request, unless a trusted proxy says that it came over `https`. `route` is the one that
@@ -36,7 +19,8 @@ impl ToHttps {
     pub(crate) fn answer(
         &self,
         client: &Client,
-        (authority, path): (&str, &Canonical<'_>),
+        authority: &str,
+        path: &Canonical<'_>,
         came_by_https: bool,
         route: Option<&Match>,
     ) -> Option<Response<Bytes>> {

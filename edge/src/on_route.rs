@@ -10,10 +10,11 @@ use http_body::Body as _;
 use tollgate_core::traffic::Outcome;
 
 use crate::Service;
-use crate::answer::{Answer, Failure};
+use crate::answer::Answer;
 use crate::asked::Asked;
 use crate::decide::{Decide, Leave};
-use crate::exchange::{Edge, TOO_LONG};
+use crate::exchange::Edge;
+use crate::failure::{Failure, TOO_LONG};
 use crate::framing::Refused;
 use crate::headers::{Lines, hop};
 use crate::record::Record;
@@ -50,7 +51,8 @@ impl<D: Decide> Edge<D> {
         &self,
         forward: &'f Forward,
         asked: &Asked<'_>,
-        (leave, headers): (&Leave, &HeaderMap),
+        leave: &Leave,
+        headers: &HeaderMap,
         served: &mut Option<Box<Served>>,
     ) -> &'f Arc<Service> {
         let Some(versions) = &forward.versions else { return &forward.service };
@@ -73,7 +75,8 @@ impl<D: Decide> Edge<D> {
     pub(crate) async fn guarded(
         &self,
         on_route: &OnRoute<'_>,
-        (service, upload): (&Service, &Upload),
+        service: &Service,
+        upload: &Upload,
         answer: impl Future<Output = Result<Response<Answer>, Failed>>,
     ) -> Result<Response<Answer>, Failed> {
         let Some(breaker) = on_route.forward.breaker_of(service) else { return answer.await };
@@ -89,7 +92,8 @@ impl<D: Decide> Edge<D> {
     pub(crate) async fn ask(
         &self,
         call: Call<'_>,
-        (head, upload): (&Head, &Upload),
+        head: &Head,
+        upload: &Upload,
         record: &mut Record,
     ) -> Result<Response<Answer>, Failed> {
         let mut trying = Trying { record, tried: Tried::default() };
@@ -102,8 +106,10 @@ impl<D: Decide> Edge<D> {
     pub(crate) async fn fall_back(
         &self,
         on_route: &OnRoute<'_>,
-        (fallback, failed): (&Fallback, Failed),
-        request: (&Head, &Upload),
+        fallback: &Fallback,
+        failed: Failed,
+        head: &Head,
+        upload: &Upload,
         record: &mut Record,
     ) -> Result<Response<Answer>, Failed> {
         if let Some(served) = &mut record.served {
@@ -113,7 +119,7 @@ impl<D: Decide> Edge<D> {
             Fallback::Reply(reply) => Ok(Answer::here(reply.answer())),
             Fallback::Service(service) => {
                 record.service = Some(Arc::clone(&service.name));
-                self.ask(on_route.call(service), request, record).await
+                self.ask(on_route.call(service), head, upload, record).await
             }
         }
     }

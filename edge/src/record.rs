@@ -10,9 +10,7 @@ use http::{HeaderValue, Method, Response, StatusCode, Uri, Version};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::traffic::State;
 
-use crate::answer::{Answer, Failure};
-use crate::compose::LegRecord;
-use crate::connection::Client;
+use crate::client::Client;
 use crate::framing::RefusedHead;
 use crate::upstream::{Failed, Tried, is_error_of_grpc};
 use crate::version::Served;
@@ -104,17 +102,6 @@ impl Record {
         self.served.as_ref().and_then(|served| served.status).unwrap_or(self.status)
     }
 
-    /// The answer of a request that was refused here, as every other one.
-    pub(crate) fn refused(
-        &mut self,
-        answered: Result<Response<Answer>, Failure>,
-    ) -> Response<Answer> {
-        answered.unwrap_or_else(|failure| {
-            (self.reason, self.status) = (failure.word, failure.status);
-            Answer::here(failure.answer())
-        })
-    }
-
     /// Notes who was asked.
     pub(crate) fn tried(&mut self, tried: Tried) {
         let Tried { endpoint, count, cause, is_probe, has_reached } = tried;
@@ -151,9 +138,9 @@ impl Record {
         head: &Parts,
         id: HeaderValue,
         from: &Client,
-        now: (Wall, Monotonic),
+        came: Wall,
+        began: Monotonic,
     ) -> Self {
-        let (came, began) = now;
         Self {
             came,
             id,
@@ -187,4 +174,29 @@ impl Record {
             began,
         }
     }
+}
+
+/// What there is to tell of a leg.
+#[derive(Clone, Debug)]
+pub struct LegRecord {
+    /// Its name.
+    pub leg: Arc<str>,
+    /// The service that was asked.
+    pub service: Arc<str>,
+    /// The last server of it that was.
+    pub endpoint: Option<Arc<str>>,
+    /// How often one was.
+    pub tries: u32,
+    /// What it answered; nothing, if it did not.
+    pub status: Option<StatusCode>,
+    /// Why it is missing in the answer; else empty.
+    pub reason: &'static str,
+    /// Why the last server that gave no answer did not, for people.
+    pub cause: Option<Box<str>>,
+    /// Whether a circuit breaker kept it from the service, or had it be a probe.
+    pub breaker: Option<State>,
+    /// The rollout that it was a part of, and whether the new version got it.
+    pub rollout: Option<(Arc<str>, bool)>,
+    /// From its beginning to its end.
+    pub took: Duration,
 }

@@ -8,9 +8,9 @@ use http::{HeaderValue, Response, StatusCode};
 use tollgate_core::route::host;
 
 use crate::Target;
-use crate::answer::Failure;
 use crate::asked::Asked;
-use crate::headers::value;
+use crate::failure::Failure;
+use crate::header_value::value;
 
 /// Where clients are sent instead. What is not said stays as it was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]

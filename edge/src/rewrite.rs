@@ -9,11 +9,8 @@ use tollgate_core::path::{Canonical, Tolerated, canonical};
 use tollgate_core::query::decoded;
 use tollgate_core::route::PathPattern;
 
-use crate::answer::Failure;
 use crate::asked::Asked;
-use crate::decide::Leave;
-use crate::table::Forward;
-use crate::template::Facts;
+use crate::failure::Failure;
 
 /// What is encoded in a query: all but what means itself everywhere (RFC 3986 §2.3).
 pub(crate) const ENCODED: &AsciiSet =
@@ -155,25 +152,7 @@ impl Target {
     }
 }
 
-/// Path and query of what is asked for next: those that were judged, or what `target` makes of them, without
-/// the parameters that are `hidden`, spelled as they came.
-pub(crate) fn target(
-    forward: &Forward,
-    asked: &Asked<'_>,
-    leave: &Leave,
-) -> Result<String, Failure> {
-    let hidden = &*leave.hidden_parameters;
-    let target = rewritten(forward.target.as_ref(), asked, hidden)?;
-    Ok(match &forward.query {
-        Some(edits) => {
-            let facts = Facts { identity: &leave.identity, hidden, ..Facts::of(asked) };
-            edits.apply(&target, &facts)
-        }
-        None => target,
-    })
-}
-
-/// The same, where nothing else is changed about the query.
+/// The path and query after applying `target` and removing the `hidden` parameters.
 pub(crate) fn rewritten(
     target: Option<&Target>,
     asked: &Asked<'_>,

@@ -7,12 +7,15 @@ use std::time::Duration;
 use http::{HeaderValue, Method};
 use tollgate_core::path::Tolerated;
 use tollgate_core::route::Routes;
+use tollgate_json::Pointer;
 
+use crate::leg_template::LegTarget;
+use crate::transform::Statuses;
 use crate::upstream::RouteBreaker;
 use crate::version::EdgeRollout;
 use crate::{
-    BodyEdits, Composition, Cors, Edits, ErrorFormat, Proxies, QueryEdits, Redirect, Reply,
-    Service, Target, Transform, Versions,
+    BodyEdits, Cors, Edits, ErrorFormat, Proxies, QueryEdits, Redirect, Reply, Service, Target,
+    Transform, Versions,
 };
 
 /// The routes that there are.
@@ -241,4 +244,80 @@ pub enum AnswerTimeout {
     Within(Duration),
     /// As long as it takes.
     Off,
+}
+
+/// How the answers of several services become one.
+#[derive(Clone, Debug)]
+pub struct Composition {
+    /// In the order in which they are put together.
+    pub legs: Box<[Leg]>,
+    /// How long all of them may take.
+    pub timeout: Duration,
+    /// Where the page says what is missing; nothing: nowhere.
+    pub errors: Option<Pointer>,
+    /// Bytes of a request's body, at most, where a leg sends it on.
+    pub body_bytes_max: u64,
+}
+
+/// A request for one service.
+#[derive(Clone, Debug)]
+pub struct Leg {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Who answers it.
+    pub forward: Forward,
+    /// How it asks.
+    pub method: Method,
+    /// What it asks for.
+    pub target: LegTarget,
+    /// Whether the client gets an error if it fails.
+    pub is_required: bool,
+    /// JSON that stands for it if there is nothing to ask for, or it fails and is not required.
+    pub default: Box<str>,
+    /// Where its answer stands in the page.
+    pub at: Pointer,
+    /// How long it may take.
+    pub timeout: Duration,
+    /// Changes to the headers of its request, beside those of the route.
+    pub request_headers: Edits,
+    /// What is changed about its answer.
+    pub response: BodyEdits,
+    /// Other statuses for those of its service.
+    pub statuses: Statuses,
+}
+
+impl Composition {
+    /// For people, whom it asks.
+    pub(crate) fn in_words(&self) -> String {
+        let leg = |leg: &Leg| {
+            let optional = if leg.is_required { "" } else { ", optional" };
+            format!("{} (service {}{optional})", leg.name, leg.forward.service.name)
+        };
+        format!("composes {}", self.legs.iter().map(leg).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl Route {
+    /// For people, what it changes about messages beside their headers.
+    pub fn changes(&self) -> Vec<String> {
+        let mut changes = Vec::new();
+        let mut add = |what: &str, text: String| {
+            if !text.is_empty() {
+                changes.push(format!("{what}: {text}"));
+            }
+        };
+        if let Action::Forward(Forward { method, query, transform, .. }) = &self.action {
+            add("request method", method.as_ref().map(ToString::to_string).unwrap_or_default());
+            add("request query", query.as_ref().map(|edits| edits.in_words()).unwrap_or_default());
+            if let Some(transform) = transform {
+                let words = |edits: &Option<BodyEdits>| edits.as_ref().map(BodyEdits::in_words);
+                add("request body", words(&transform.request).unwrap_or_default());
+                add("answer status", transform.statuses.in_words());
+                add("answer body", words(&transform.response).unwrap_or_default());
+            }
+        }
+        let form = self.errors.as_ref().and_then(|format| format.content_type.to_str().ok());
+        add("errors", form.map(|kind| format!("one form, {kind}")).unwrap_or_default());
+        changes
+    }
 }

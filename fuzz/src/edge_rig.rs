@@ -119,8 +119,8 @@ fn edge_before(upstream: SocketAddr) -> Edge<Everybody> {
 async fn ask(edge: Rc<Edge<Everybody>>, bytes: &[u8], at_once: usize, due: usize) -> String {
     let (near, far) = duplex(at_once);
     let client = Client { peer: Some(Ipv4Addr::LOCALHOST.into()), port: 80, ..Client::default() };
-    let (settings, drain) = ((Some(Protocol::Http1), Settings::default()), Drain::new());
-    let served = serve(edge, far, client, settings, drain.watch());
+    let (settings, drain) = (Settings::default(), Drain::new());
+    let served = serve(edge, far, client, Some(Protocol::Http1), settings, drain.watch());
     let (heard, ()) = tokio::join!(talk(near, bytes, due), served);
     heard
 }

@@ -114,7 +114,8 @@ fn assert_within_limits(rig: &Rig, request: &RateLimitRequest, admitted: &BTreeM
 }
 
 /// The most hits that may pass at one instant; `None` where more may on purpose.
-fn most(domain: &Domain, (entries, own): &Who) -> Option<u64> {
+fn most(domain: &Domain, who: &Who) -> Option<u64> {
+    let (entries, own) = who;
     if let Some((limit, _)) = own {
         return Some(u64::from(*limit));
     }

@@ -15,11 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLock, Semaphore};
 use tollgate_core::time::{Monotonic, Now};
 
-use crate::birth::Led;
 use crate::log::{MemoryLog, Stamp};
 use crate::machine::{SharedMachine, StateMachine};
-use crate::network::Factory;
-use crate::node::{Seen, SeenLogs};
+use crate::progress::{Led, Seen, SeenLogs};
 use crate::types::{Data, Instant, LogId, Member, NodeId, Types};
 
 /// Names a group: 0 is the one that knows of the cluster, counters are in those from 1 on.
@@ -96,8 +94,6 @@ pub struct Group {
     last_contact: Mutex<Option<(NodeId, Instant)>>,
     /// Entries pass one way, whoever holds them back the other: see [`Group::transfer_to`].
     pub(crate) gate: RwLock<()>,
-    /// The way to the other members.
-    pub(crate) factory: Factory,
     /// One snapshot at a time comes in.
     pub(crate) receiving: Arc<Semaphore>,
 }
@@ -108,12 +104,12 @@ impl Group {
         raft: Raft<Types, StateMachine>,
         machine: SharedMachine,
         log: MemoryLog,
-        (lease, factory): (Duration, Factory),
+        lease: Duration,
     ) -> Self {
         let receiving = Arc::new(Semaphore::new(1));
         let (seen_logs, last_contact, gate) =
             (Mutex::default(), Mutex::default(), RwLock::default());
-        Self { id, raft, machine, log, seen_logs, lease, last_contact, gate, factory, receiving }
+        Self { id, raft, machine, log, seen_logs, lease, last_contact, gate, receiving }
     }
 
     /// Its name.

@@ -1,6 +1,7 @@
 //! The replicated ledger: counters that every node of a cluster agrees on.
 
 mod birth;
+mod codec;
 pub mod durable;
 pub mod gateway;
 pub mod group;
@@ -9,12 +10,14 @@ pub mod machine;
 pub mod meta;
 pub mod network;
 pub mod node;
+mod progress;
 pub mod runtime;
 pub mod snapshot;
 pub mod status;
 pub mod testing;
 mod transfer;
 pub mod types;
+mod work;
 
 #[cfg(test)]
 mod sim;

@@ -1,23 +1,10 @@
 //! What operators and metrics see of this node's part in its cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crate::group::GroupStatus;
 use crate::meta::{ClusterId, Start};
+pub use crate::network::Contacts;
 use crate::network::Refusal;
-use crate::node::Phase;
 use crate::types::NodeId;
-
-/// What became of the last round of asking the listed nodes who they are.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contacts {
-    /// Why some did not answer, by their names; this one may be among them.
-    pub unheard: BTreeMap<String, String>,
-    /// Why some that answer do not hear from this one, as they say, by their names.
-    pub deaf: BTreeMap<String, String>,
-    /// The starts that answered.
-    pub starts: BTreeSet<NodeId>,
-}
 
 /// This node and its cluster, as it knows them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,4 +35,37 @@ pub struct ClusterStatus {
     pub refusals: Vec<(Refusal, u64)>,
     /// Whether its counters outlast its process.
     pub keeps_counters: bool,
+}
+
+/// How far a node has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// It is a member of no cluster and waits for these.
+    Waiting {
+        /// Names of nodes.
+        missing: Vec<String>,
+    },
+    /// The other nodes are a cluster, and this start is to take the place of the one before: it waits
+    /// for whoever leads there, and for the counters. Nothing is decided here yet.
+    Joining {
+        /// Theirs.
+        cluster: ClusterId,
+        /// The name of one of them.
+        told_by: String,
+        /// What is left of that cluster, if its majority is lost; none as long as it may live.
+        left: Vec<String>,
+    },
+    /// It was a member before its process ended, and goes on as the same once a majority is there.
+    Resuming {
+        /// Names of nodes that do not answer.
+        missing: Vec<String>,
+    },
+    /// The nodes contradict each other, or this one's folder; people must repair it.
+    Refused(String),
+    /// All nodes are there, and group 0 begins.
+    Founded,
+    /// It is a member.
+    Member,
+    /// It was a member, and the cluster has it no more: why, and what helps.
+    Removed(String),
 }

@@ -11,6 +11,7 @@ use openraft::raft::TransferLeaderRequest;
 use openraft_rt::WatchReceiver as _;
 
 use crate::group::Group;
+use crate::network::Factory;
 use crate::types::NodeId;
 
 /// Between two looks at who leads, and between two messages where the first did not arrive.
@@ -34,7 +35,11 @@ impl Group {
     ///
     /// # Errors
     /// If this node leads on, or never did.
-    pub(crate) async fn transfer_to(&self, to: NodeId) -> Result<(), NotTransferred> {
+    pub(crate) async fn transfer_to(
+        &self,
+        to: NodeId,
+        factory: &Factory,
+    ) -> Result<(), NotTransferred> {
         self.is_leader().ok_or(NotTransferred::NotLeader)?;
         let member = {
             let metrics = self.raft().metrics();
@@ -50,7 +55,7 @@ impl Group {
         });
         let (vote, last) = state.await.map_err(|_| NotTransferred::NotLeader)?;
         let request = TransferLeaderRequest::new(vote, to, last);
-        let mut way = self.factory.clone().new_heartbeat_client(to, &member).await;
+        let mut way = factory.for_group(self.id()).new_heartbeat_client(to, &member).await;
         let taken = async {
             // A connection that a restart of the other node ended is made anew by the second message.
             while way.transfer_leader(request.clone(), RPCOption::new(self.lease)).await.is_err() {

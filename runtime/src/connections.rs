@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::drain::Draining;
 use crate::seldom::Seldom;
 use crate::stream::{Peer, subscriber};
 
@@ -337,16 +336,17 @@ impl Connection {
         InUse(self.clone())
     }
 
-    /// What ends this connection: the drain, or that it is evicted.
-    #[must_use]
-    pub fn draining(&self, draining: &Draining) -> Draining {
-        let Some(own) = &self.0 else { return draining.clone() };
-        let (part, token) = draining.part(self.clone());
+    pub(crate) fn is_tracked(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Cancels `token` when the connection is evicted, or now if it already has been.
+    pub(crate) fn cancel_on_eviction(&self, token: CancellationToken) {
+        let Some(own) = &self.0 else { return };
         let _ = own.ending.set(token);
         if own.is_evicted.load(Ordering::Relaxed) {
             own.end();
         }
-        part
     }
 
     /// Replaces the proxy's address by that of the client, as the PROXY protocol reports it.

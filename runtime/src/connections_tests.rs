@@ -1,6 +1,7 @@
 //! Who gets in where a listener is full, and who has to go for it.
 
 use super::*;
+use crate::drain::Draining;
 
 fn peer(address: &str) -> Peer {
     Peer::Address((address.parse::<IpAddr>().unwrap(), 9).into())

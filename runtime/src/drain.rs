@@ -67,7 +67,7 @@ impl Draining {
     }
 
     /// The same for one connection, and what starts it for that one alone.
-    pub(crate) fn part(&self, connection: Connection) -> (Self, CancellationToken) {
+    fn part(&self, connection: Connection) -> (Self, CancellationToken) {
         let token = self.token.child_token();
         (Self { token: token.clone(), hurry: self.hurry.clone(), connection }, token)
     }
@@ -133,6 +133,19 @@ impl Asked {
             Self::Interrupt => "SIGINT",
             Self::Terminate => "SIGTERM",
         }
+    }
+}
+
+impl Connection {
+    /// What ends this connection: the drain, or that it is evicted.
+    #[must_use]
+    pub fn draining(&self, draining: &Draining) -> Draining {
+        if !self.is_tracked() {
+            return draining.clone();
+        }
+        let (part, token) = draining.part(self.clone());
+        self.cancel_on_eviction(token);
+        part
     }
 }
 

@@ -11,6 +11,7 @@ pub mod courier;
 pub mod drain;
 pub mod files;
 pub mod listen;
+mod owner;
 pub mod patience;
 pub mod private;
 pub mod rounds;

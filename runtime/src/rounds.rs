@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::turns::Owner;
+use crate::owner::Owner;
 
 /// What waits.
 #[derive(Debug)]

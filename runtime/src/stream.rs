@@ -3,10 +3,9 @@
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener};
-use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::either::Either;
 
 use crate::unix::UnixSocket;
 
@@ -61,13 +60,7 @@ impl fmt::Display for Peer {
 }
 
 /// A connection, on the core that serves it.
-#[derive(Debug)]
-pub enum Stream {
-    /// TCP.
-    Tcp(tokio::net::TcpStream),
-    /// A Unix socket.
-    Unix(tokio::net::UnixStream),
-}
+pub type Stream = Either<tokio::net::TcpStream, tokio::net::UnixStream>;
 
 /// A connection between two cores: it belongs to no runtime.
 #[derive(Debug)]
@@ -84,9 +77,9 @@ impl Loose {
                 // Answers are small and must not wait for each other; where the system refuses,
                 // they are late.
                 let _ = stream.set_nodelay(true);
-                tokio::net::TcpStream::from_std(stream).map(Stream::Tcp)
+                tokio::net::TcpStream::from_std(stream).map(Stream::Left)
             }
-            Self::Unix(stream) => tokio::net::UnixStream::from_std(stream).map(Stream::Unix),
+            Self::Unix(stream) => tokio::net::UnixStream::from_std(stream).map(Stream::Right),
         }
     }
 }
@@ -141,61 +134,6 @@ impl Left {
                 stream.set_nonblocking(true)?;
                 Ok((Loose::Unix(stream), Peer::Local))
             }
-        }
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
-        }
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
-        }
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
-            Self::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
-        }
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_flush(cx),
-        }
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

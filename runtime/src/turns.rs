@@ -7,11 +7,11 @@
 //!
 //! Nobody may hold a lock while waiting.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
+pub use crate::owner::Owner;
 use crate::rounds::{self, Rounds};
 
 /// Decisions in a piece of work: about 100 µs.
@@ -22,8 +22,6 @@ pub const PIECE_DECISIONS: usize = 32;
 pub const PIECE_BYTES: usize = 16 * 1_024;
 
 thread_local! {
-    /// Whose work is done now.
-    static OWNER: Cell<Owner> = const { Cell::new(Owner(0)) };
     /// Who waits on this core; absent on a thread that is none.
     static LINE: RefCell<Option<Line>> = const { RefCell::new(None) };
 }
@@ -35,31 +33,6 @@ struct Line {
     waiting: Rounds<Option<Waker>>,
     /// Wakes whoever gives turns, while nobody wants any.
     giver: Option<Waker>,
-}
-
-/// The connection that work is done for. The default is that of work for no connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Owner(u64);
-
-impl Owner {
-    /// That of a new connection: another one than all others of this process.
-    #[must_use]
-    pub fn of_connection() -> Self {
-        static MADE: AtomicU64 = AtomicU64::new(1);
-        Self(MADE.fetch_add(1, Ordering::Relaxed))
-    }
-
-    /// That of the work that is done now.
-    #[must_use]
-    pub fn current() -> Self {
-        OWNER.get()
-    }
-
-    /// Says whose work is done from now on. Every task of a connection says it whenever it is polled, so
-    /// nobody has to take it back.
-    pub fn begin(self) {
-        OWNER.set(self);
-    }
 }
 
 /// Makes this thread a core, and gives turns for as long as it is polled.

@@ -215,9 +215,10 @@ async fn connection(
 async fn carried(
     dialed: TcpStream,
     listens: SocketAddr,
-    (from, to): Pair,
+    pair: Pair,
     mut network: watch::Receiver<Network>,
 ) {
+    let (from, to) = pair;
     // It takes both ways to connect.
     let is_open =
         |now: &Network| ![(from, to), (to, from)].map(|pair| now.way(pair)).contains(&Way::Cut);

@@ -63,7 +63,11 @@ impl Upstream {
         let newest = Newest::default();
         let (manner, known) = watch::channel(Manner::default());
         let under_way = Arc::new(());
-        let seen = (Arc::clone(&arrived), Arc::clone(&newest), Arc::clone(&under_way));
+        let seen = Seen {
+            arrived: Arc::clone(&arrived),
+            newest: Arc::clone(&newest),
+            under_way: Arc::clone(&under_way),
+        };
         accepting.spawn(accept(listener, seen, known));
         Ok(Self { address, arrived, newest, under_way, manner, _accepting: accepting })
     }
@@ -127,7 +131,12 @@ impl Upstream {
 }
 
 /// What a connection counts and notes.
-type Seen = (Arc<AtomicU64>, Newest, Arc<()>);
+#[derive(Clone)]
+struct Seen {
+    arrived: Arc<AtomicU64>,
+    newest: Newest,
+    under_way: Arc<()>,
+}
 
 async fn accept(listener: TcpListener, seen: Seen, manner: watch::Receiver<Manner>) {
     // Owned by this task, so the connections end with it.
@@ -143,11 +152,8 @@ async fn accept(listener: TcpListener, seen: Seen, manner: watch::Receiver<Manne
     }
 }
 
-async fn serve(
-    stream: TcpStream,
-    (arrived, newest, under_way): Seen,
-    manner: watch::Receiver<Manner>,
-) {
+async fn serve(stream: TcpStream, seen: Seen, manner: watch::Receiver<Manner>) {
+    let Seen { arrived, newest, under_way } = seen;
     // Between requests, a connection has none.
     let counted = Arc::downgrade(&under_way);
     drop(under_way);

@@ -195,7 +195,8 @@ async fn call(
     authority: &Authority,
     node: &Tollgate,
     shown: Option<&Issued>,
-    (method, path): (&str, &str),
+    method: &str,
+    path: &str,
     headers: &[(&str, &str)],
 ) -> anyhow::Result<Answer> {
     let address = node.admin_addr();
@@ -227,23 +228,23 @@ async fn a_certificate_gives_its_role_and_no_more() -> anyhow::Result<()> {
             ("DELETE", "/v1/tokens/0123456789", revoke),
             ("GET", "/livez", 200),
         ] {
-            let answer = call(&authority, &node, shown, (method, path), &[]).await?;
+            let answer = call(&authority, &node, shown, method, path, &[]).await?;
             ensure!(answer.status == expected, "{method} {path}: {answer:?}");
         }
     }
-    let answer = call(&authority, &node, Some(&operator), ("GET", "/v1/whoami"), &[]).await?;
+    let answer = call(&authority, &node, Some(&operator), "GET", "/v1/whoami", &[]).await?;
     ensure!(answer.text().contains("certificate:a.ops.test"), "{}", answer.text());
     // A token goes before the certificate, and a wrong one is not passed over.
     let (token, _) = make(&node, "viewer")?;
     let bearer = format!("Bearer {token}");
     for (header, expected) in [(&*bearer, 403), ("Bearer wrong", 401)] {
-        let (target, header) = (("DELETE", &*counter), [("authorization", header)]);
-        let answer = call(&authority, &node, Some(&operator), target, &header).await?;
+        let header = [("authorization", header)];
+        let answer = call(&authority, &node, Some(&operator), "DELETE", &counter, &header).await?;
         ensure!(answer.status == expected, "{answer:?}");
     }
     // A certificate of somebody else's authority is not let in at all.
     let foreign = Authority::new()?.issue("view.test")?;
-    let refused = call(&authority, &node, Some(&foreign), ("GET", "/livez"), &[]).await;
+    let refused = call(&authority, &node, Some(&foreign), "GET", "/livez", &[]).await;
     ensure!(refused.is_err(), "{refused:?}");
     Ok(())
 }
@@ -268,11 +269,11 @@ async fn only_a_whole_alternative_name_of_a_living_certificate_gives_a_role() ->
         (vec![SanType::IpAddress([127, 0, 0, 1].into())], "view.test", 401),
     ] {
         let shown = authority.issue_as(&names, common, false)?;
-        let answer = call(&authority, &node, Some(&shown), ("GET", "/v1/whoami"), &[]).await?;
+        let answer = call(&authority, &node, Some(&shown), "GET", "/v1/whoami", &[]).await?;
         ensure!(answer.status == expected, "{names:?}, {common}: {answer:?}");
     }
     let ended = authority.issue_as(&[dns("view.test")?], "*", true)?;
-    let refused = call(&authority, &node, Some(&ended), ("GET", "/livez"), &[]).await;
+    let refused = call(&authority, &node, Some(&ended), "GET", "/livez", &[]).await;
     ensure!(refused.is_err(), "{refused:?}");
     Ok(())
 }

@@ -26,7 +26,7 @@ pub(crate) const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 const FIELDS_MAX: usize = 100;
 
 /// A request with one header, as Envoy tells of it.
-pub(crate) fn check_request(target: &str, (name, value): (&str, &str)) -> Vec<u8> {
+pub(crate) fn check_request(target: &str, name: &str, value: &str) -> Vec<u8> {
     let http = HttpAttributes {
         method: "GET".to_owned(),
         host: "api.shop".to_owned(),
@@ -59,7 +59,7 @@ pub(crate) fn denied_status(what: &str, answer: &RawAnswer) -> anyhow::Result<Op
 #[tokio::test]
 async fn a_question_that_cannot_be_read_is_answered_no() -> anyhow::Result<()> {
     let node = node(&Issuer::new("k1")?)?.start().await?;
-    let open = check_request("/open/x", ("accept", "*/*"));
+    let open = check_request("/open/x", "accept", "*/*");
     let whole = framed(&open);
     let text = open.windows(3).position(|part| part == b"*/*").context("no value")?;
     let mut no_text = open.clone();
@@ -109,7 +109,7 @@ async fn whoever_shows_no_certificate_is_not_answered_where_one_is_required() ->
         .file("ca.pem", &authority.pem())
         .decide("tls: {cert: a.crt, key: a.key, client_ca: ca.pem, client_auth: require}");
     let node = node.start().await?;
-    let (address, open) = (node.decide_addr(), check_request("/open/x", ("accept", "*/*")));
+    let (address, open) = (node.decide_addr(), check_request("/open/x", "accept", "*/*"));
     let clear = async { RawGrpc::connect(address).await?.call(CHECK, &open).await };
     ensure!(clear.await.is_err(), "answered in the clear");
     for (client, is_known) in [
@@ -236,7 +236,7 @@ async fn asked_everywhere(
 ) -> anyhow::Result<Vec<String>> {
     let (name, value) = &shown.header;
     let target = format!("/orders{}", shown.query);
-    let answer = raw.call(CHECK, &check_request(&target, (name, value))).await?;
+    let answer = raw.call(CHECK, &check_request(&target, name, value)).await?;
     denied_status(name, &answer)?;
     let mut written = vec![String::from_utf8_lossy(&answer.body).into_owned()];
     let headers = [

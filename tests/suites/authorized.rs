@@ -60,13 +60,14 @@ impl Authorized {
         envoy: &Path,
         arrange: impl FnOnce(Bootstrap, &Tollgate) -> Bootstrap,
     ) -> anyhow::Result<Self> {
-        Self::start_with(envoy, ("", ""), arrange).await
+        Self::start_with(envoy, "", "", arrange).await
     }
 
     /// The same with more routes and more sections, as [`node_with`] takes them.
     pub(crate) async fn start_with(
         envoy: &Path,
-        (routes, more): (&str, &str),
+        routes: &str,
+        more: &str,
         arrange: impl FnOnce(Bootstrap, &Tollgate) -> Bootstrap,
     ) -> anyhow::Result<Self> {
         let issuer = Issuer::new("k1")?;

@@ -166,14 +166,15 @@ fn the_image_is_made_of_what_is_there_and_runs_as_nobody_special() -> anyhow::Re
         );
     }
     let made: String = image.all("RUN").collect();
-    ensure!(made.contains(&format!("/image{INSTALLED} ")), "nothing makes {INSTALLED}: {made}");
-    ensure!(made.contains("xtask notices > /image/"), "others' licences are not in it: {made}");
+    // xtask/tests/packages copies this directory as the last stage does, and runs the result.
+    let dist = "xtask dist --only image --out /dist && mv /dist/image /image";
+    ensure!(made.contains(dist), "nothing creates /image: {made}");
     for copied in image.all("COPY") {
         let words: Vec<_> = copied.split(' ').filter(|word| !word.starts_with("--")).collect();
         let [sources @ .., _] = words.as_slice() else { anyhow::bail!("COPY {copied}") };
         for source in sources {
             let is_there = match copied.contains("--from=build") {
-                true => made.contains(source.trim_end_matches('/')),
+                true => source.starts_with("/image/"),
                 false => folder().join("..").join(source).exists(),
             };
             ensure!(is_there, "COPY {copied}: no {source}");

@@ -221,7 +221,7 @@ async fn a_question_that_is_too_long_is_answered_no() -> anyhow::Result<()> {
         let how = ExtAuthz { failure_mode_allow: true, ..ExtAuthz::default() };
         let short = "bounds: {message_bytes_max: 8KiB}";
         let world =
-            Authorized::start_with(&binary, ("", short), |bootstrap, _| bootstrap.ext_authz(how))
+            Authorized::start_with(&binary, "", short, |bootstrap, _| bootstrap.ext_authz(how))
                 .await?;
         let long = "a".repeat(9_000);
         world.refused("/open/x", &[("x-any", &long)], 400).await?;

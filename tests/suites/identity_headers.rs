@@ -271,7 +271,7 @@ async fn envoys(name: &str, is_http: bool) -> anyhow::Result<()> {
     for binary in envoy::every_or_skip(name)? {
         let world = World::start("").await?;
         let (node, upstream) = (&world.node, world.upstream.address());
-        let bootstrap = recipes::envoy((node.decide_addr(), node.http_addr()), upstream, is_http)?;
+        let bootstrap = recipes::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
         let envoy = Envoy::start_text(&binary, &bootstrap, &[]).await?;
         let in_query = if is_http { 400 } else { 200 };
         let front = Front { address: envoy.address(), forged: 200, in_query, forwards: true };

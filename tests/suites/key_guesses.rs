@@ -130,12 +130,12 @@ async fn a_valid_key_passes_beside_guesses() -> anyhow::Result<()> {
 async fn ext_authz_refuses_slowed_guesses() -> anyhow::Result<()> {
     let (node, key) = start(FEW).await?;
     let mut raw = RawGrpc::connect(node.decide_addr()).await?;
-    let wrong = check_request("/", ("x-api-key", "guess"));
+    let wrong = check_request("/", "x-api-key", "guess");
     for expected in [401, 401, 401, 429, 429] {
         let status = denied_status("a guess", &raw.call(CHECK, &wrong).await?)?;
         ensure!(status == Some(expected), "{status:?}, not {expected}");
     }
-    let right = check_request("/", ("x-api-key", &key));
+    let right = check_request("/", "x-api-key", &key);
     ensure!(denied_status("the key", &raw.call(CHECK, &right).await?)?.is_none());
     ensure!(slowed(&node, "ext_authz").await? == 2);
     Ok(())

@@ -119,7 +119,8 @@ http://:{port} {{
 
 /// Envoy's bootstrap with the filter that asks over gRPC, or those for HTTP.
 pub(crate) fn envoy(
-    (decide, http): (SocketAddr, SocketAddr),
+    decide: SocketAddr,
+    http: SocketAddr,
     upstream: SocketAddr,
     is_http: bool,
 ) -> anyhow::Result<String> {

@@ -26,7 +26,7 @@ async fn world(name: &str) -> anyhow::Result<Vec<Authorized>> {
     let mut worlds = Vec::new();
     for binary in envoy::every_or_skip(name)? {
         for over_http in [false, true] {
-            let world = Authorized::start_with(&binary, (ROUTES, LIMITS), |bootstrap, tollgate| {
+            let world = Authorized::start_with(&binary, ROUTES, LIMITS, |bootstrap, tollgate| {
                 let http = over_http.then(|| tollgate.http_addr());
                 bootstrap.ext_authz(ExtAuthz { http, ..ExtAuthz::default() })
             });
@@ -100,7 +100,7 @@ async fn who_may_not_has_spent_nothing() -> anyhow::Result<()> {
 async fn clients_learn_what_they_have_left() -> anyhow::Result<()> {
     let name = "route_limits::clients_learn_what_they_have_left";
     for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start_with(&binary, (ROUTES, LIMITS), |bootstrap, _| bootstrap);
+        let world = Authorized::start_with(&binary, ROUTES, LIMITS, |bootstrap, _| bootstrap);
         let world = world.await?;
         let ann = world.bearer("ann", &plain())?;
         let answer = world.envoy.get("/counted/1", &[("authorization", &ann)]).await?;
@@ -121,8 +121,8 @@ async fn who_guesses_is_no_more_listened_to() -> anyhow::Result<()> {
     let name = "route_limits::who_guesses_is_no_more_listened_to";
     let authorization = format!("{LIMITS}\nauthorization: {{failed_limits: [guesses]}}\n");
     for binary in envoy::every_or_skip(name)? {
-        let sections = ("", &*authorization);
-        let world = Authorized::start_with(&binary, sections, |bootstrap, _| bootstrap).await?;
+        let world =
+            Authorized::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
         let ann = world.bearer("ann", &plain())?;
         let ann = [("authorization", &*ann)];
         // To show nothing is no guess.
@@ -143,8 +143,8 @@ async fn a_limit_of_all_requests_counts_before_anybody_is_known() -> anyhow::Res
     let name = "route_limits::a_limit_of_all_requests_counts_before_anybody_is_known";
     let authorization = format!("{LIMITS}\nauthorization: {{limits: [guesses]}}\n");
     for binary in envoy::every_or_skip(name)? {
-        let sections = ("", &*authorization);
-        let world = Authorized::start_with(&binary, sections, |bootstrap, _| bootstrap).await?;
+        let world =
+            Authorized::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
         world.passed("/open/1", &[]).await?;
         world.refused("/closed", &[], 403).await?;
         world.refused("/open/1", &[], 429).await?;

@@ -40,7 +40,8 @@ fn node() -> Builder {
 }
 
 /// Asks one hit after another and expects these answers.
-async fn ask(node: &Tollgate, entry: (&str, &str), admits: &[bool]) -> anyhow::Result<()> {
+async fn ask(node: &Tollgate, key: &str, value: &str, admits: &[bool]) -> anyhow::Result<()> {
+    let entry = (key, value);
     let mut client = node.rls().await?;
     for expected in admits {
         let answer = client.should_rate_limit(request("edge", &[entry])).await?.into_inner();
@@ -140,9 +141,9 @@ async fn a_statsd_peer_receives_every_hit_once() -> anyhow::Result<()> {
         stream.read_to_string(&mut text).await?;
         anyhow::Ok(text)
     });
-    ask(&node, ("generic_key", "three"), &[true, true, true, false]).await?;
-    ask(&node, ("ip", "10.0.0.1"), &[true]).await?;
-    ask(&node, ("user", "a:b|c\n10.0.0.1"), &[true, true]).await?;
+    ask(&node, "generic_key", "three", &[true, true, true, false]).await?;
+    ask(&node, "ip", "10.0.0.1", &[true]).await?;
+    ask(&node, "user", "a:b|c\n10.0.0.1", &[true, true]).await?;
     // Its end flushes what is left, and closes.
     node.stop().await?;
     let read = tokio::time::timeout(BOUND, reading.join_next()).await?;
@@ -181,7 +182,7 @@ async fn a_dogstatsd_peer_receives_tags() -> anyhow::Result<()> {
          ratelimit.service.rate_limit.$3, tags: {{domain: $1, descriptor: $2}}}}]}}"
     );
     let mut node = node().telemetry(&statsd).start().await?;
-    ask(&node, ("generic_key", "three"), &[true, true, true, false, false]).await?;
+    ask(&node, "generic_key", "three", &[true, true, true, false, false]).await?;
     node.stop().await?;
     let wanted = "|c|#env:prod,descriptor:generic_key_three,domain:edge";
     let (mut total, mut over) = (0, 0);

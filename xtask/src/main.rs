@@ -1,17 +1,18 @@
-//! `cargo xtask`: the one door to every check, test, bench and long run of this workspace.
+//! `cargo xtask`: the entry point for this workspace's checks, tests, benchmarks and packaging.
 //!
-//! This file only picks the verb; each verb lives in a file of its own. What a verb does is in
-//! the help text, which is all the documentation a newcomer needs to start. Nothing here is part
-//! of the shipped program, and no crate of the workspace depends on it.
+//! This file only dispatches; each verb has its own module and is described in the help text.
+//! Nothing here is shipped, and no other crate depends on it.
 
 mod arrows;
 mod bench;
 mod ci;
+mod dist;
 mod failures;
 mod fix;
 mod fuzz;
 mod generated;
 mod help;
+mod install;
 mod notices;
 mod process;
 mod released;
@@ -30,7 +31,7 @@ use anyhow::Result;
 
 use crate::workspace::Workspace;
 
-/// What a wrong command line ends with.
+/// The exit status for an invalid command line.
 const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
@@ -51,7 +52,10 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         print!("{}", help::TEXT);
         return Ok(ExitCode::SUCCESS);
     }
-    let takes_args = matches!(verb, "test" | "bench" | "fuzz" | "sim" | "soak");
+    let takes_args = matches!(
+        verb,
+        "test" | "bench" | "fuzz" | "sim" | "soak" | "tidy" | "dist" | "install-test"
+    );
     if let (false, Some(extra)) = (takes_args, rest.first()) {
         return Ok(usage(&format!("`{verb}` takes no argument, found `{extra}`")));
     }
@@ -60,9 +64,15 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "ci" => ci::run(&workspace)?,
         "fix" => fix::run(&workspace)?,
         "codegen" => generated::code()?,
-        "tidy" => tidy::run(&workspace)?,
+        "tidy" => match rest {
+            [] => tidy::run(&workspace)?,
+            [flag] if flag == "--no-build" => tidy::run_without_build(&workspace)?,
+            _ => return Ok(usage("`tidy` takes only `--no-build`")),
+        },
         "arrows" => arrows::run(&workspace)?,
-        "notices" => notices::print(&workspace)?,
+        "notices" => print!("{}", notices::text(&workspace)?),
+        "dist" => return dist::run(&workspace, rest),
+        "install-test" => return install::run(&workspace, rest),
         "test" => test::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,
         "setup" => println!("{}", setup::envoy(&workspace)?.display()),
@@ -70,13 +80,13 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "fuzz" => return fuzz::run(&workspace, rest),
         "sim" => return sim::run(&workspace, rest),
         "soak" => return soak::run(&workspace, rest),
-        _ => return Ok(usage(&format!("there is no verb `{verb}`"))),
+        _ => return Ok(usage(&format!("unknown verb `{verb}`"))),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Says what is wrong with the command line and where the right one is described.
+/// Prints a usage error and returns its exit status.
 pub(crate) fn usage(problem: &str) -> ExitCode {
-    eprintln!("xtask: {problem}; `cargo xtask --help` lists what there is");
+    eprintln!("xtask: {problem}; see `cargo xtask --help`");
     ExitCode::from(EXIT_USAGE)
 }

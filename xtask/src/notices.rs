@@ -1,8 +1,7 @@
-//! `cargo xtask notices`: the licences of all crates that the binary is made of, as one text.
+//! `cargo xtask notices`: the licences of all third-party crates in the binary, as one text.
 //!
-//! Whoever hands the binary on hands this on, too: the image has it, and the instructions for
-//! systemd install it. The texts are those in the crates' own sources, the same ones everywhere,
-//! because `Cargo.lock` names them. It judges no licence: `deny.toml` says which there may be.
+//! Every package includes it. The texts come from the crate sources that `Cargo.lock` pins, so the
+//! output is reproducible. Which licences are allowed is up to `deny.toml`.
 
 mod linked;
 mod texts;
@@ -12,81 +11,78 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, bail};
 
 use self::linked::Crate;
+use crate::dist::PACKAGE;
 use crate::tidy::Finding;
 use crate::workspace::Workspace;
 
-/// What the binary is built from.
-const PROGRAM: &str = "tollgate-server";
-
-const HEAD: &str = "\
-Tollgate is licensed under the Apache License, Version 2.0, and so is what stands below without a text
-of its own. Its binary is made of these crates of others, and of Rust's standard library (MIT OR
-Apache-2.0, https://github.com/rust-lang/rust). Their licences follow; a text that several crates have
-stands once.
+const HEADER: &str = "\
+Tollgate is licensed under the Apache License, Version 2.0, as is anything below that has no licence
+text of its apache. The binary contains the following third-party crates and the Rust standard library
+(MIT OR Apache-2.0, https://github.com/rust-lang/rust). Their licences follow; a text that several
+crates share appears once.
 ";
 
-const RULE: &str =
+const SEPARATOR: &str =
     "================================================================================";
 
-/// Prints the text.
-pub(crate) fn print(workspace: &Workspace) -> Result<()> {
-    let (text, lacking) = made(workspace)?;
-    if !lacking.is_empty() {
-        bail!("{}", lacking.join("; "));
+/// Returns the notices, or an error if a licence is missing.
+pub(crate) fn text(workspace: &Workspace) -> Result<String> {
+    let (text, errors) = collect(workspace)?;
+    if !errors.is_empty() {
+        bail!("{}", errors.join("; "));
     }
-    print!("{text}");
-    Ok(())
+    Ok(text)
 }
 
-/// A finding for each crate of the binary whose licence cannot be handed on.
+/// Reports linked crates whose licence text is missing.
 pub(crate) fn check(workspace: &Workspace) -> Vec<Finding> {
-    let lacking = match made(workspace) {
-        Ok((_, lacking)) => lacking,
-        Err(error) => vec![format!("no notices can be made: {error:#}")],
+    let errors = match collect(workspace) {
+        Ok((_, errors)) => errors,
+        Err(error) => vec![format!("cannot generate the notices: {error:#}")],
     };
-    lacking.into_iter().map(|why| Finding::new("Cargo.lock", 1, why)).collect()
+    errors.into_iter().map(|message| Finding::new("Cargo.lock", 1, message)).collect()
 }
 
-/// The text, and what it lacks.
-fn made(workspace: &Workspace) -> Result<(String, Vec<String>)> {
-    let own = workspace.root.join("LICENSE");
-    let own = std::fs::read_to_string(&own).with_context(|| own.display().to_string())?;
-    let crates = linked::crates(PROGRAM)?;
-    let (mut found, mut lacking) = (Vec::new(), Vec::new());
-    for one in &crates {
-        match texts::of(one, &own) {
-            Ok(texts) => found.push((one, texts)),
-            Err(error) => lacking.push(format!("{}: {error:#}", one.title())),
+/// Returns the notices and an error message for each crate without a licence text.
+fn collect(workspace: &Workspace) -> Result<(String, Vec<String>)> {
+    let apache = workspace.root.join("LICENSE");
+    let apache = std::fs::read_to_string(&apache).with_context(|| apache.display().to_string())?;
+    let crates = linked::crates(PACKAGE)?;
+    let (mut licensed, mut errors) = (Vec::new(), Vec::new());
+    for krate in &crates {
+        match texts::for_crate(krate, &apache) {
+            Ok(texts) => licensed.push((krate, texts)),
+            Err(error) => errors.push(format!("{}: {error:#}", krate.title())),
         }
     }
-    Ok((written(&found), lacking))
+    Ok((render(&licensed), errors))
 }
 
-/// The list of crates, then each text below the crates that have it, in the order of the first.
-fn written(found: &[(&Crate, Vec<String>)]) -> String {
-    let mut text = format!("{HEAD}\n");
-    for (one, _) in found {
-        let Crate { license, source, .. } = one;
+/// Lists the crates, then prints each distinct licence once under the crates that use it.
+fn render(licensed: &[(&Crate, Vec<String>)]) -> String {
+    let mut text = format!("{HEADER}\n");
+    for (krate, _) in licensed {
+        let Crate { license, source, .. } = krate;
         text.push_str(
-            &format!("{} ({license}) {source}", one.title()).trim_end().replace('\n', " "),
+            &format!("{} ({license}) {source}", krate.title()).trim_end().replace('\n', " "),
         );
         text.push('\n');
     }
-    let mut of_texts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut group_by_text: BTreeMap<&str, usize> = BTreeMap::new();
     let mut groups: Vec<(&str, Vec<String>)> = Vec::new();
-    for (one, texts) in found {
+    for (krate, texts) in licensed {
         for licence in texts {
-            let at = *of_texts.entry(licence).or_insert(groups.len());
-            match groups.get_mut(at) {
-                // It may bring one text in two files.
-                Some((_, titles)) if titles.last() == Some(&one.title()) => {}
-                Some((_, titles)) => titles.push(one.title()),
-                None => groups.push((licence, vec![one.title()])),
+            let index = *group_by_text.entry(licence).or_insert(groups.len());
+            match groups.get_mut(index) {
+                // A crate may have the same text in two files.
+                Some((_, titles)) if titles.last() == Some(&krate.title()) => {}
+                Some((_, titles)) => titles.push(krate.title()),
+                None => groups.push((licence, vec![krate.title()])),
             }
         }
     }
     for (licence, titles) in groups {
-        text.push_str(&format!("\n{RULE}\n{}\n{RULE}\n\n{licence}\n", titles.join(", ")));
+        text.push_str(&format!("\n{SEPARATOR}\n{}\n{SEPARATOR}\n\n{licence}\n", titles.join(", ")));
     }
     text
 }
@@ -96,21 +92,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_stands_once_below_all_who_have_it() {
-        let one =
+    fn shared_licence_is_printed_once() {
+        let krate =
             |name: &str| Crate { name: name.into(), version: "1.0".into(), ..Crate::default() };
-        let (a, b, c) = (one("a"), one("b"), one("c"));
+        let (a, b, c) = (krate("a"), krate("b"), krate("c"));
         let texts = |all: &[&str]| all.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
-        let found = [
+        let licensed = [
             (&a, texts(&["free", "more", "free"])),
             (&b, texts(&["other"])),
             (&c, texts(&["free"])),
         ];
-        let text = written(&found);
-        let places = ["a 1.0, c 1.0\n", "\nfree\n", "\nmore\n", "\nb 1.0\n", "\nother\n"];
-        let places =
-            places.map(|part| text.rfind(part).unwrap_or_else(|| panic!("no {part}: {text}")));
-        assert!(places.is_sorted(), "{text}");
+        let text = render(&licensed);
+        let offsets = ["a 1.0, c 1.0\n", "\nfree\n", "\nmore\n", "\nb 1.0\n", "\nother\n"];
+        let offsets =
+            offsets.map(|part| text.rfind(part).unwrap_or_else(|| panic!("no {part}: {text}")));
+        assert!(offsets.is_sorted(), "{text}");
         assert_eq!(text.matches("\nfree\n").count(), 1);
     }
 }

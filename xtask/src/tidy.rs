@@ -1,18 +1,19 @@
-//! `cargo xtask tidy`: the house rules that neither rustfmt nor clippy knows.
+//! `cargo xtask tidy`: project conventions that rustfmt and clippy do not check.
 //!
-//! Reads what git tracks or would track, runs one small check per rule, and reports every finding
-//! as `path:line: what is wrong and what would be right`. It changes nothing; what can be mended
-//! by a machine is mended by `cargo xtask fix`. Rust is scanned, not parsed: see `lex`.
+//! Runs one small check per rule and prints each finding as `path:line: message`. It changes no
+//! files; `cargo xtask fix` applies the automatic fixes.
 
 mod attributes;
 mod code;
 mod functions;
+mod installable;
 mod lengths;
-mod lex;
 mod machine_paths;
 mod metric_names;
+mod modules;
+mod names;
+mod parameters;
 pub(crate) mod pins;
-mod reach;
 mod sleeps;
 mod tree;
 
@@ -22,7 +23,7 @@ use crate::workspace::Workspace;
 use crate::{generated, notices};
 use tree::Tree;
 
-/// One broken rule at one place.
+/// One violation of a rule.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Finding {
     path: String,
@@ -37,27 +38,58 @@ impl Finding {
     }
 }
 
-/// Fails with a line for each finding.
+/// Runs all checks, and fails if there are findings.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
-    let tree = Tree::read(workspace)?;
-    let reached = reach::reached_files(workspace, &tree)?;
+    let mut findings = check_sources(workspace)?;
+    findings.extend(generated::check(workspace));
+    finish(&mut findings)
+}
+
+/// Like [`run`], but skips the check of generated files, which has to build the server.
+pub(crate) fn run_without_build(workspace: &Workspace) -> Result<()> {
+    finish(&mut check_sources(workspace)?)
+}
+
+fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
+    let paths = tree::list_files(workspace)?;
+    let tree = Tree::read(workspace, &paths)?;
+    let errors = syntax_errors(&tree);
+    if !errors.is_empty() {
+        // The other checks would report misleading findings from an incomplete index.
+        return Ok(errors);
+    }
+    let reachable = modules::reachable_files(workspace, &tree)?;
     let mut findings = lengths::check(&tree);
     findings.extend(functions::check(&tree));
     findings.extend(attributes::check(&tree));
-    findings.extend(sleeps::check(&tree, &reached));
+    findings.extend(sleeps::check(&tree, &reachable));
     findings.extend(machine_paths::check(&tree));
-    findings.extend(reach::check(&tree, &reached));
+    findings.extend(modules::check(&tree, &reachable));
     findings.extend(metric_names::check(&tree));
+    findings.extend(names::check(&tree));
+    findings.extend(parameters::check(&tree));
     findings.extend(pins::check(&tree));
     findings.extend(notices::check(workspace));
-    findings.extend(generated::check(workspace));
-    match report(&mut findings) {
+    findings.extend(installable::check(&tree, &paths, &reachable));
+    Ok(findings)
+}
+
+fn syntax_errors(tree: &Tree) -> Vec<Finding> {
+    let errors = tree.rust().filter_map(|(file, code)| {
+        let error = code.error.as_ref()?;
+        Some(Finding::new(&file.path, error.line, format!("syntax error: {}", error.text)))
+    });
+    errors.collect()
+}
+
+fn finish(findings: &mut [Finding]) -> Result<()> {
+    match report(findings) {
         0 => Ok(()),
-        wrong => bail!("{wrong} broken house rules in {} files", tree.files.len()),
+        count => bail!("tidy found {count} problem(s)"),
     }
 }
 
-/// Prints the findings in the order of the files and returns how many there are.
+/// Prints the findings sorted by location and returns their number.
 pub(crate) fn report(findings: &mut [Finding]) -> usize {
     findings.sort_unstable();
     for Finding { path, line, message } in findings.iter() {

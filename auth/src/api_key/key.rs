@@ -1,12 +1,12 @@
 //! An API key, as it is kept.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use tollgate_core::time::Wall;
 
 use super::Sealed;
 use crate::Identity;
+use crate::identity::Number;
 
 /// Secrets of one key that count at once: the present one, and the one before until its owner has taken
 /// over the new one everywhere.
@@ -71,17 +71,6 @@ pub struct KeySecret {
     pub created: Wall,
     /// From then on it does not count; none: as long as the key does.
     pub until: Option<Wall>,
-}
-
-/// What one named limit allows somebody, in place of its own number and of the tier's.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Number {
-    /// The limit's name.
-    pub limit: Box<str>,
-    /// Hits in each window.
-    pub hits: u32,
-    /// The window. Where the limit has got another one since, the number does not count.
-    pub per: Duration,
 }
 
 impl KeyStatus {

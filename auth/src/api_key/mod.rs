@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use tollgate_core::time::{Monotonic, Wall};
 
-pub use self::key::{ApiKey, KeySecret, KeyStatus, KnownKey, Number, SECRETS_MAX};
+pub use self::key::{ApiKey, KeySecret, KeyStatus, KnownKey, SECRETS_MAX};
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, Sealed};
 use crate::minted::Minted;
 use crate::{Invalid, Tried, Unavailable};

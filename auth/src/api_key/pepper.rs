@@ -84,17 +84,17 @@ impl Peppers {
 
     /// What is to be kept of a text from now on.
     pub fn seal(&self, text: &[u8]) -> Sealed {
-        self.all.first().map_or(Sealed::NONE, |pepper| seal(pepper, text))
+        self.all.first().map_or(Sealed::NONE, |(id, key)| seal(*id, key, text))
     }
 
     /// What would be kept of a text under this pepper; nothing, if the configuration lacks it.
     pub fn seal_under(&self, pepper: PepperId, text: &[u8]) -> Option<Sealed> {
-        self.all.iter().find(|(id, _)| *id == pepper).map(|pepper| seal(pepper, text))
+        self.all.iter().find(|(id, _)| *id == pepper).map(|(id, key)| seal(*id, key, text))
     }
 
     /// What was kept of a text under any of them.
     pub fn seals<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = Sealed> + 'a {
-        self.all.iter().map(move |pepper| seal(pepper, text))
+        self.all.iter().map(move |(id, key)| seal(*id, key, text))
     }
 }
 
@@ -110,10 +110,10 @@ impl fmt::Debug for Peppers {
     }
 }
 
-fn seal((pepper, key): &(PepperId, hmac::Key), text: &[u8]) -> Sealed {
+fn seal(pepper: PepperId, key: &hmac::Key, text: &[u8]) -> Sealed {
     let mut digest = [0; DIGEST_BYTES];
     digest.copy_from_slice(hmac::sign(key, text).as_ref());
-    Sealed { pepper: *pepper, digest }
+    Sealed { pepper, digest }
 }
 
 #[cfg(test)]

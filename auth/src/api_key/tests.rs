@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::minted;
+use crate::{Number, minted};
 
 /// What a look at the clock takes, and to read a key that is there, in nanoseconds.
 const LOOK: u64 = 10;

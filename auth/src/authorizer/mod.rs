@@ -137,7 +137,7 @@ impl Authorizer {
             "" if asked.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
             host => route::host(host).ok_or(Denied::new(Kind::Invalid, "host"))?,
         };
-        let rule = self.rule(asked, &host, (&path, &readings))?;
+        let rule = self.rule(asked, &host, &path, &readings)?;
         verdict.route = Some(&rule.id);
         let (identity, hidden) = self.identity(rule, newer, asked, now).await?;
         verdict.identity = Some(Arc::clone(&identity));
@@ -230,7 +230,8 @@ impl Authorizer {
         &self,
         asked: &Asked<'_>,
         host: &str,
-        (path, readings): (&Canonical<'_>, &[String]),
+        path: &Canonical<'_>,
+        readings: &[String],
     ) -> Result<&Rule, Denied> {
         let mut told = asked.context.iter().filter(|(key, _)| *key == ROUTE_KEY);
         let found = match told.next() {

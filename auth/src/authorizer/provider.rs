@@ -85,7 +85,8 @@ impl<'a> Said<'a> {
         }
     }
 
-    fn of((text, carrier): Found<'a>, (tried, is_foreign): (Tried, bool)) -> Self {
+    fn of(found: Found<'a>, tried: Tried, is_foreign: bool) -> Self {
+        let (text, carrier) = found;
         Self { shown: Some(text), is_foreign, carrier, ..Self::new(tried) }
     }
 }
@@ -108,15 +109,15 @@ impl Provider {
             }
             By::Token { places, is_forwarded, verifier } => match find(places, asked) {
                 Ok(found) => {
-                    let judged = verify(verifier, &found.0, now).await;
-                    Said { is_forwarded: *is_forwarded, ..Said::of(found, judged) }
+                    let (tried, is_foreign) = verify(verifier, &found.0, now).await;
+                    Said { is_forwarded: *is_forwarded, ..Said::of(found, tried, is_foreign) }
                 }
                 Err(tried) => Said::new(tried),
             },
             By::ApiKey { places, is_forwarded, keys } => match find(places, asked) {
                 Ok(found) => {
                     let Looked { tried, is_foreign } = keys.identify(&found.0, now);
-                    Said { is_forwarded: *is_forwarded, ..Said::of(found, (tried, is_foreign)) }
+                    Said { is_forwarded: *is_forwarded, ..Said::of(found, tried, is_foreign) }
                 }
                 Err(tried) => Said::new(tried),
             },

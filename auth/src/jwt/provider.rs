@@ -117,14 +117,14 @@ impl Provider {
             return Err(Judged::Foreign);
         }
         let signed = Signed::read(token, &self.settings)?;
-        let claims = json::object(&signed.payload)?;
-        let registered = Registered::read(&claims.0, &self.settings)?;
+        let (claims, bytes) = json::object(&signed.payload)?;
+        let registered = Registered::read(&claims, &self.settings)?;
         registered.times.judge(now, &self.settings)?;
         if self.revocations.is_revoked(registered.issued()) {
             return Err(Refused::Revoked.into());
         }
         let signer = self.signer(&signed, registered.tenant.as_deref(), name, now).await?;
-        let verified = Arc::new(Verified::new(&self.settings, claims, registered, signer));
+        let verified = Arc::new(Verified::new(&self.settings, claims, bytes, registered, signer));
         if let Some(name) = name {
             let end = verified.times().end(self.settings.leeway);
             self.cache.keep(name, Arc::clone(&verified), now, end);

@@ -4,8 +4,6 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::Invalid;
-
 /// Why a token does not count. Shown, it is one word for logs and metrics; [`Self::detail`] has more for
 /// operators. Nothing of the token is in either, but for names of claims.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -152,11 +150,3 @@ impl fmt::Display for Refused {
 }
 
 impl std::error::Error for Refused {}
-
-/// Whatever is wrong with a token, its owner needs another one: `invalid_token` is for malformed ones
-/// too (RFC 6750 §3.1).
-impl From<Refused> for Invalid {
-    fn from(refused: Refused) -> Self {
-        Self::Token(refused)
-    }
-}

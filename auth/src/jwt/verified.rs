@@ -26,7 +26,8 @@ impl Verified {
     /// `bytes` is what the claims take in memory.
     pub(super) fn new(
         settings: &Settings,
-        (claims, bytes): (Claims, usize),
+        claims: Claims,
+        bytes: usize,
         registered: Registered,
         signer: Signer,
     ) -> Self {

@@ -23,8 +23,8 @@ impl BadPolicy {
         self.place
     }
 
-    pub(super) fn at(place: (usize, usize), wrong: Wrong) -> Self {
-        Self { place: Some(place), wrong }
+    pub(super) fn at(line: usize, column: usize, wrong: Wrong) -> Self {
+        Self { place: Some((line, column)), wrong }
     }
 
     /// Something wrong with a node of the expression.

@@ -46,11 +46,11 @@ fn parse(source: &str) -> Result<Parsed, BadPolicy> {
         Err(errors) => Err(match errors.errors.first() {
             Some(first) => {
                 let from_one = |at: isize| usize::try_from(at).unwrap_or_default().max(1);
-                let place = (from_one(first.pos.0), from_one(first.pos.1));
+                let (line, column) = (from_one(first.pos.0), from_one(first.pos.1));
                 // The parser's own bound has no text of its own.
                 let is_deep = first.msg.contains("Recursion limit");
                 let wrong = if is_deep { Wrong::Deep } else { Wrong::Syntax(foreign(&first.msg)) };
-                BadPolicy::at(place, wrong)
+                BadPolicy::at(line, column, wrong)
             }
             None => Wrong::Parser.into(),
         }),

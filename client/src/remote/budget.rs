@@ -3,35 +3,34 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What one retry costs.
-const RETRY: u64 = 100;
+use tollgate_core::traffic::RetryBudget;
 
 /// Retries that can be saved up, and that a new client has: the reserve of one that rarely calls.
-const SAVED_RETRIES_MAX: u64 = 10;
+const SAVED_RETRIES_MAX: u32 = 10;
 
 /// Each call pays in a percentage of a retry, each retry takes one out.
 #[derive(Debug)]
 pub(super) struct Budget {
-    percent: u64,
+    policy: RetryBudget,
     saved: AtomicU64,
 }
 
 impl Budget {
     pub(super) fn new(percent: u32) -> Self {
-        let saved = if percent == 0 { 0 } else { SAVED_RETRIES_MAX * RETRY };
-        Self { percent: percent.into(), saved: AtomicU64::new(saved) }
+        let policy = RetryBudget::new(percent, SAVED_RETRIES_MAX);
+        let saved = if percent == 0 { 0 } else { policy.capacity() };
+        Self { policy, saved: AtomicU64::new(saved) }
     }
 
     /// For a call that is sent the first time.
     pub(super) fn pay_in(&self) {
-        let paid = |saved: u64| Some((saved + self.percent).min(SAVED_RETRIES_MAX * RETRY));
+        let paid = |saved: u64| Some(self.policy.deposit(saved));
         let _always_some = self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, paid);
     }
 
     /// Whether a call may be sent again.
     pub(super) fn take(&self) -> bool {
-        let taken = |saved: u64| saved.checked_sub(RETRY);
-        self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, taken).is_ok()
+        self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, RetryBudget::withdraw).is_ok()
     }
 }
 

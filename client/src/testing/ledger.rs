@@ -6,7 +6,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision as CoreDecision, Modes};
 use tollgate_core::descriptor::{Charge, HITS_ADDEND_MAX};
 use tollgate_core::idempotency::{self, IdempotencyKey, Recent, Unanswered};
-use tollgate_core::key::KeySecret;
+use tollgate_core::key::{HoldKey, KeySecret};
 use tollgate_core::plan::Plan;
 use tollgate_core::reservation::{Reservation, Reservations};
 use tollgate_core::store::{
@@ -199,7 +199,7 @@ impl Counted {
             let number = self.reservations.admit(Reservation::parts_of(plan));
             let number = number
                 .map_err(|error| Error::refused(Reason::ReservationsFull, error.to_string()))?;
-            let of = (now.log.plus(hold_for), SECRET.reservation_id(number));
+            let of = HoldKey { end: now.log.plus(hold_for), id: SECRET.reservation_id(number) };
             let passes = |outcomes: &[Outcome]| passes(plan, outcomes);
             let outcomes = hold_all_or_none(&mut self.shard, &plan.operations, of, now, passes);
             let outcomes = outcomes.map_err(full)?;
@@ -208,7 +208,7 @@ impl Counted {
                 return Ok((decision, None));
             }
             self.reservations.insert(Reservation::new(of, plan, request, &outcomes, MODES), ());
-            Ok((decision, Ticket::new(of.1.to_string(), hold_for)))
+            Ok((decision, Ticket::new(of.id.to_string(), hold_for)))
         })
     }
 

@@ -68,7 +68,7 @@ impl TokenBucket {
                 (Some(missing.saturating_sub(share.saturating_mul(hits))), false)
             }
         };
-        let retry_after = over.then(|| self.retry_after(quota, charge, (share, size), now));
+        let retry_after = over.then(|| self.retry_after(quota, charge, share, size, now));
         if let Some(kept) = kept {
             *self = Self::full_in(kept, quota, now.log);
         }
@@ -129,7 +129,8 @@ impl TokenBucket {
         &self,
         quota: &Quota,
         charge: Charge,
-        (share, size): (u64, u64),
+        share: u64,
+        size: u64,
         now: Now,
     ) -> Duration {
         let hits = match charge {

@@ -8,78 +8,17 @@
 mod combining;
 mod planned;
 
-use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-use crate::decision::Modes;
-use crate::descriptor::Charge;
-use crate::key::{DomainTag, Fingerprint, Key, ReservationId};
+pub use crate::decision::Shown;
+use crate::key::{Fingerprint, Key, ReservationId};
+pub use crate::key::{KeySlot, SLOTS};
 use crate::limit::Quota;
+pub use crate::operands::{Charging, Combining, Holding};
 use crate::reservation::Reservation;
 use crate::store::{Part, Settled};
 use crate::time::Now;
-
-/// Slots that keys are spread over; each belongs to one group.
-pub const SLOTS: u16 = 4_096;
-
-/// Which of the [`SLOTS`] a key is in: chosen by the domain and the first entry of its descriptor, so
-/// that the limits of one principal meet in one group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct KeySlot(pub u16);
-
-/// One charge of one bucket.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Charging {
-    /// Which bucket.
-    pub key: Key,
-    /// Where its group is found.
-    pub slot: KeySlot,
-    /// The numbers that judge it.
-    pub quota: Quota,
-    /// What to spend, look at or give back.
-    pub charge: Charge,
-    /// Whose share of the store a new bucket counts against.
-    pub domain: DomainTag,
-    /// The key's printable text.
-    pub text: Box<str>,
-    /// The limit's mode: see [`Limit::shadow`](crate::limit::Limit::shadow).
-    pub shadow: bool,
-    /// The limit's mode: see [`Limit::quota_mode`](crate::limit::Limit::quota_mode).
-    pub quota_mode: bool,
-}
-
-/// A charge that is held until its cost is known.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Holding {
-    /// What is held; never a refund.
-    pub charging: Charging,
-    /// Its cost is what it holds, whatever the commit says.
-    pub is_fixed: bool,
-    /// The limit's name, if it has one.
-    pub name: Option<Arc<str>>,
-}
-
-/// What stands for one descriptor of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shown {
-    /// No rule, or only limits that others replace.
-    Unmatched,
-    /// A rule without bound.
-    Unlimited,
-    /// These charges of the command.
-    Counted(Range<usize>),
-}
-
-/// How outcomes combine into one answer: may the request pass?
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Combining {
-    /// One for each descriptor.
-    pub items: Vec<Shown>,
-    /// Modes of combining.
-    pub modes: Modes,
-}
 
 /// What the charges of a request have to do with each other.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! What a plan is as a command: whole, and without the configuration that it was made by.
 
-use super::{Charging, Combining, Holding, KeySlot, Shown};
-use crate::decision::Modes;
+use super::{Charging, Combining, Holding};
+use crate::decision::{Modes, Shown};
 use crate::descriptor::{Entry, Request};
-use crate::key::KeySecret;
+use crate::key::{KeySecret, KeySlot};
 use crate::limit::{NAMED_DOMAIN, NAMED_KEY, Quota};
 use crate::plan::{Item, Operation, Plan};
 
@@ -83,16 +83,6 @@ impl Operation<'_> {
 fn named_slot<'e>(mut entries: impl Iterator<Item = Entry<'e>>, secret: &KeySecret) -> KeySlot {
     let name = entries.next();
     secret.key_slot(NAMED_DOMAIN, entries.next().or(name))
-}
-
-impl From<&Item<'_>> for Shown {
-    fn from(item: &Item<'_>) -> Self {
-        match item {
-            Item::Unmatched | Item::Replaced => Self::Unmatched,
-            Item::Unlimited(_) => Self::Unlimited,
-            Item::Counted(range) => Self::Counted(range.clone()),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::*;
 use crate::bucket::Outcome;
 use crate::descriptor::{Charge, Descriptor, Override};
+use crate::key::HoldKey;
 use crate::limit::{Bound, Limit, LimitSet, Named, Node, Options, Rules, Unit};
 use crate::reservation::Reservation;
 use crate::time::LogTime;
@@ -129,7 +130,7 @@ fn a_reservation_is_the_same_whether_of_a_plan_or_of_a_command() {
     };
     let outcomes = [false, true, false, false].map(outcome);
     for modes in [Modes::default(), Modes { shadow: true, quota: true }] {
-        let of = (LogTime::from_nanos(5), SECRET.reservation_id(1));
+        let of = HoldKey { end: LogTime::from_nanos(5), id: SECRET.reservation_id(1) };
         let planned = Reservation::new(of, &plan, &request, &outcomes, modes);
         let holdings = plan.holdings(&request, &SECRET);
         let told = Reservation::of_holdings(of, &holdings, &outcomes, plan.combining(modes));

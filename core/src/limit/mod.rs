@@ -18,7 +18,7 @@ pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use tree::{DuplicateKey, Found, Node, Rules, level};
 pub use unit::Unit;
 
-use crate::descriptor::Entry;
+use crate::entry::Entry;
 use crate::metadata::Map;
 
 /// One configured limit.
@@ -134,3 +134,7 @@ pub enum Bound {
     /// A number of hits in a window.
     Limited(Quota),
 }
+
+/// The domain of requests with inline limits. No configured domain is called so, and every wire
+/// refuses a request that calls its own domain so.
+pub const INLINE_DOMAIN: &str = "";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Unit;
-use crate::descriptor::Charge;
+use crate::charge::Charge;
 use crate::key::Shape;
 use crate::time::{NANOS_PER_SECOND, saturating_nanos};
 

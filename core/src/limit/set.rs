@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Limit, NAMED_DOMAIN, NAMED_KEY, Node, Rules};
-use crate::descriptor::{Entry, INLINE_DOMAIN};
+use crate::entry::Entry;
 use crate::key::{DomainTag, KeyHasher, KeySecret};
+use crate::limit::INLINE_DOMAIN;
 
 /// How a domain answers, beside its rules.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use hashbrown::HashTable;
 use siphasher::sip::SipHasher13;
 
 use super::{Limit, Pattern};
-use crate::descriptor::Entry;
+use crate::entry::Entry;
 
 /// One level of the tree: sibling nodes in the order in which the file has them.
 #[derive(Clone, Debug, Default)]

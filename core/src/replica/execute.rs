@@ -6,11 +6,11 @@ use super::open::Open;
 use super::shards::Shards;
 use crate::bucket::{Bucket, Outcome};
 use crate::command::{Answer, Bounds, Charging, Combining, Command, Holding, NotDone, Rule};
-use crate::key::{Key, ReservationId};
+use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation};
 use crate::store::{self, Held, Preview, Refused, Settled, Shard, Shards as _, Unsettled};
-use crate::time::{LogTime, Now};
+use crate::time::Now;
 
 /// Ended reservations that are cleared away to make room for a new one.
 const SWEPT_FOR_ONE: usize = 256;
@@ -69,7 +69,7 @@ impl State {
             }
             Command::Hold { id, hold_for, holdings, combining } => {
                 let end = now.log.plus((*hold_for).clamp(HOLD_MIN, HOLD_MAX));
-                self.hold((end, *id), holdings, combining, now)
+                self.hold(HoldKey { end, id: *id }, holdings, combining, now)
             }
             Command::Describe { id } => {
                 let found = self.open.find(*id, now).ok_or(NotDone::UnknownReservation)?;
@@ -142,16 +142,16 @@ impl State {
 
     fn hold(
         &mut self,
-        hold: (LogTime, ReservationId),
+        hold: HoldKey,
         holdings: &[Holding],
         combining: &Combining,
         now: Now,
     ) -> Result<Answer, NotDone> {
         // Whoever asks never names two alike; the one that is open stands.
-        if self.open.find(hold.1, now).is_some() {
+        if self.open.find(hold.id, now).is_some() {
             return Err(NotDone::Malformed);
         }
-        self.clear_away(hold.1, now);
+        self.clear_away(hold.id, now);
         let parts = Reservation::parts_of_holdings(holdings, combining);
         if self.open.admit(parts).is_err() {
             self.sweep_reservations(SWEPT_FOR_ONE, now);
@@ -164,7 +164,7 @@ impl State {
             let of = combining.clone();
             self.open.insert(Reservation::of_holdings(hold, holdings, &outcomes, of));
         }
-        Ok(Answer::Held { id: hold.1, outcomes, is_held })
+        Ok(Answer::Held { id: hold.id, outcomes, is_held })
     }
 
     fn settle(

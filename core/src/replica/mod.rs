@@ -32,11 +32,11 @@ use self::recents::Recents;
 use self::sessions::Sessions;
 use crate::bucket::Bucket;
 use crate::command::{Bounds, Call, Command, NotDone};
-use crate::key::{Key, ReservationId};
+use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::Reservation;
 use crate::store::{Held, Slot, Stats};
-use crate::time::{LogTime, Now};
+use crate::time::Now;
 
 /// Calls that were proposed together.
 #[derive(Clone, Debug, PartialEq)]
@@ -191,7 +191,7 @@ impl Replica {
     }
 
     /// Hits that one reservation holds of `key` at the latest time.
-    pub fn held_by(&self, key: Key, hold: (LogTime, ReservationId)) -> u64 {
+    pub fn held_by(&self, key: Key, hold: HoldKey) -> u64 {
         let shard = self.state.shards.of(key);
         shard.map_or(0, |shard| shard.held_by(key, hold, self.state.latest))
     }

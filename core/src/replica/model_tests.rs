@@ -10,12 +10,9 @@ use super::*;
 use crate::bucket::{Bucket, Outcome};
 use crate::command::{Answer, Command, Rule};
 use crate::descriptor::Charge;
-use crate::key::ReservationId;
+use crate::key::{HoldKey, ReservationId};
 use crate::reservation::{HOLD_MAX, HOLD_MIN};
 use crate::store::{self, Part, Refused, Settled, Shard, Unsettled};
-use crate::time::LogTime;
-
-type Hold = (LogTime, ReservationId);
 
 /// One shard, and the reservations in a map.
 struct Model {
@@ -53,7 +50,8 @@ impl Model {
                 {
                     return Some(Answer::NotDone(NotDone::ReservationsFull));
                 }
-                let hold = (now.log.plus((*hold_for).clamp(HOLD_MIN, HOLD_MAX)), *id);
+                let hold =
+                    HoldKey { end: now.log.plus((*hold_for).clamp(HOLD_MIN, HOLD_MAX)), id: *id };
                 let passes = |outcomes: &[Outcome]| combining.passes(holdings, outcomes);
                 let held =
                     store::hold_all_or_none(&mut self.shard, holdings, hold, now, passes).unwrap();
@@ -91,7 +89,7 @@ impl Model {
         })
     }
 
-    fn standing(&self, id: ReservationId, now: Now) -> Option<(Vec<Part>, Hold)> {
+    fn standing(&self, id: ReservationId, now: Now) -> Option<(Vec<Part>, HoldKey)> {
         let found = self.open.get(&id).filter(|found| found.end > now.log)?;
         Some((found.parts.clone(), found.hold()))
     }

@@ -80,7 +80,7 @@ impl Open {
     /// The name of one that has ended by `now`.
     pub(super) fn next_ended(&self, now: Now) -> Option<ReservationId> {
         let next = |cell: &Arc<Reservations<()>>| cell.ends_next();
-        self.cells.iter().filter_map(next).find(|(end, _)| *end <= now.log).map(|(_, id)| id)
+        self.cells.iter().filter_map(next).find(|hold| hold.end <= now.log).map(|hold| hold.id)
     }
 
     /// All of them, in a fixed order.

@@ -61,10 +61,10 @@ impl Recents {
         let is_full = self.is_full();
         let Some(part) = self.parts.get_mut(index(&once.key)) else { return execute() };
         let part = Arc::make_mut(part);
-        let before = (part.len(), part.bytes());
+        let before = Usage::of(part);
         let executed = || if is_full { Err(NotDone::OnceFull) } else { execute() };
         let answer = part.once(key, once.fingerprint, now, executed);
-        let after = (part.len(), part.bytes());
+        let after = Usage::of(part);
         self.count(before, after);
         answer.map_err(|unanswered| match unanswered {
             Unanswered::Conflict => NotDone::Conflict,
@@ -115,7 +115,7 @@ impl Recents {
             }
             let part = Recent::from_entries(bounds(), weight, latest, entries);
             let part = part.ok_or(Misfit::OnceKey)?;
-            recents.count((0, 0), (part.len(), part.bytes()));
+            recents.count(Usage::default(), Usage::of(&part));
             recents.parts.push(Arc::new(part));
         }
         Ok(recents)
@@ -130,16 +130,29 @@ impl Recents {
         // A part in which nothing ended is not copied.
         if part.ends_next().is_some_and(|end| end <= now) {
             let part = Arc::make_mut(part);
-            let before = (part.len(), part.bytes());
+            let before = Usage::of(part);
             part.sweep(now);
-            let after = (part.len(), part.bytes());
+            let after = Usage::of(part);
             self.count(before, after);
         }
     }
 
-    fn count(&mut self, before: (usize, usize), after: (usize, usize)) {
-        self.keys = (self.keys + after.0).saturating_sub(before.0);
-        self.bytes = (self.bytes + after.1).saturating_sub(before.1);
+    fn count(&mut self, before: Usage, after: Usage) {
+        self.keys = (self.keys + after.keys).saturating_sub(before.keys);
+        self.bytes = (self.bytes + after.bytes).saturating_sub(before.bytes);
+    }
+}
+
+/// The size of one part.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    keys: usize,
+    bytes: usize,
+}
+
+impl Usage {
+    fn of(part: &Recent<Answered>) -> Self {
+        Self { keys: part.len(), bytes: part.bytes() }
     }
 }
 

@@ -6,13 +6,11 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::{Answered, Batch, Head, Replica, Session, SessionImage, Totals};
-use crate::command::{
-    Answer, Bounds, Call, Charging, Combining, Command, Holding, KeySlot, Once, Rule, Shown,
-};
-use crate::decision::Modes;
+use crate::command::{Answer, Bounds, Call, Charging, Combining, Command, Holding, Once, Rule};
+use crate::decision::{Modes, Shown};
 use crate::descriptor::Charge;
 use crate::idempotency::Entry;
-use crate::key::{DomainTag, Fingerprint, Key, ReservationId};
+use crate::key::{DomainTag, Fingerprint, Key, KeySlot, ReservationId};
 use crate::limit::{Algorithm, ColdStart, Quota, Unit, Window};
 use crate::reservation::Reservation;
 use crate::store::{Shard, ShardImage};

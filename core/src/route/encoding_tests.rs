@@ -30,7 +30,12 @@ enum Part {
 }
 
 /// A rule: its segments, whether all below is meant, and the encoding of each character.
-type Rule = (Vec<Part>, bool, Vec<u8>);
+#[derive(Clone, Debug)]
+struct Rule {
+    parts: Vec<Part>,
+    is_prefix: bool,
+    encoding: Vec<u8>,
+}
 
 /// Each character as it is, if it may be, or encoded with digits in lower or upper case.
 fn encoded(text: &str, how: &[u8], may_be_plain: impl Fn(char) -> bool) -> String {
@@ -46,13 +51,14 @@ fn encoded(text: &str, how: &[u8], may_be_plain: impl Fn(char) -> bool) -> Strin
     encoded
 }
 
-fn pattern((parts, is_prefix, how): &Rule) -> PathPattern {
+fn pattern(rule: &Rule) -> PathPattern {
+    let Rule { parts, is_prefix, encoding } = rule;
     let mut text = String::new();
     for (at, part) in parts.iter().enumerate() {
         let is_plain = |c: char| !":*%/{}".contains(c);
         text += "/";
         text += &match part {
-            Part::Text(one) => encoded(one, how, is_plain),
+            Part::Text(one) => encoded(one, encoding, is_plain),
             Part::Any => format!(":n{at}"),
             Part::Int => format!(":n{at}(int)"),
         };
@@ -61,7 +67,8 @@ fn pattern((parts, is_prefix, how): &Rule) -> PathPattern {
     PathPattern::parse(if text.is_empty() { "/" } else { &text }).unwrap()
 }
 
-fn fits((parts, is_prefix, _): &Rule, path: &[&str]) -> bool {
+fn fits(rule: &Rule, path: &[&str]) -> bool {
+    let Rule { parts, is_prefix, .. } = rule;
     let is_one = |(part, found): (&Part, &&str)| match part {
         Part::Text(text) => text == found,
         Part::Any => true,
@@ -77,7 +84,8 @@ fn rules() -> impl Strategy<Value = Vec<Rule>> {
         1 => Just(Part::Any),
         1 => Just(Part::Int),
     ];
-    vec((vec(part, 0..3), any::<bool>(), vec(any::<u8>(), 4)), 1..8)
+    let fields = (vec(part, 0..3), any::<bool>(), vec(any::<u8>(), 4));
+    vec(fields.prop_map(|(parts, is_prefix, encoding)| Rule { parts, is_prefix, encoding }), 1..8)
 }
 
 fn table(rules: Vec<Rule>) -> Option<Routes<Rule>> {

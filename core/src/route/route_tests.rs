@@ -15,7 +15,9 @@ fn route(hosts: &[&str], path: &str, methods: &[&str]) -> Match {
 
 fn found(
     routes: &[(&[&str], &str, &[&str])],
-    (host, path, method): (&str, &str, &str),
+    host: &str,
+    path: &str,
+    method: &str,
 ) -> Option<usize> {
     let all = routes.iter().enumerate();
     let all = all.map(|(at, (hosts, path, methods))| (route(hosts, path, methods), at));
@@ -126,9 +128,10 @@ fn the_most_specific_route_counts_whatever_the_order() {
         (("a.shop", "/orders/new", "POST"), 6),
         (("b.a.shop", "/", "GET"), 7),
     ] {
-        assert_eq!(found(routes, asked), Some(place), "{asked:?}");
+        let (host, path, method) = asked;
+        assert_eq!(found(routes, host, path, method), Some(place), "{asked:?}");
     }
-    assert_eq!(found(&[(&["a"], "/x", &["GET"])], ("a", "/x", "PUT")), None);
+    assert_eq!(found(&[(&["a"], "/x", &["GET"])], "a", "/x", "PUT"), None);
 }
 
 /// A host of a route counts by itself, whatever others the route has.
@@ -136,9 +139,9 @@ fn the_most_specific_route_counts_whatever_the_order() {
 fn a_route_of_several_hosts_is_as_specific_as_the_one_that_is_met() {
     let routes: &[(&[&str], &str, &[&str])] =
         &[(&["*.shop"], "/a", &[]), (&["a.shop", "*.net"], "/*", &[]), (&["*.b.net"], "/*", &[])];
-    assert_eq!(found(routes, ("a.shop", "/a", "GET")), Some(1));
-    assert_eq!(found(routes, ("b.shop", "/a", "GET")), Some(0));
-    assert_eq!(found(routes, ("a.b.net", "/a", "GET")), Some(2));
+    assert_eq!(found(routes, "a.shop", "/a", "GET"), Some(1));
+    assert_eq!(found(routes, "b.shop", "/a", "GET"), Some(0));
+    assert_eq!(found(routes, "a.b.net", "/a", "GET"), Some(2));
 }
 
 #[test]

@@ -44,7 +44,11 @@ impl<T> Routes<T> {
     /// # Errors
     /// [`Unreachable`] if a route can never be met.
     pub fn new(routes: Vec<(Match, T)>) -> Result<Self, Unreachable> {
-        let mut doors: Vec<_> = routes.iter().enumerate().flat_map(doors).collect();
+        let mut doors: Vec<_> = routes
+            .iter()
+            .enumerate()
+            .flat_map(|(route, (matcher, _))| doors(route, matcher))
+            .collect();
         // Stable: of equals the first one counts.
         doors.sort_by_cached_key(|door| {
             let wanted = &routes[door.route].0;
@@ -150,7 +154,7 @@ impl<T> Routes<T> {
     }
 }
 
-fn doors<T>((route, (wanted, _)): (usize, &(Match, T))) -> Vec<Door> {
+fn doors(route: usize, wanted: &Match) -> Vec<Door> {
     if wanted.hosts.is_empty() {
         return vec![Door { host: None, route }];
     }

@@ -2,10 +2,10 @@
 
 use super::holds::Held;
 use crate::bucket::{Bucket, Outcome};
-use crate::command::{Charging, Holding};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
 use crate::limit::Quota;
+use crate::operands::{Charging, Holding};
 use crate::plan::{Label, Operation};
 use crate::time::Now;
 

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::super::rig::{BOUNDS, LENGTH, at, key, operation, quota};
 use super::*;
-use crate::key::KeySecret;
+use crate::key::{HoldKey, KeySecret};
 use crate::limit::Algorithm;
 
 /// When a ledger began, somewhere inside a fixed window.
@@ -196,7 +196,7 @@ fn nothing_is_held_of_a_limit_that_begins_spent_until_it_has_room() {
         let mut shard = cold();
         let hits = operation(("a", quota), Charge::Hits(2));
         let id = KeySecret::new([1; 16]).reservation_id(1);
-        let hold = (at(BEGAN).log.plus(Duration::from_secs(9)), id);
+        let hold = HoldKey { end: at(BEGAN).log.plus(Duration::from_secs(9)), id };
         assert!(shard.hold(&hits, hold, &[], at(BEGAN)).unwrap().over);
         assert_eq!(shard.held(hits.key, at(BEGAN)).total(), 0);
         charge(&mut shard, quota, Charge::Refund(3), BEGAN);

@@ -55,11 +55,7 @@ pub(super) struct Room<'a> {
 
 impl<'a> Room<'a> {
     /// Room for so many keys and bytes more, which `request` needs.
-    pub(super) fn new(
-        request: &Asked<'_>,
-        (keys, bytes): (usize, usize),
-        pinned: &'a [Key],
-    ) -> Self {
+    pub(super) fn new(request: &Asked<'_>, keys: usize, bytes: usize, pinned: &'a [Key]) -> Self {
         let is_by_limit = request.quota.has_share_per_limit();
         Self { keys, bytes, domain: request.domain, is_by_limit, pinned }
     }

@@ -6,9 +6,9 @@ use super::settle::Part;
 use super::shard::{Refused, Shard, fill};
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
-use crate::key::{Key, ReservationId};
+use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
-use crate::time::{LogTime, Now};
+use crate::time::Now;
 
 impl Shard {
     /// Holds the hits that are asked for until `end`, if the bucket has room for them beside what is held
@@ -20,7 +20,7 @@ impl Shard {
     pub fn hold<'a>(
         &mut self,
         asked: impl Into<Asked<'a>>,
-        (end, id): (LogTime, ReservationId),
+        hold: HoldKey,
         pinned: &[Key],
         now: Now,
     ) -> Result<Outcome, Refused> {
@@ -42,7 +42,7 @@ impl Shard {
         if judged.over {
             return self.charge(asked, pinned, now);
         }
-        self.holds.add(asked.key, (end, id), hits);
+        self.holds.add(asked.key, hold, hits);
         let outcome =
             Outcome { over: false, retry_after: None, remaining: judged.remaining, ..found };
         self.set_fill(asked.key, &quota, &outcome);
@@ -58,9 +58,9 @@ impl Shard {
     }
 
     /// Hits that one reservation holds of `key` at `now`, changing nothing.
-    pub fn held_by(&self, key: Key, (end, id): (LogTime, ReservationId), now: Now) -> u64 {
+    pub fn held_by(&self, key: Key, hold: HoldKey, now: Now) -> u64 {
         let now = self.latest().log.max(now.log);
-        self.holds.of(key, (end, id)).filter(|_| end > now).unwrap_or(0)
+        self.holds.of(key, hold).filter(|_| hold.end > now).unwrap_or(0)
     }
 
     /// The reservations that hold something of `key` at `now`, the first to end first.
@@ -70,23 +70,18 @@ impl Shard {
     }
 
     /// Whether a reservation still holds something of `key`: it does until its end.
-    pub(super) fn still_holds(
-        &mut self,
-        key: Key,
-        (end, id): (LogTime, ReservationId),
-        now: Now,
-    ) -> Option<u64> {
+    pub(super) fn still_holds(&mut self, key: Key, hold: HoldKey, now: Now) -> Option<u64> {
         let now = self.reach(now);
-        self.holds.of(key, (end, id)).filter(|_| end > now.log)
+        self.holds.of(key, hold).filter(|_| hold.end > now.log)
     }
 
     /// Gives up what a reservation holds of `key`.
-    pub(super) fn give_up_hold(&mut self, key: Key, of: (LogTime, ReservationId)) -> Option<u64> {
+    pub(super) fn give_up_hold(&mut self, key: Key, of: HoldKey) -> Option<u64> {
         self.holds.remove(key, of)
     }
 
     /// Takes [`Self::give_up_hold`] back.
-    pub(super) fn hold_again(&mut self, key: Key, of: (LogTime, ReservationId), hits: u64) {
+    pub(super) fn hold_again(&mut self, key: Key, of: HoldKey, hits: u64) {
         self.holds.add(key, of, hits);
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
-use crate::key::{Key, ReservationId};
+use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::{Algorithm, Quota};
 use crate::time::{LogTime, Now};
 
@@ -31,7 +31,7 @@ pub(super) struct Holds {
 struct HoldsOfKey {
     /// The sum of all that follow.
     total: u64,
-    by_end: BTreeMap<(LogTime, ReservationId), u64>,
+    by_end: BTreeMap<HoldKey, u64>,
 }
 
 impl Holds {
@@ -44,7 +44,7 @@ impl Holds {
     pub(super) fn current(&mut self, key: Key, now: LogTime) -> Held {
         let Some(of_key) = self.by_key.get_mut(&key) else { return Held::NOTHING };
         while let Some(first) = of_key.by_end.first_entry() {
-            if first.key().0 > now {
+            if first.key().end > now {
                 break;
             }
             of_key.total = of_key.total.saturating_sub(first.remove());
@@ -62,28 +62,30 @@ impl Holds {
     }
 
     /// Holds more of `key` for a reservation.
-    pub(super) fn add(&mut self, key: Key, (end, id): (LogTime, ReservationId), hits: u64) {
+    pub(super) fn add(&mut self, key: Key, hold: HoldKey, hits: u64) {
         let of_key = self.by_key.entry(key).or_default();
-        let held = of_key.by_end.entry((end, id)).or_default();
+        let held = of_key.by_end.entry(hold).or_default();
         *held = held.saturating_add(hits);
         of_key.total = of_key.total.saturating_add(hits);
     }
 
     /// What a reservation holds of `key`.
-    pub(super) fn of(&self, key: Key, (end, id): (LogTime, ReservationId)) -> Option<u64> {
-        self.by_key.get(&key)?.by_end.get(&(end, id)).copied()
+    pub(super) fn of(&self, key: Key, hold: HoldKey) -> Option<u64> {
+        self.by_key.get(&key)?.by_end.get(&hold).copied()
     }
 
     /// Who holds something of `key`, until when and how much, the first to end first.
     pub(super) fn of_key(&self, key: Key) -> impl Iterator<Item = (LogTime, ReservationId, u64)> {
         let of_key = self.by_key.get(&key).into_iter();
-        of_key.flat_map(|of_key| of_key.by_end.iter().map(|(&(end, id), &hits)| (end, id, hits)))
+        of_key.flat_map(|of_key| {
+            of_key.by_end.iter().map(|(&HoldKey { end, id }, &hits)| (end, id, hits))
+        })
     }
 
     /// All holds, by key and end.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Key, LogTime, ReservationId, u64)> {
         self.by_key.iter().flat_map(|(&key, of_key)| {
-            of_key.by_end.iter().map(move |(&(end, id), &hits)| (key, end, id, hits))
+            of_key.by_end.iter().map(move |(&HoldKey { end, id }, &hits)| (key, end, id, hits))
         })
     }
 
@@ -98,15 +100,15 @@ impl Holds {
                 return None;
             }
             last = at;
-            holds.add(key, (end, id), hits);
+            holds.add(key, HoldKey { end, id }, hits);
         }
         Some(holds)
     }
 
     /// Gives up what a reservation holds of `key`, and returns how much that was.
-    pub(super) fn remove(&mut self, key: Key, (end, id): (LogTime, ReservationId)) -> Option<u64> {
+    pub(super) fn remove(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
         let of_key = self.by_key.get_mut(&key)?;
-        let hits = of_key.by_end.remove(&(end, id))?;
+        let hits = of_key.by_end.remove(&hold)?;
         of_key.total = of_key.total.saturating_sub(hits);
         if of_key.by_end.is_empty() {
             self.by_key.remove(&key);
@@ -118,7 +120,7 @@ impl Holds {
 impl HoldsOfKey {
     fn view(&self, now: LogTime) -> Held {
         let mut held = Held { total: self.total, ..Held::NOTHING };
-        for (&(end, _), &hits) in &self.by_end {
+        for (&HoldKey { end, .. }, &hits) in &self.by_end {
             if end <= now {
                 held.total = held.total.saturating_sub(hits);
             } else if let Some(place) = held.first.get_mut(held.shown) {
@@ -128,7 +130,7 @@ impl HoldsOfKey {
                 break;
             }
         }
-        held.last = self.by_end.last_key_value().map_or(now, |(&(end, _), _)| end);
+        held.last = self.by_end.last_key_value().map_or(now, |(&HoldKey { end, .. }, _)| end);
         held
     }
 }

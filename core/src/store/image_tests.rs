@@ -9,7 +9,7 @@ use super::super::rig::{self, Limit, at, key, operation};
 use super::*;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
-use crate::key::KeySecret;
+use crate::key::{HoldKey, KeySecret};
 use crate::limit::{Algorithm, ColdStart, Quota};
 use crate::store::{Part, charge_all_or_none, hold_all_or_none, release, settle};
 
@@ -103,7 +103,7 @@ fn limit(name: usize) -> Limit {
 /// A shard with the reservations that are open in it.
 struct Asked {
     shard: Shard,
-    open: Vec<((LogTime, ReservationId), Vec<Part>)>,
+    open: Vec<(HoldKey, Vec<Part>)>,
 }
 
 fn passes(outcomes: &[Outcome]) -> bool {
@@ -135,7 +135,7 @@ impl Asked {
             Step::Hold { names, hits, nanos } => {
                 let all = names.map(|name| operation(limit(name), Charge::Hits(*hits)));
                 let end = now.log.plus(Duration::from_nanos(*nanos));
-                let of = (end, SECRET.reservation_id(number as u64));
+                let of = HoldKey { end, id: SECRET.reservation_id(number as u64) };
                 let outcomes = hold_all_or_none(shard, &all, of, now, passes);
                 if outcomes.as_ref().is_ok_and(|outcomes| passes(outcomes)) && *hits > 0 {
                     self.open.push((of, all.iter().map(rig::part).collect()));

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::bucket::Outcome;
 use crate::descriptor::{Charge, Entry};
-use crate::key::{DomainTag, Key, KeySecret, ReservationId};
+use crate::key::{DomainTag, HoldKey, Key, KeySecret};
 use crate::limit::{Algorithm, Quota, Unit, Window};
 use crate::plan::{Label, Operation};
 use crate::time::{LogTime, Now, Wall};
@@ -37,7 +37,7 @@ pub(super) type Limit = (&'static str, Quota);
 /// An open reservation.
 #[derive(Clone, Debug)]
 pub(super) struct Open {
-    pub(super) hold: (LogTime, ReservationId),
+    pub(super) hold: HoldKey,
     pub(super) parts: Vec<Part>,
 }
 
@@ -88,7 +88,7 @@ impl Rig {
         now: Now,
     ) -> Result<(Vec<Outcome>, Option<Open>), Refused> {
         self.made += 1;
-        let hold = (LogTime::from_nanos(end), SECRET.reservation_id(self.made));
+        let hold = HoldKey { end: LogTime::from_nanos(end), id: SECRET.reservation_id(self.made) };
         let operations = operations(limits, hits);
         let passes = |all: &[Outcome]| all.iter().all(|outcome| !outcome.over);
         let outcomes = hold_all_or_none(&mut self.shard, &operations, hold, now, passes)?;
@@ -125,7 +125,8 @@ impl Rig {
     }
 }
 
-pub(super) fn key((name, quota): Limit) -> Key {
+pub(super) fn key(limit: Limit) -> Key {
+    let (name, quota) = limit;
     SECRET.begin(name).finish(quota.shape(0))
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::shard::{Refused, Shard};
 use super::together::{Shards, give_up, restore};
 use crate::bucket::Outcome;
-use crate::key::{DomainTag, Key, ReservationId};
+use crate::key::{DomainTag, HoldKey, Key};
 use crate::limit::Quota;
-use crate::time::{LogTime, Now};
+use crate::time::Now;
 
 /// How much of a bucket a reservation needs in the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub enum Unsettled {
 pub fn settle(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: (LogTime, ReservationId),
+    of: HoldKey,
     hits: u64,
     now: Now,
 ) -> Result<Settled, Unsettled> {
@@ -88,7 +88,7 @@ pub fn settle(
         told.checked_div(need.told).unwrap_or(u64::MAX)
     };
     let charged = needs.values().map(most).fold(hits, u64::min);
-    let outcomes = spend_all(shards, parts, &needs, (of, charged), now)?;
+    let outcomes = spend_all(shards, parts, &needs, of, charged, now)?;
     let lacks = |part: &Part, spent: u64| match part.cost {
         Cost::Told if part.is_enforced => needs.get(&part.key).is_some_and(|n| most(n) < hits),
         Cost::Told => spent < charged,
@@ -111,7 +111,7 @@ pub fn settle(
 pub fn release(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: (LogTime, ReservationId),
+    of: HoldKey,
     now: Now,
 ) -> Result<Settled, Unsettled> {
     needs(shards, parts, of, now)?;
@@ -141,7 +141,7 @@ struct Need {
 fn needs(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: (LogTime, ReservationId),
+    of: HoldKey,
     now: Now,
 ) -> Result<BTreeMap<Key, Need>, Unsettled> {
     let mut needs: BTreeMap<Key, Need> = BTreeMap::new();
@@ -176,7 +176,8 @@ fn spend_all(
     shards: &mut impl Shards,
     parts: &[Part],
     needs: &BTreeMap<Key, Need>,
-    (of, charged): ((LogTime, ReservationId), u64),
+    of: HoldKey,
+    charged: u64,
     now: Now,
 ) -> Result<Vec<(u64, Outcome)>, Refused> {
     let room = |(key, need): (&Key, &Need)| (*key, need.room.unwrap_or(0));
@@ -220,7 +221,7 @@ fn spend_all(
 
 /// Gives up what is left of a reservation that ended. Its buckets are no fuller for it any more, so
 /// that they can leave a full store again.
-fn clear_away(shards: &mut impl Shards, parts: &[Part], of: (LogTime, ReservationId), now: Now) {
+fn clear_away(shards: &mut impl Shards, parts: &[Part], of: HoldKey, now: Now) {
     give_up(shards, parts.iter().map(|part| part.key), of);
     for part in parts {
         if let Some(shard) = shards.shard(part.key) {
@@ -229,7 +230,7 @@ fn clear_away(shards: &mut impl Shards, parts: &[Part], of: (LogTime, Reservatio
     }
 }
 
-fn hold_again(shards: &mut impl Shards, needs: &BTreeMap<Key, Need>, of: (LogTime, ReservationId)) {
+fn hold_again(shards: &mut impl Shards, needs: &BTreeMap<Key, Need>, of: HoldKey) {
     for (key, need) in needs.iter().filter(|(_, need)| need.own > 0) {
         if let Some(shard) = shards.shard(*key) {
             shard.hold_again(*key, of, need.own);

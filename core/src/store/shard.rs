@@ -158,15 +158,16 @@ impl Shard {
         // Most shards hold nothing: they pay this branch.
         let held = (!self.holds.is_empty()).then(|| self.holds.current(asked.key, now.log));
         match self.find(asked.key) {
-            Some(at) => self.charge_old(at, (asked, pinned), held.as_ref(), now),
-            None => self.charge_new((asked, pinned), held.as_ref(), now),
+            Some(at) => self.charge_old(at, asked, pinned, held.as_ref(), now),
+            None => self.charge_new(asked, pinned, held.as_ref(), now),
         }
     }
 
     fn charge_old(
         &mut self,
         at: u16,
-        (asked, pinned): (&Asked<'_>, &[Key]),
+        asked: &Asked<'_>,
+        pinned: &[Key],
         held: Option<&Held>,
         now: Now,
     ) -> Result<Outcome, Refused> {
@@ -189,7 +190,7 @@ impl Shard {
         if after <= before || self.bytes <= self.bounds.bytes_max {
             return Ok(outcome);
         }
-        let room = Room::new(asked, (0, 0), pinned);
+        let room = Room::new(asked, 0, 0, pinned);
         if let (Err(refused), Some(state)) = (self.make_room(&room, now), undo) {
             self.put_back(at, state);
             return Err(refused);
@@ -199,7 +200,8 @@ impl Shard {
 
     fn charge_new(
         &mut self,
-        (asked, pinned): (&Asked<'_>, &[Key]),
+        asked: &Asked<'_>,
+        pinned: &[Key],
         held: Option<&Held>,
         now: Now,
     ) -> Result<Outcome, Refused> {
@@ -211,9 +213,9 @@ impl Shard {
             self.sweep_sparing(pinned, SWEEP_STEPS, now);
             let text = asked.text.to_text();
             let bytes = FIXED_BYTES + text.len() + bucket.heap_bytes();
-            self.make_room(&Room::new(asked, (1, bytes), pinned), now)?;
+            self.make_room(&Room::new(asked, 1, bytes, pinned), now)?;
             let fill = fill(&outcome, quota.burst());
-            self.insert(asked, bucket, &text, (fill, standing))?;
+            self.insert(asked, bucket, &text, fill, standing)?;
         }
         Ok(outcome)
     }
@@ -305,7 +307,8 @@ impl Shard {
         asked: &Asked<'_>,
         bucket: Bucket,
         text: &str,
-        (fill, standing): (u8, Standing),
+        fill: u8,
+        standing: Standing,
     ) -> Result<(), Refused> {
         let text = self.texts.insert(text).ok_or(Refused)?;
         let domain = self.domains.add(asked.domain);

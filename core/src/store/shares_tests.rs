@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::{Charging, KeySlot};
+use crate::command::Charging;
 use crate::descriptor::Charge;
+use crate::key::KeySlot;
 use crate::limit::{Quota, Unit};
 use crate::store::rig::at;
 

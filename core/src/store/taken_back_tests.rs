@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::super::rig::{ALL, BOUNDS, LENGTH, Rig, at, key, operation, quota};
+use super::super::rig::{ALL, BOUNDS, LENGTH, Limit, Rig, at, key, operation, quota};
 use crate::descriptor::Charge;
 use crate::limit::{Algorithm, Quota};
 use crate::store::{Bounds, FULL};
 
 const NOW: u64 = 4 * LENGTH;
 
-fn take_back(rig: &mut Rig, limit: (&'static str, Quota), hits: u64, nanos: u64) {
+fn take_back(rig: &mut Rig, limit: Limit, hits: u64, nanos: u64) {
     rig.shard.take_back(&operation(limit, Charge::Hits(hits)), at(nanos), at(nanos));
 }
 

@@ -6,8 +6,8 @@ use super::asked::Asked;
 use super::saved::Saved;
 use super::shard::{Refused, Shard};
 use crate::bucket::Outcome;
-use crate::key::{Key, ReservationId};
-use crate::time::{LogTime, Now};
+use crate::key::{HoldKey, Key};
+use crate::time::Now;
 
 /// The shards that a request's keys are in, for one caller alone.
 pub trait Shards {
@@ -76,7 +76,7 @@ where
 pub fn hold_all_or_none<'a, A>(
     shards: &mut impl Shards,
     asked: &'a [A],
-    (end, id): (LogTime, ReservationId),
+    hold: HoldKey,
     now: Now,
     passes: impl FnOnce(&[Outcome]) -> bool,
 ) -> Result<Vec<Outcome>, Refused>
@@ -87,10 +87,10 @@ where
     let mut outcomes = Vec::with_capacity(asked.len());
     for asked in each(asked) {
         let shard = shards.shard(asked.key).ok_or(Refused);
-        match shard.and_then(|shard| shard.hold(asked, (end, id), &pinned, now)) {
+        match shard.and_then(|shard| shard.hold(asked, hold, &pinned, now)) {
             Ok(outcome) => outcomes.push(outcome),
             Err(refused) => {
-                give_up(shards, pinned.iter().copied(), (end, id));
+                give_up(shards, pinned.iter().copied(), hold);
                 return Err(refused);
             }
         }
@@ -98,7 +98,7 @@ where
     if passes(&outcomes) {
         return Ok(outcomes);
     }
-    give_up(shards, pinned.iter().copied(), (end, id));
+    give_up(shards, pinned.iter().copied(), hold);
     look_again(shards, asked, &mut outcomes, now)?;
     Ok(outcomes)
 }
@@ -142,11 +142,7 @@ pub(super) fn restore(shards: &mut impl Shards, saved: Vec<Saved>) {
 }
 
 /// Gives up what a reservation holds of these keys.
-pub(super) fn give_up(
-    shards: &mut impl Shards,
-    keys: impl IntoIterator<Item = Key>,
-    of: (LogTime, ReservationId),
-) {
+pub(super) fn give_up(shards: &mut impl Shards, keys: impl IntoIterator<Item = Key>, of: HoldKey) {
     for key in keys {
         if let Some(shard) = shards.shard(key) {
             shard.give_up_hold(key, of);

@@ -267,7 +267,7 @@ impl Pair {
     }
 
     fn is_open(&self, index: usize) -> bool {
-        !self.is_closed[index] && self.made[index].0.hold.0.as_nanos() > self.latest
+        !self.is_closed[index] && self.made[index].0.hold.end.as_nanos() > self.latest
     }
 
     fn close(&mut self, index: usize) {
@@ -309,7 +309,7 @@ proptest! {
                 Pause::For(nanos) => clock + nanos,
                 Pause::ToWindow(edge) => (clock / LENGTH + 1) * LENGTH + edge - 1,
                 Pause::ToEnd(open, edge) => {
-                    let end = pair.index(open).map(|index| pair.made[index].0.hold.0.as_nanos());
+                    let end = pair.index(open).map(|index| pair.made[index].0.hold.end.as_nanos());
                     clock.max(end.unwrap_or(0).saturating_add(edge) - u64::from(end.is_some()))
                 }
             };

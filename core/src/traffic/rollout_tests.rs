@@ -20,8 +20,8 @@ fn version(requests: u64, errors: u64) -> VersionStats {
     VersionStats { requests, errors, refusals: 0, latency }
 }
 
-fn interval(stable: (u64, u64), canary: (u64, u64)) -> IntervalStats {
-    IntervalStats { stable: version(stable.0, stable.1), canary: version(canary.0, canary.1) }
+fn interval(stable: VersionStats, canary: VersionStats) -> IntervalStats {
+    IntervalStats { stable, canary }
 }
 
 /// The verdict on an interval and the record after it.
@@ -37,7 +37,7 @@ fn a_good_version_takes_every_step() {
     let mut weights = vec![rollout.weight];
     for (stable, canary) in [(1_900, 100), (1_500, 500), (1_000, 1_000), (0, 2_000)] {
         assert_eq!(rollout.phase, Phase::Progressing);
-        let figures = interval((stable, stable / 100), (canary, canary / 100));
+        let figures = interval(version(stable, stable / 100), version(canary, canary / 100));
         let (verdict, next) = step(&rollout, &plan, figures);
         assert_eq!((verdict, next.epoch), (Verdict::Promote, rollout.epoch + 1));
         rollout = next;
@@ -51,13 +51,13 @@ fn a_good_version_takes_every_step() {
 fn a_bad_version_is_rolled_back_with_reasons() {
     let plan = Plan::default();
     let rollout = Rollout::started(&plan, 1);
-    let (verdict, next) = step(&rollout, &plan, interval((1_900, 8), (100, 13)));
+    let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 8), version(100, 13)));
     let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
     let figures = "13.0% of the canary's answers are errors, 0.4% of the stable version's";
     assert_eq!(concern.to_string(), figures);
     assert_eq!((next.phase, next.weight), (Phase::RolledBack, Weight::NONE));
 
-    let mut slow = interval((1_900, 8), (100, 0));
+    let mut slow = interval(version(1_900, 8), version(100, 0));
     slow.canary.latency = Histogram::from_counts(&slow_half(24));
     let (verdict, _) = step(&rollout, &plan, slow);
     let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
@@ -99,7 +99,7 @@ fn a_version_that_refuses_what_was_served_is_held() {
     let plan = Plan::default();
     let rollout = Rollout::started(&plan, 1);
     let verdict = |stable: u64, canary: u64| {
-        let mut figures = interval((1_900, 0), (100, 0));
+        let mut figures = interval(version(1_900, 0), version(100, 0));
         (figures.stable.refusals, figures.canary.refusals) = (stable, canary);
         rollout.judge(&plan, &figures)
     };
@@ -116,11 +116,11 @@ fn a_version_that_refuses_what_was_served_is_held() {
 fn doubt_neither_promotes_nor_rolls_back() {
     let plan = Plan::default();
     let rollout = Rollout::started(&plan, 1);
-    let (verdict, next) = step(&rollout, &plan, interval((1_900, 19), (100, 6)));
+    let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 19), version(100, 6)));
     assert!(matches!(verdict, Verdict::Hold(Concern::Errors { .. })), "{verdict:?}");
     assert_eq!((next.phase, next.weight, next.past.len()), (Phase::Progressing, percent(5.0), 1));
     // The same again is no chance.
-    let (verdict, _) = step(&next, &plan, interval((1_900, 19), (100, 7)));
+    let (verdict, _) = step(&next, &plan, interval(version(1_900, 19), version(100, 7)));
     assert!(matches!(verdict, Verdict::RollBack(_)), "{verdict:?}");
 }
 
@@ -128,7 +128,7 @@ fn doubt_neither_promotes_nor_rolls_back() {
 fn few_requests_are_waited_for() {
     let plan = Plan::default();
     let rollout = Rollout::started(&plan, 1);
-    let few = interval((1_881, 0), (99, 99));
+    let few = interval(version(1_881, 0), version(99, 99));
     assert_eq!(rollout.judge(&plan, &few), Verdict::Wait);
     assert_eq!(rollout.after(&plan, &Verdict::Wait, few), None);
     let none = IntervalStats::default();
@@ -138,15 +138,15 @@ fn few_requests_are_waited_for() {
 #[test]
 fn doubt_at_the_last_step_goes_back_to_compare() {
     let plan = Plan::default();
-    let past = vec![interval((1_000, 10), (1_000, 10))];
+    let past = vec![interval(version(1_000, 10), version(1_000, 10))];
     let last = Rollout { step: 3, weight: Weight::ALL, past, ..Rollout::started(&plan, 9) };
-    let (verdict, compared) = step(&last, &plan, interval((0, 0), (2_000, 400)));
+    let (verdict, compared) = step(&last, &plan, interval(version(0, 0), version(2_000, 400)));
     assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
     assert_eq!((compared.step, compared.weight), (2, percent(50.0)));
 
-    let shared = interval((1_000, 150), (1_000, 150));
+    let shared = interval(version(1_000, 150), version(1_000, 150));
     assert_eq!(step(&compared, &plan, shared).1.weight, Weight::ALL);
-    let own = interval((1_000, 10), (1_000, 200));
+    let own = interval(version(1_000, 10), version(1_000, 200));
     assert_eq!(step(&compared, &plan, own).1.phase, Phase::RolledBack);
 }
 
@@ -160,7 +160,8 @@ fn a_version_without_comparison_has_to_work() {
         (500, Phase::RolledBack),
         (1_000, Phase::RolledBack),
     ] {
-        let (verdict, next) = step(&rollout, &plan, interval((0, 0), (1_000, errors)));
+        let (verdict, next) =
+            step(&rollout, &plan, interval(version(0, 0), version(1_000, errors)));
         assert_eq!(next.phase, phase, "{errors}: {verdict:?}");
     }
 }
@@ -169,21 +170,27 @@ fn a_version_without_comparison_has_to_work() {
 fn more_requests_in_a_bad_hour_are_no_fault() {
     let plan = Plan::default();
     // Added up, 10.3% of the canary's answers are errors, and 2.3% of the stable version's.
-    let past = vec![interval((9_500, 95), (500, 5))];
+    let past = vec![interval(version(9_500, 95), version(500, 5))];
     let rollout = Rollout { past, ..Rollout::started(&plan, 1) };
-    assert_eq!(rollout.judge(&plan, &interval((1_000, 150), (1_000, 150))), Verdict::Promote);
+    assert_eq!(
+        rollout.judge(&plan, &interval(version(1_000, 150), version(1_000, 150))),
+        Verdict::Promote
+    );
 }
 
 #[test]
 fn nobody_is_promoted_during_an_outage() {
     let plan = Plan::default();
-    let outage = interval((1_000, 400), (1_000, 400));
+    let outage = interval(version(1_000, 400), version(1_000, 400));
     let (verdict, next) = step(&Rollout::started(&plan, 1), &plan, outage.clone());
     assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
     assert_eq!(next.weight, percent(5.0));
     // At the end the new one alone is still broken, and its past was no better.
     let last = Rollout { step: 3, weight: Weight::ALL, past: vec![outage; 3], ..next };
-    assert_eq!(step(&last, &plan, interval((0, 0), (2_000, 740))).1.weight, percent(50.0));
+    assert_eq!(
+        step(&last, &plan, interval(version(0, 0), version(2_000, 740))).1.weight,
+        percent(50.0)
+    );
 }
 
 #[test]
@@ -191,7 +198,8 @@ fn a_dry_run_judges_and_changes_nothing() {
     let plan = Plan { is_dry_run: true, ..Plan::default() };
     let rollout = Rollout::started(&plan, 1);
     for (errors, is_good) in [(1, true), (50, false)] {
-        let (verdict, next) = step(&rollout, &plan, interval((1_900, 19), (100, errors)));
+        let (verdict, next) =
+            step(&rollout, &plan, interval(version(1_900, 19), version(100, errors)));
         assert_eq!(verdict == Verdict::Promote, is_good, "{verdict:?}");
         assert_eq!((next.phase, next.step), (Phase::Progressing, 0));
         assert_eq!((next.weight, next.epoch), (Weight::NONE, 2));
@@ -205,7 +213,10 @@ fn operators_pause_and_go_on_from_there() {
     let change = |rollout: &Rollout, change| rollout.change(&plan, change).unwrap();
     let set = change(&rollout, Change::SetWeight(percent(60.0)));
     assert_eq!((set.phase, set.step, set.weight), (Phase::Paused, 2, percent(60.0)));
-    assert_eq!(set.judge(&plan, &interval((1_000, 0), (1_000, 1_000))), Verdict::Wait);
+    assert_eq!(
+        set.judge(&plan, &interval(version(1_000, 0), version(1_000, 1_000))),
+        Verdict::Wait
+    );
     assert_eq!(set.after(&plan, &Verdict::Promote, IntervalStats::default()), None);
     let resumed = change(&set, Change::Resume);
     assert_eq!((resumed.phase, resumed.weight), (Phase::Progressing, percent(60.0)));

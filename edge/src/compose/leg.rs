@@ -13,15 +13,18 @@ use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
 use tollgate_json::trimmed;
 
+use super::Composing;
 use super::target::NoTarget;
-use super::{Composing, Leg};
-use crate::answer::{Answer as Body, Failure};
+use crate::answer::Answer as Body;
 use crate::bodies::{Encoding, Unread, Whole, decoded};
 use crate::decide::Decide;
 use crate::exchange::Edge;
+use crate::failure::Failure;
 use crate::forward::{host, identify};
 use crate::headers::hop;
 use crate::on_route::OnRoute;
+use crate::record::LegRecord;
+use crate::table::Leg;
 use crate::template::Facts;
 use crate::transform::{Unchanged, ask_for_readable, has_body};
 use crate::upstream::{Call, Failed, Head, Tried, Upload};
@@ -43,31 +46,6 @@ const ELSEWHERE: Failure = Failure::new(
 
 /// How much longer a leg may take than its time, so that the servers' own times end first.
 const GRACE: Duration = Duration::from_millis(25);
-
-/// What there is to tell of a leg.
-#[derive(Clone, Debug)]
-pub struct LegRecord {
-    /// Its name.
-    pub leg: Arc<str>,
-    /// The service that was asked.
-    pub service: Arc<str>,
-    /// The last server of it that was.
-    pub endpoint: Option<Arc<str>>,
-    /// How often one was.
-    pub tries: u32,
-    /// What it answered; nothing, if it did not.
-    pub status: Option<StatusCode>,
-    /// Why it is missing in the answer; else empty.
-    pub reason: &'static str,
-    /// Why the last server that gave no answer did not, for people.
-    pub cause: Option<Box<str>>,
-    /// Whether a circuit breaker kept it from the service, or had it be a probe.
-    pub breaker: Option<State>,
-    /// The rollout that it was a part of, and whether the new version got it.
-    pub rollout: Option<(Arc<str>, bool)>,
-    /// From its beginning to its end.
-    pub took: Duration,
-}
 
 /// What became of a leg.
 pub(super) enum Answer {
@@ -178,8 +156,13 @@ impl<D: Decide> Edge<D> {
         };
         let body = composing.body.clone().filter(|_| leg.sends_body());
         let upload = body.map_or_else(Upload::nothing, Upload::of);
-        let sender = (composing.leave, &composing.headers);
-        let service = self.version(&leg.forward, composing.asked, sender, &mut noting.served);
+        let service = self.version(
+            &leg.forward,
+            composing.asked,
+            composing.leave,
+            &composing.headers,
+            &mut noting.served,
+        );
         noting.service = service;
         let on_route = OnRoute { forward: &leg.forward, ..composing.on_route };
         let call = within.of(on_route.call(service));
@@ -187,7 +170,7 @@ impl<D: Decide> Edge<D> {
             let response = self.upstreams.ask(call, &head, &upload, &mut noting.tried).await?;
             Ok(Body::relayed(response))
         };
-        let answered = self.guarded(&on_route, (service, &upload), ask).await;
+        let answered = self.guarded(&on_route, service, &upload, ask).await;
         let after = self.clock.monotonic().since(noting.began);
         noting.answered_after = Some(after);
         noting.served.iter_mut().for_each(|served| served.judge(&answered, None));
@@ -211,7 +194,7 @@ impl<D: Decide> Edge<D> {
         }
         composing.note_caching(response.headers());
         let is_referenced = composing.compose.referenced() & 1 << at != 0;
-        match self.part(noting, (status, response), (is_referenced, within, after)).await {
+        match self.part(noting, status, response, is_referenced, within, after).await {
             Ok((part, original)) => Answer::Part(part, original),
             Err(unchanged) => {
                 // Nobody could use what this version has said.
@@ -226,8 +209,11 @@ impl<D: Decide> Edge<D> {
     async fn part(
         &self,
         noting: &Noting<'_, D>,
-        (status, response): (StatusCode, Response<Body>),
-        (is_referenced, within, after): (bool, Within, Duration),
+        status: StatusCode,
+        response: Response<Body>,
+        is_referenced: bool,
+        within: Within,
+        after: Duration,
     ) -> Result<(Whole, Option<Whole>), Unchanged> {
         let (head, mut body) = response.into_parts();
         let null = || Ok((self.buffers.hold(b"null".to_vec())?, None));

@@ -17,8 +17,6 @@ mod tests;
 
 use std::cell::{OnceCell, RefCell};
 use std::future::Future;
-use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -27,69 +25,28 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use tollgate_core::path::Tolerated;
 use tollgate_core::time::Monotonic;
-use tollgate_json::Pointer;
 
 use self::caching::Caching;
-pub use self::leg::LegRecord;
 use self::leg::{Answer as OfLeg, for_legs};
 use self::page::{Missing, Part, page};
 pub use self::preview::Preview;
-pub use self::target::{BadLegTarget, LegTarget};
-use crate::Edits;
-use crate::answer::{Answer, Failure};
+use crate::answer::Answer;
 use crate::asked::{Asked, not_allowed};
 use crate::bodies::{Buffers, Whole, gzipped};
 use crate::decide::{Decide, Leave};
 use crate::exchange::{Edge, Message, Serving, told};
+use crate::failure::Failure;
+use crate::header_value::value;
 use crate::on_route::OnRoute;
-use crate::record::Record;
-use crate::table::{Forward, Table};
-use crate::transform::{BodyEdits, Statuses, Unchanged};
+use crate::record::{LegRecord, Record};
+use crate::routing::RoutedRequest;
+use crate::table::{Composition, Leg, Table};
+use crate::transform::Unchanged;
 
 const PARTIAL: HeaderName = HeaderName::from_static("x-partial");
 
 /// Legs of a route, at most.
 pub const LEGS_MAX: usize = 16;
-
-/// How the answers of several services become one.
-#[derive(Clone, Debug)]
-pub struct Composition {
-    /// In the order in which they are put together.
-    pub legs: Box<[Leg]>,
-    /// How long all of them may take.
-    pub timeout: Duration,
-    /// Where the page says what is missing; nothing: nowhere.
-    pub errors: Option<Pointer>,
-    /// Bytes of a request's body, at most, where a leg sends it on.
-    pub body_bytes_max: u64,
-}
-
-/// A request for one service.
-#[derive(Clone, Debug)]
-pub struct Leg {
-    /// Its name.
-    pub name: Arc<str>,
-    /// Who answers it.
-    pub forward: Forward,
-    /// How it asks.
-    pub method: Method,
-    /// What it asks for.
-    pub target: LegTarget,
-    /// Whether the client gets an error if it fails.
-    pub is_required: bool,
-    /// JSON that stands for it if there is nothing to ask for, or it fails and is not required.
-    pub default: Box<str>,
-    /// Where its answer stands in the page.
-    pub at: Pointer,
-    /// How long it may take.
-    pub timeout: Duration,
-    /// Changes to the headers of its request, beside those of the route.
-    pub request_headers: Edits,
-    /// What is changed about its answer.
-    pub response: BodyEdits,
-    /// Other statuses for those of its service.
-    pub statuses: Statuses,
-}
 
 /// A request whose legs are under way.
 struct Composing<'a> {
@@ -134,24 +91,16 @@ impl Composition {
     fn referenced(&self) -> u32 {
         self.legs.iter().fold(0, |all, leg| all | leg.target.waits_for)
     }
-
-    /// For people, whom it asks.
-    pub(crate) fn in_words(&self) -> String {
-        let leg = |leg: &Leg| {
-            let optional = if leg.is_required { "" } else { ", optional" };
-            format!("{} (service {}{optional})", leg.name, leg.forward.service.name)
-        };
-        format!("composes {}", self.legs.iter().map(leg).collect::<Vec<_>>().join(", "))
-    }
 }
 
 impl<D: Decide> Edge<D> {
     /// Asks all services of a route, and puts their answers together.
     pub(crate) async fn compose(
         &self,
-        asked: &Asked<'_>,
+        asked: &RoutedRequest<'_>,
         compose: &Composition,
-        (message, leave): (Message, Leave),
+        message: Message,
+        leave: Leave,
         mut serving: Serving<'_, D::Snapshot>,
     ) -> Result<Response<Answer>, Failure> {
         let Some(first) = compose.legs.first() else { return Err(crate::asked::NO_ROUTE) };
@@ -168,7 +117,7 @@ impl<D: Decide> Edge<D> {
         };
         let Message { mut headers, wanted, .. } = message;
         let trailers = wanted.trailers;
-        self.tell_upstream(&mut headers, (asked, &serving.line.came), &first.forward, &leave);
+        self.tell_upstream(&mut headers, asked, &serving.line.came, &first.forward, &leave);
         for_legs(&mut headers, body.is_some());
         let table: &Table = serving.snapshot;
         let notes = Notes { record: serving.record, legs: RefCell::default() };
@@ -289,7 +238,7 @@ impl Composing<'_> {
         caching.write(headers);
         let is_partial = !page.missing.is_empty();
         if is_partial {
-            headers.insert(PARTIAL, crate::headers::value(page.missing.join(", ")));
+            headers.insert(PARTIAL, value(page.missing.join(", ")));
         }
         Ok((Answer::here(response), is_partial))
     }

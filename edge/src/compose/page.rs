@@ -3,7 +3,7 @@
 use http::StatusCode;
 use tollgate_json::{Json, TooMany, quoted};
 
-use super::{Composition, Leg};
+use crate::table::{Composition, Leg};
 
 /// What became of a leg.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,12 +7,11 @@ use http::{HeaderValue, Method};
 use tollgate_core::path::canonical;
 use tollgate_core::route::Match;
 
-use super::{Composition, Leg};
 use crate::asked::Asked;
-use crate::connection::Client;
-use crate::headers::forwarded::Source;
-use crate::headers::value;
-use crate::table::{Route, Table};
+use crate::client::Client;
+use crate::header_value::value;
+use crate::proxies::Source;
+use crate::table::{Composition, Leg, Route, Table};
 use crate::template::Facts;
 
 /// A request that nobody has sent.
@@ -36,7 +35,8 @@ impl Composition {
     pub fn preview<'s>(
         &'s self,
         table: &Table,
-        (matches, route): (&Match, &Route),
+        matches: &Match,
+        route: &Route,
         request: &Preview<'_>,
     ) -> Vec<(&'s Leg, String)> {
         let path = canonical(request.target, table.tolerated).ok();
@@ -50,7 +50,7 @@ impl Composition {
                 host: request.host,
                 authority: &authority,
                 matches,
-                route,
+                route_id: &route.id,
                 client: request.client,
                 from: &from,
                 source: &Source::Connection,

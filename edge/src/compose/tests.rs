@@ -12,7 +12,9 @@ use tollgate_json::Pointer;
 
 use super::leg::Answer as OfLeg;
 use super::*;
-use crate::{BodyEdits, Forward, Service};
+use crate::leg_template::LegTarget;
+use crate::transform::Statuses;
+use crate::{BodyEdits, Edits, Forward, Service};
 
 fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
     let service = Arc::new(Service::new("s", []));

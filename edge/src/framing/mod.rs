@@ -84,11 +84,7 @@ enum At {
 
 impl<S> Scanned<S> {
     /// `waiting` may have begun with the first bytes of the connection.
-    pub(crate) fn new(
-        stream: S,
-        seen: Arc<Seen>,
-        (waiting, head_bytes_max): (Waiting, usize),
-    ) -> Self {
+    pub(crate) fn new(stream: S, seen: Arc<Seen>, waiting: Waiting, head_bytes_max: usize) -> Self {
         Self {
             stream,
             seen,

@@ -10,13 +10,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use ipnet::IpNet;
 use tollgate_core::names::Names;
 
-use super::rfc7239::{Element, elements};
-use super::{leave_out, value};
+use super::leave_out;
+use super::rfc7239::elements;
 use crate::asked::Asked;
-use crate::connection::Client;
+use crate::client::Client;
+use crate::header_value::value;
+use crate::proxies::{ClientFrom, Proxies, Source};
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -75,43 +76,6 @@ impl Came {
         let scheme = HeaderValue::from_static(client.scheme());
         Self { peer: value(peer), scheme, port: client.port.into() }
     }
-}
-
-/// Proxies before the edge that say whom requests come from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Proxies {
-    /// Where they are.
-    pub trusted: Vec<IpNet>,
-    /// Where they say it.
-    pub client_from: ClientFrom,
-}
-
-/// The headers in which trusted proxies say whom a request comes from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ClientFrom {
-    /// `X-Forwarded-For`, or `Forwarded` where that is not there.
-    #[default]
-    Any,
-    /// `X-Forwarded-For` alone.
-    XForwardedFor,
-    /// `Forwarded` alone: whatever `X-Forwarded-…` says, a client has written.
-    Forwarded,
-}
-
-/// Who has said whom a request comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// Nobody who is trusted: it comes from the other end of the connection.
-    Connection,
-    /// A trusted proxy, in `X-Forwarded-For`.
-    XForwardedFor,
-    /// A trusted proxy, in `Forwarded`.
-    Forwarded {
-        /// What it says.
-        said: Element,
-        /// Whether it writes no header `X-Forwarded-…`.
-        is_alone: bool,
-    },
 }
 
 impl Source {

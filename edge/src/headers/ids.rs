@@ -7,7 +7,7 @@ use http::HeaderValue;
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use tollgate_core::time::Wall;
 
-use super::value;
+use crate::header_value::value;
 
 /// Bytes of a request's name that somebody else gave it, at most.
 const NAME_BYTES_MAX: usize = 128;

@@ -9,13 +9,7 @@ pub(crate) mod trace;
 
 use std::borrow::Cow;
 
-use http::{HeaderMap, HeaderValue};
-
-/// A value of ASCII that was made here.
-pub(crate) fn value(text: impl AsRef<[u8]>) -> HeaderValue {
-    // Control characters alone are refused, and nothing that is made here has one.
-    HeaderValue::from_bytes(text.as_ref()).unwrap_or_else(|_| HeaderValue::from_static(""))
-}
+use http::HeaderMap;
 
 /// Takes headers away. A request has few, and mostly none that goes: looking at each costs less than looking for
 /// those that might be there.

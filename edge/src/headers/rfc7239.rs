@@ -4,17 +4,7 @@
 use std::net::IpAddr;
 
 use super::forwarded::address;
-
-/// What one proxy says of the request that it got.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Element {
-    /// Whom it got it from; nothing if that is `unknown` or a name that the proxy made up.
-    pub(crate) client: Option<IpAddr>,
-    /// `http` or `https`.
-    pub(crate) proto: Option<String>,
-    /// The host that was asked for.
-    pub(crate) host: Option<String>,
-}
+use crate::proxies::Element;
 
 /// The elements of a line, the last one first; nothing in the place of one that cannot be read.
 pub(super) fn elements(line: &str) -> impl Iterator<Item = Option<Element>> {

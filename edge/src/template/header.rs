@@ -5,7 +5,7 @@ use tollgate_core::route::PathPattern;
 
 use super::{BadTemplate, Facts, Scope, TextTemplate};
 use crate::asked::Asked;
-use crate::headers::value;
+use crate::header_value::value;
 
 /// A value, with places for what is known of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -239,7 +239,7 @@ impl Piece {
             Self::Known(Known::Method) => asked.method.as_str().into(),
             Self::Known(Known::Path) => asked.path.matched().into(),
             Self::Known(Known::RequestId) => asked.id.to_str().ok()?.into(),
-            Self::Known(Known::Route) => Cow::Borrowed(&asked.route.id),
+            Self::Known(Known::Route) => Cow::Borrowed(asked.route_id),
             Self::Known(Known::Scheme) => asked.from.scheme().into(),
             Self::Captured(name) => asked.matches.path.capture(name, asked.path.matched())?.into(),
             Self::Decoded(name) => of_path(asked.matches.path.capture(name, asked.path.matched())?),

@@ -29,9 +29,8 @@ fn exchange(bytes: &[u8], leaves: bool) -> (String, Vec<Record>) {
     let edge = Edge::new(Everybody(Arc::new(table)), [7; 16], clock, Rc::new(records.clone()));
     let (near, far) = duplex(1 << 20);
     let client = Client { peer: Some(Ipv4Addr::LOCALHOST.into()), ..Client::default() };
-    let settings = (None, Settings::default());
     let drain = Drain::new();
-    let served = serve(Rc::new(edge), far, client, settings, drain.watch());
+    let served = serve(Rc::new(edge), far, client, None, Settings::default(), drain.watch());
     let talk = async {
         let (mut reader, mut writer) = tokio::io::split(near);
         let _ = writer.write_all(bytes).await;

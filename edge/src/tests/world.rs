@@ -63,7 +63,8 @@ struct ServeEdge {
     edge: Rc<Edge<Everybody>>,
     /// What holds for all clients.
     client: Client,
-    settings: (Option<Protocol>, Settings),
+    agreed: Option<Protocol>,
+    settings: Settings,
     draining: Draining,
 }
 
@@ -79,7 +80,14 @@ impl Serve for ServeEdge {
             Peer::Local => None,
         };
         let client = Client { peer, port: 8000, ..self.client.clone() };
-        serve(Rc::clone(&self.edge), stream, client, self.settings, self.draining.clone())
+        serve(
+            Rc::clone(&self.edge),
+            stream,
+            client,
+            self.agreed,
+            self.settings,
+            self.draining.clone(),
+        )
     }
 }
 
@@ -137,13 +145,13 @@ impl World {
     pub(super) fn of(table: impl FnOnce(&Arc<Service>) -> Table) -> Self {
         let patience = Patience { tick: TICK, head: 2, idle: 6, body: 3 };
         let settings = Settings { patience, ..Settings::default() };
-        Self::served((None, settings), Client::default(), table)
+        Self::served(None, settings, Client::default(), table)
     }
 
     /// An edge that forwards everything, with what `client` says of its address.
     pub(super) fn at(client: Client, proxies: &[&str]) -> Self {
         let table = |service: &Arc<Service>| of_routes(everything(service), proxies);
-        Self::served((None, Settings::default()), client, table)
+        Self::served(None, Settings::default(), client, table)
     }
 
     /// The same with other routes.
@@ -152,7 +160,7 @@ impl World {
         routes: impl FnOnce(&Arc<Service>) -> Vec<(Match, Route)>,
     ) -> Self {
         let table = |service: &Arc<Service>| of_routes(routes(service), &[]);
-        Self::served((None, Settings::default()), client, table)
+        Self::served(None, Settings::default(), client, table)
     }
 
     /// An edge that forwards everything, and whose clients have agreed upon HTTP/2.
@@ -162,13 +170,14 @@ impl World {
 
     /// An edge that forwards everything, and whose clients have agreed upon a protocol, or upon none.
     pub(super) fn agreed(protocol: Option<Protocol>, settings: Settings) -> Self {
-        Self::served((protocol, settings), Client::default(), |service| {
+        Self::served(protocol, settings, Client::default(), |service| {
             of_routes(everything(service), &[])
         })
     }
 
     fn served(
-        settings: (Option<Protocol>, Settings),
+        agreed: Option<Protocol>,
+        settings: Settings,
         client: Client,
         table: impl FnOnce(&Arc<Service>) -> Table,
     ) -> Self {
@@ -183,7 +192,7 @@ impl World {
         let table = table(&service);
         let table = Arc::new(Table { services: vec![service], ..table });
         let records = Records::default();
-        let (address, drain) = start((settings, client), table, &records);
+        let (address, drain) = start(agreed, settings, client, table, &records);
         Self { upstream, records, address, drain, _closed: held }
     }
 
@@ -223,7 +232,9 @@ fn held_port() -> Socket {
 
 /// Starts an edge of one core that lets everybody in.
 pub(super) fn start(
-    (settings, client): ((Option<Protocol>, Settings), Client),
+    agreed: Option<Protocol>,
+    settings: Settings,
+    client: Client,
     table: Arc<Table>,
     records: &Records,
 ) -> (SocketAddr, Drain) {
@@ -241,6 +252,7 @@ pub(super) fn start(
             Rc::new(watch.clone()),
         )),
         client: client.clone(),
+        agreed,
         settings,
         draining: draining.clone(),
     });

@@ -9,28 +9,22 @@ mod words;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG,
     HeaderMap, IF_RANGE, RANGE,
 };
-use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
+use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_json::{BadJson, Edits, Json, trimmed};
 
 pub use self::errors::ErrorFormat;
+pub(crate) use self::errors::error_facts;
 pub use self::query::QueryEdits;
 pub(crate) use self::statuses::has_body;
 pub use self::statuses::{Statuses, StatusesOf};
-use crate::answer::{Answer, Failure};
-use crate::asked::Asked;
-use crate::bodies::{Encoding, READ_MAX, Unread, Whole, decoded, gzipped};
-use crate::decide::{Decide, Leave};
-use crate::exchange::{Edge, Message, Serving, TOO_LONG};
-use crate::framing::Refused;
-use crate::headers::value;
-use crate::table::Forward;
+use crate::bodies::{Unread, Whole};
+use crate::failure::{Failure, TOO_LONG};
+use crate::header_value::value;
 use crate::template::{Facts, JsonTemplate};
-use crate::upstream::Upload;
 
 const DIGESTS: [HeaderName; 4] = [
     HeaderName::from_static("content-digest"),
@@ -103,7 +97,7 @@ impl BodyEdits {
 
 impl Unchanged {
     /// What a client is told whose request it is about.
-    fn of_request(self) -> Failure {
+    pub(crate) fn of_request(self) -> Failure {
         let (status, word, message) = match self {
             Self::Json => {
                 (StatusCode::BAD_REQUEST, "json", "the body is no JSON, or has too much in it")
@@ -163,134 +157,8 @@ fn full() -> Failure {
     }
 }
 
-impl<D: Decide> Edge<D> {
-    /// Forwards a request on a route that changes more than headers.
-    pub(crate) async fn transform(
-        &self,
-        asked: &Asked<'_>,
-        (forward, transform): (&Forward, &Transform),
-        (mut message, leave): (Message, Leave),
-        mut serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        let (identity, hidden) = (leave.identity.clone(), leave.hidden_parameters.clone());
-        let facts = Facts { identity: &identity, hidden: &hidden, ..Facts::of(asked) };
-        if let Some(edits) = &transform.request {
-            self.change_request(&mut message, (edits, forward), &facts, &mut serving).await?;
-        }
-        if transform.response.is_some() {
-            ask_for_readable(&mut message.headers);
-        }
-        let takes_gzip = message.headers.contains_key(ACCEPT_ENCODING);
-        let record = serving.record;
-        let serving = Serving { record: &mut *record, ..serving };
-        let response = self.forward(asked, forward, (message, leave), serving).await?;
-        if !response.body().is_relayed() {
-            return Ok(response);
-        }
-        let mut response = transform.statuses.apply(response);
-        let Some(edits) = &transform.response else { return Ok(response) };
-        let is_head = *asked.method == Method::HEAD;
-        if is_head && response.status().is_success()
-            || response.status() == StatusCode::NOT_MODIFIED
-        {
-            // What it says is of the body that was.
-            forget(response.headers_mut());
-            return Ok(response);
-        }
-        if !response.status().is_success() {
-            return Ok(response);
-        }
-        let changed = self.change_answer(response, (edits, takes_gzip), &facts).await;
-        changed.map_err(|unchanged| {
-            let served = record.served.iter_mut().filter(|_| unchanged.is_of_answer());
-            served.for_each(|served| served.is_error = Some(true));
-            unchanged.of_answer()
-        })
-    }
-
-    async fn change_request(
-        &self,
-        message: &mut Message,
-        (edits, forward): (&BodyEdits, &Forward),
-        facts: &Facts<'_>,
-        serving: &mut Serving<'_, D::Snapshot>,
-    ) -> Result<(), Failure> {
-        let is_empty = serving.unread.as_ref().is_none_or(http_body::Body::is_end_stream);
-        if is_empty || !is_json(&message.headers) && edits.passes_others {
-            return Ok(());
-        }
-        if !is_json(&message.headers) {
-            let message = "the route takes bodies of JSON";
-            return Err(Failure::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", message));
-        }
-        let encoding = Encoding::of(&message.headers);
-        let encoding = encoding.map_err(|wrong| Unchanged::Unread(wrong).of_request())?;
-        let whole = self.read_request(serving, edits.bytes_max.min(forward.body_bytes_max)).await?;
-        if whole.bytes.is_empty() {
-            return Ok(());
-        }
-        let changed = decoded(whole, encoding, edits.bytes_max)
-            .map_err(Unchanged::Unread)
-            .and_then(|whole| edits.change(whole, facts));
-        let changed = changed.map_err(Unchanged::of_request)?;
-        forget(&mut message.headers);
-        message.edited = Some(Upload::of(changed.into()));
-        Ok(())
-    }
-
-    /// All of a request's body, `most` bytes at most.
-    pub(crate) async fn read_request(
-        &self,
-        serving: &mut Serving<'_, D::Snapshot>,
-        most: u64,
-    ) -> Result<Whole, Failure> {
-        let silence = (&self.clock, serving.line.silence);
-        let upload = serving.unread.take().map(|body| Upload::new(body, most, silence));
-        let upload = &*serving.upload.insert(upload.unwrap_or_else(Upload::nothing));
-        self.buffers.read(&mut upload.send(), most, READ_MAX).await.map_err(|unread| {
-            match upload.failed() {
-                Some(failed) => failed.into(),
-                None if unread == Unread::Late => Refused::SLOW.into(),
-                None => Unchanged::Unread(unread).of_request(),
-            }
-        })
-    }
-
-    async fn change_answer(
-        &self,
-        response: Response<Answer>,
-        (edits, takes_gzip): (&BodyEdits, bool),
-        facts: &Facts<'_>,
-    ) -> Result<Response<Answer>, Unchanged> {
-        let (mut head, mut body) = response.into_parts();
-        if http_body::Body::is_end_stream(&body) || edits.passes_others && !is_json(&head.headers) {
-            return Ok(Response::from_parts(head, body));
-        }
-        if !is_json(&head.headers) {
-            return Err(Unchanged::Json);
-        }
-        let encoding = Encoding::of(&head.headers)?;
-        let read = self.buffers.read(&mut body, edits.bytes_max, READ_MAX).await;
-        if read.as_ref().is_err_and(|unread| *unread == Unread::Late) {
-            body.give_up();
-        }
-        let whole = read?;
-        if whole.bytes.is_empty() {
-            return Ok(Answer::here(Response::from_parts(head, Bytes::new())));
-        }
-        let changed = edits.change(decoded(whole, encoding, edits.bytes_max)?, facts)?;
-        let is_packed = encoding == Encoding::Gzip && takes_gzip;
-        let changed = if is_packed { gzipped(changed)? } else { changed };
-        forget(&mut head.headers);
-        if is_packed {
-            head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        }
-        Ok(Answer::here(Response::from_parts(head, changed.into())))
-    }
-}
-
 /// Whether a body is JSON, or does not say what it is.
-fn is_json(headers: &HeaderMap) -> bool {
+pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     let Some(kind) = headers.get(CONTENT_TYPE) else { return true };
     let kind = kind.to_str().unwrap_or_default().split(';').next().unwrap_or_default();
     let kind = kind.trim().to_ascii_lowercase();

@@ -1,40 +1,32 @@
 //! How often requests may be tried again: a part of what was asked, so that a service that is down does not
 //! get all of it three times.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use tollgate_core::time::Monotonic;
+use tollgate_core::traffic::RetryBudget;
 
-/// A thousandth of a try.
-const TRY: i64 = 1_000;
-
-/// What each request gives: a fifth of a try.
-const OF_REQUEST: i64 = TRY / 5;
-
-/// What each millisecond gives: ten tries a second, so that a service with few requests has some, too.
-const OF_MILLISECOND: i64 = TRY / 100;
-
-/// Tries that can be saved up.
-const SAVED_MAX: i64 = 100 * TRY;
+/// A fifth of the requests, plus ten retries per second so that a service with little traffic can retry too.
+const POLICY: RetryBudget = RetryBudget::new(20, 100).with_retries_per_second(10);
 
 #[derive(Debug)]
 pub(super) struct Budget {
-    left: AtomicI64,
+    left: AtomicU64,
     /// In milliseconds.
     filled: AtomicU64,
 }
 
 impl Default for Budget {
     fn default() -> Self {
-        Self { left: AtomicI64::new(SAVED_MAX), filled: AtomicU64::default() }
+        Self { left: AtomicU64::new(POLICY.capacity()), filled: AtomicU64::default() }
     }
 }
 
 impl Budget {
     /// A request came.
     pub(super) fn earn(&self) {
-        if self.left.load(Relaxed) < SAVED_MAX {
-            self.left.fetch_add(OF_REQUEST, Relaxed);
+        if self.left.load(Relaxed) < POLICY.capacity() {
+            self.left.fetch_add(POLICY.per_request(), Relaxed);
         }
     }
 
@@ -42,14 +34,13 @@ impl Budget {
     pub(super) fn spend(&self, now: Monotonic) -> bool {
         let now = now.as_nanos() / 1_000_000;
         let since = now.saturating_sub(self.filled.swap(now, Relaxed));
-        let earned = i64::try_from(since).unwrap_or(i64::MAX).saturating_mul(OF_MILLISECOND);
-        let filled = |left: i64| left.saturating_add(earned).min(SAVED_MAX);
-        let spent = |left: i64| {
+        let filled = |left: u64| POLICY.refill(left, since);
+        let spent = |left: u64| {
             let left = filled(left);
-            Some(if left >= TRY { left - TRY } else { left })
+            Some(RetryBudget::withdraw(left).unwrap_or(left))
         };
         let before = self.left.fetch_update(Relaxed, Relaxed, spent).unwrap_or_default();
-        filled(before) >= TRY
+        RetryBudget::withdraw(filled(before)).is_some()
     }
 }
 

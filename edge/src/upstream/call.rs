@@ -12,7 +12,7 @@ use tollgate_core::time::Clock;
 
 use super::tries::{Call, Tried};
 use super::{Failed, Head, Service, Upload, Upstreams};
-use crate::answer::grpc_status;
+use crate::grpc::grpc_status;
 
 /// Bytes of an answer.
 const ANSWER_MAX: usize = 1 << 20;

@@ -219,7 +219,8 @@ impl Turn {
     pub(super) fn end(
         &mut self,
         outcome: Outcome,
-        (took, has_more): (Option<Duration>, bool),
+        took: Option<Duration>,
+        has_more: bool,
         now: Monotonic,
     ) {
         self.is_sent = took.is_some();

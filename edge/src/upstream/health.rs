@@ -11,7 +11,6 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tollgate_core::time::Clock;
 
@@ -19,18 +18,14 @@ use super::endpoint::Endpoint;
 use super::service::Service;
 use super::unanswered::cause;
 use super::{names, outliers, wire};
-use crate::Table;
-use crate::answer::grpc_status;
-use crate::connection::Protocol;
+use crate::grpc::grpc_status;
+use crate::protocol::Protocol;
 
 /// Answers in a row after which a server that was down is asked again by clients.
 const UP_AFTER: u32 = 2;
 
 /// Failures in a row after which it is not.
 const DOWN_AFTER: u32 = 3;
-
-/// How often a new configuration is looked for.
-const LOOK: Duration = Duration::from_secs(1);
 
 /// Bytes of an answer that are read.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
@@ -63,27 +58,10 @@ pub enum CheckBy {
     Grpc,
 }
 
-/// Looks after the servers of the table that there is: follows their names and asks whether they are well.
-/// Never ends.
-pub async fn tend(table: impl Fn() -> Arc<Table>, clock: Arc<dyn Clock>) {
-    let mut tended = Arc::new(Table::default());
-    let mut tasks = JoinSet::new();
-    loop {
-        let now = table();
-        if !Arc::ptr_eq(&now, &tended) {
-            tasks = JoinSet::new();
-            for service in now.services.iter().chain(&now.decided_by) {
-                let (service, clock) = (Arc::clone(service), Arc::clone(&clock));
-                tasks.spawn(async move {
-                    let compared = outliers::compare(&service, &*clock);
-                    join3(names::follow(&service), watch(&service, &*clock), compared).await
-                });
-            }
-            tended = now;
-        }
-        while tasks.try_join_next().is_some() {}
-        sleep(LOOK).await;
-    }
+/// Runs DNS refresh, active health checks and outlier detection for one service.
+pub(crate) async fn monitor(service: Arc<Service>, clock: Arc<dyn Clock>) {
+    let compared = outliers::compare(&service, &*clock);
+    join3(names::follow(&service), watch(&service, &*clock), compared).await;
 }
 
 async fn watch(service: &Service, clock: &dyn Clock) {

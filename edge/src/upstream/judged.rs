@@ -6,7 +6,7 @@ use http::header::{DATE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
 use tollgate_core::traffic::Outcome;
 
-use crate::answer::grpc_status;
+use crate::grpc::grpc_status;
 
 /// Statuses of gRPC that are errors of a server: UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE, DATA_LOSS. The
 /// others are about what was asked, or about who did.

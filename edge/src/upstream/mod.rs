@@ -43,7 +43,8 @@ use tollgate_core::time::{Clock, Monotonic};
 
 pub use self::call::{CallFailed, Caller};
 use self::endpoint::Endpoint;
-pub use self::health::{Check, CheckBy, tend};
+pub(crate) use self::health::monitor;
+pub use self::health::{Check, CheckBy};
 pub(crate) use self::judged::{is_error_of_grpc, outcome};
 use self::link::Link;
 pub(crate) use self::passage::Passage;
@@ -56,7 +57,7 @@ pub use self::service::{Balance, Server, Service, Tls};
 pub(crate) use self::tries::{Call, Tried};
 pub(crate) use self::tunnel::{Answered, Tunnel};
 use self::unanswered::Unanswered;
-use crate::connection::Protocol;
+use crate::protocol::Protocol;
 
 /// Connections of one core to all upstreams.
 pub(crate) struct Upstreams {

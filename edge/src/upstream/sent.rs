@@ -70,7 +70,8 @@ impl Upload {
     pub(crate) fn new(
         incoming: Incoming,
         most: u64,
-        (clock, silence): (&Arc<dyn Clock>, Option<Duration>),
+        clock: &Arc<dyn Clock>,
+        silence: Option<Duration>,
     ) -> Self {
         if incoming.is_end_stream() {
             return Self(None);

@@ -23,7 +23,7 @@ use super::passage::Guarded as _;
 use super::room::Room;
 use super::unanswered::Unanswered;
 use super::wire::open;
-use crate::connection::Protocol;
+use crate::protocol::Protocol;
 
 /// How long a connection is kept without a request, if nothing else is said.
 const IDLE: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 
 use super::{Call, Failed, Upload};
-use crate::connection::Protocol;
+use crate::protocol::Protocol;
 
 /// How long a server may take nothing of a request that its client goes on sending.
 const STALLED: Duration = Duration::from_secs(30);
@@ -67,12 +67,13 @@ impl Times {
         &mut self,
         mut sent: Pin<&mut impl Future<Output = T>>,
         upload: &Upload,
-        (clock, began): (&dyn Clock, Monotonic),
+        clock: &dyn Clock,
+        began: Monotonic,
     ) -> Result<T, Failed> {
         let mut now = began;
         self.sent = None;
         if !upload.is_sent() {
-            if let Some(early) = self.upload(sent.as_mut(), upload, (clock, began)).await? {
+            if let Some(early) = self.upload(sent.as_mut(), upload, clock, began).await? {
                 return Ok(early);
             }
             now = clock.monotonic();
@@ -97,7 +98,8 @@ impl Times {
         &self,
         mut sent: Pin<&mut impl Future<Output = T>>,
         upload: &Upload,
-        (clock, mut now): (&dyn Clock, Monotonic),
+        clock: &dyn Clock,
+        mut now: Monotonic,
     ) -> Result<Option<T>, Failed> {
         loop {
             let (received, is_shared) = (upload.received(), self.is_shared);

@@ -93,6 +93,16 @@ impl Course {
     }
 }
 
+/// A finished attempt at one endpoint.
+struct Attempt<'a> {
+    service: &'a Service,
+    endpoint: Arc<Endpoint>,
+    turn: &'a mut Turn,
+    upload: &'a Upload,
+    /// When it finished.
+    now: Monotonic,
+}
+
 /// What follows a try without an answer.
 enum Next {
     End,
@@ -128,30 +138,26 @@ impl Upstreams {
                     if is_any { Reuse::NewerThan(self.pools.opened()) } else { course.reuse };
                 let one = Try { service, endpoint: &endpoint, reuse, is_endless, began };
                 let sent = pin!(self.send(one, request));
-                let clock = (&*self.clock, began);
+                let clock = &*self.clock;
                 let waited = if pass.is_probe {
-                    let waited = course.times.wait(sent, upload, clock);
+                    let waited = course.times.wait(sent, upload, clock, began);
                     Box::pin(turn.passage.answered(waited, upload)).await
                 } else {
-                    course.times.wait(sent, upload, clock).await
+                    course.times.wait(sent, upload, clock, began).await
                 };
                 waited.unwrap_or_else(|failed| (Err(Unanswered::late(failed)), false))
             };
             let now = self.clock.monotonic();
+            let attempt = Attempt { service, endpoint, turn: &mut turn, upload, now };
             let next = match answered {
                 Ok(response) => {
                     tried.has_reached = true;
-                    let turn_of = (service, (&mut turn, endpoint));
-                    if self.is_final(&mut course, turn_of, &response, (upload, now, tried.count)) {
+                    if self.is_final(&mut course, attempt, &response, tried.count) {
                         return Ok(response.map(|body| body.of(turn)));
                     }
                     Next::Later
                 }
-                Err(unanswered) => {
-                    let tried = (&mut *tried, was_kept);
-                    let turn = (&mut turn, endpoint);
-                    self.after(&mut course, (service, turn), (unanswered, upload, now), tried)
-                }
+                Err(unanswered) => self.after(&mut course, attempt, unanswered, tried, was_kept),
             };
             room = turn.leave_room();
             drop(turn);
@@ -168,16 +174,17 @@ impl Upstreams {
     fn is_final<T: Body>(
         &self,
         course: &mut Course,
-        (service, (turn, endpoint)): (&Service, (&mut Turn, Arc<Endpoint>)),
+        attempt: Attempt<'_>,
         response: &Response<T>,
-        (upload, now, count): (&Upload, Monotonic, u32),
+        count: u32,
     ) -> bool {
+        let Attempt { service, endpoint, turn, upload, now } = attempt;
         let status = response.status();
         // With a deadline, that may be what the client wanted.
         let is_own = status != StatusCode::GATEWAY_TIMEOUT || !course.times.has_deadline();
         let outcome = if is_own { outcome(status, response.headers()) } else { Outcome::Unknown };
         let took = course.times.sent.map(|sent| now.since(sent));
-        turn.end(outcome, (took, !response.body().is_end_stream()), now);
+        turn.end(outcome, took, !response.body().is_end_stream(), now);
         let may = is_unavailable(status)
             && !response.headers().contains_key(RETRY_AFTER)
             && course.is_idempotent
@@ -196,10 +203,12 @@ impl Upstreams {
     fn after(
         &self,
         course: &mut Course,
-        (service, (turn, endpoint)): (&Service, (&mut Turn, Arc<Endpoint>)),
-        (unanswered, upload, now): (Unanswered, &Upload, Monotonic),
-        (tried, was_kept): (&mut Tried, bool),
+        attempt: Attempt<'_>,
+        unanswered: Unanswered,
+        tried: &mut Tried,
+        was_kept: bool,
     ) -> Next {
+        let Attempt { service, endpoint, turn, upload, now } = attempt;
         let Unanswered { failed, reach, .. } = unanswered;
         if let Some(failed) = upload.failed().or((failed == Failed::Deadline).then_some(failed)) {
             course.failures.last = failed;
@@ -221,7 +230,7 @@ impl Upstreams {
         // A server may refuse some, but not one again and again.
         let is_refused = reach == Reach::Refused && course.unprocessed < UNPROCESSED_MAX;
         if !is_stale && silence.is_none() && !is_refused {
-            turn.end(Outcome::Failure { retry_after: None }, (None, false), now);
+            turn.end(Outcome::Failure { retry_after: None }, None, false, now);
         }
         let may_again = reach != Reach::Unknown || course.is_idempotent;
         if !may_again || !upload.is_kept() || !course.times.has_more(now) {

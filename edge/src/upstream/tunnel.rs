@@ -90,14 +90,14 @@ impl Upstreams {
             now = self.clock.monotonic();
             let unanswered = match answered {
                 Ok(answered) => {
-                    turn.end(answered.outcome(), (None, false), now);
+                    turn.end(answered.outcome(), None, false, now);
                     return Ok(answered);
                 }
                 Err(unanswered) => unanswered,
             };
             service.complain(&endpoint, &unanswered, now);
             tried.cause = Some(unanswered.cause);
-            turn.end(Outcome::Failure { retry_after: None }, (None, false), now);
+            turn.end(Outcome::Failure { retry_after: None }, None, false, now);
             failures.last = unanswered.failed;
             if unanswered.reach != Reach::Unconnected {
                 return Err(failures.last);

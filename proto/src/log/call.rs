@@ -74,7 +74,7 @@ impl From<&Command> for Kind {
             Command::Settle { id, hits, quotas } => Self::Settle(wire::Settle {
                 id: Some((*id).into()),
                 hits: *hits,
-                quotas: quotas.iter().map(key_quota).collect(),
+                quotas: quotas.iter().map(|(key, quota)| key_quota(key, quota)).collect(),
             }),
             Command::Release { id } => Self::Release((*id).into()),
             Command::Forget { keys } => {
@@ -130,7 +130,7 @@ impl TryFrom<Kind> for Command {
     }
 }
 
-fn key_quota((key, quota): &(Key, Quota)) -> wire::KeyQuota {
+fn key_quota(key: &Key, quota: &Quota) -> wire::KeyQuota {
     wire::KeyQuota { key_high: key.high(), key_low: key.low(), quota: Some(quota.into()) }
 }
 

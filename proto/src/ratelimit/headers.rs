@@ -35,11 +35,12 @@ impl Default for HeaderNames {
 pub fn add_headers(
     response: &mut RateLimitResponse,
     decision: &Decision<'_>,
-    (style, names): (HeaderStyle, &HeaderNames),
+    style: HeaderStyle,
+    names: &HeaderNames,
     now: Now,
 ) {
     let names = [&*names.limit, &*names.remaining, &*names.reset];
-    each_header(decision, (style, names), now, |key, value| {
+    each_header(decision, style, names, now, |key, value| {
         let header = HeaderValue { key: key.to_owned(), value, ..HeaderValue::default() };
         response.response_headers_to_add.push(header);
     });
@@ -49,7 +50,8 @@ pub fn add_headers(
 /// [`HeaderNames`], in their order.
 pub fn each_header<'n>(
     decision: &Decision<'_>,
-    (style, [limit, remaining, reset]): (HeaderStyle, [&'n str; 3]),
+    style: HeaderStyle,
+    [limit, remaining, reset]: [&'n str; 3],
     now: Now,
     mut add: impl FnMut(&'n str, String),
 ) {

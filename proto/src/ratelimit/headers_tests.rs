@@ -33,7 +33,7 @@ fn headers_named(style: HeaderStyle, names: &HeaderNames, over: bool) -> Vec<(St
     let epoch = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
     let now = Now { log: LogTime::default(), epoch };
     let mut response = RateLimitResponse::default();
-    add_headers(&mut response, &decision, (style, names), now);
+    add_headers(&mut response, &decision, style, names, now);
     let pair = |header: HeaderValue| (header.key, header.value);
     response.response_headers_to_add.into_iter().map(pair).collect()
 }

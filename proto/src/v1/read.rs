@@ -1,6 +1,7 @@
 //! Requests to the core's borrowed ones.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tollgate_core::descriptor::{
@@ -24,11 +25,11 @@ const NAME_MAX: usize = 64;
 const INLINE_KEY: &str = "inline";
 
 /// The windows of inline limits.
-const WINDOW: (Duration, Duration) =
-    (Duration::from_millis(1), Duration::from_secs(365 * 24 * 3_600));
+const WINDOW: RangeInclusive<Duration> =
+    Duration::from_millis(1)..=Duration::from_secs(365 * 24 * 3_600);
 
 /// How long a reservation may be held, and is where nothing is said.
-const HOLD: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+const HOLD: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
 const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 
 /// Characters of an idempotency key.
@@ -278,7 +279,8 @@ fn read_quota(limit: &InlineLimit) -> Result<Quota, Malformed> {
     Ok(Quota { window, algorithm, counts_refused: false, ..quota })
 }
 
-fn within(found: Duration, (min, max): (Duration, Duration)) -> Result<Duration, Fault> {
+fn within(found: Duration, range: RangeInclusive<Duration>) -> Result<Duration, Fault> {
+    let (min, max) = range.into_inner();
     let fits = (min..=max).contains(&found);
     if fits { Ok(found) } else { Err(Fault::DurationOutOfRange { found, min, max }) }
 }

@@ -8,13 +8,14 @@ use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::peer as message;
 use tonic::Code;
 
-use super::{Answer, Heard, Led, Own, Position};
+use super::{Answer, Heard, Own, Position};
+use crate::codec;
 use crate::group::GroupId;
 use crate::meta::{
     ClusterId, GROUPS_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, Spec, Start, is_name,
 };
-use crate::network::{Peers, Refusal, convert};
-use crate::status::Contacts;
+use crate::network::{Contacts, Peers, Refusal};
+use crate::progress::Led;
 use crate::types::{LogId, Member};
 
 /// Longest wait for an answer.
@@ -53,8 +54,7 @@ pub(crate) struct Unanswered {
 /// not is noted for operators.
 pub(crate) async fn hello(peers: &Peers, own: &Own) -> BTreeMap<String, Answer> {
     let ask = async |(name, address): (&String, &String)| {
-        let at = (name.as_str(), address.as_str());
-        (name.clone(), hello_one(peers, own, at, None).await)
+        (name.clone(), hello_one(peers, own, name.as_str(), address.as_str(), None).await)
     };
     let (mut heard, mut contacts) = (BTreeMap::new(), Contacts::default());
     for (name, answered) in join_all(own.peers.iter().map(ask)).await {
@@ -92,7 +92,8 @@ fn unless_removed(answer: Answer) -> Result<Answer, Unanswered> {
 pub(crate) async fn hello_one(
     peers: &Peers,
     own: &Own,
-    (name, address): (&str, &str),
+    name: &str,
+    address: &str,
     rival: Option<&Start>,
 ) -> Result<Answer, Unanswered> {
     let request = message::HelloRequest {
@@ -159,11 +160,11 @@ fn unheard(message::Unheard { name, why }: message::Unheard) -> Option<(String, 
 }
 
 fn seen(log: message::SeenLog) -> Option<(GroupId, LogId)> {
-    Some((log.group, convert::read_log_id(log.last?)))
+    Some((log.group, codec::read_log_id(log.last?)))
 }
 
 fn led(led: message::Led) -> Option<Led> {
-    let committed = convert::read_log_id(led.committed?);
+    let committed = codec::read_log_id(led.committed?);
     Some(Led { committed, elapsed: Duration::from_nanos(led.elapsed) })
 }
 

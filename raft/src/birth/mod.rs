@@ -12,7 +12,6 @@ mod passed;
 mod position;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 pub(crate) use self::ask::{Found, Joined, change, found, hello, hello_one, join};
 pub(crate) use self::passed::{Heard, passed};
@@ -21,6 +20,7 @@ use tollgate_core::time::Wall;
 
 use crate::group::GroupId;
 use crate::meta::ClusterId;
+use crate::progress::Led;
 use crate::types::{LogId, NodeId};
 
 /// Who asks.
@@ -73,15 +73,6 @@ impl Answer {
     }
 }
 
-/// What a leader knows of its group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Led {
-    /// The last entry that is committed.
-    pub(crate) committed: LogId,
-    /// Time since a majority followed it: before that, nobody else can have committed anything.
-    pub(crate) elapsed: Duration,
-}
-
 /// What is to be done about what was heard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -99,7 +90,9 @@ pub(crate) enum Verdict {
 
 /// Judges what each listed node answered.
 pub(crate) fn judge(own: &Own, heard: &BTreeMap<String, Answer>) -> Verdict {
-    if let Some(reason) = own.peers.iter().find_map(|peer| misplaced(own, peer, heard)) {
+    if let Some(reason) =
+        own.peers.iter().find_map(|(name, address)| misplaced(own, name, address, heard))
+    {
         return Verdict::Refused(reason);
     }
     let clusters = heard.iter().filter_map(|(name, answer)| Some((name, answer, answer.cluster?)));
@@ -181,15 +174,16 @@ pub(crate) fn left_of(
 /// Why the process at a peer's address is not the one that the list means.
 fn misplaced(
     own: &Own,
-    (name, address): (&String, &String),
+    name: &str,
+    address: &str,
     heard: &BTreeMap<String, Answer>,
 ) -> Option<String> {
     let answer = heard.get(name)?;
-    if answer.name != *name {
+    if answer.name != name {
         let other = &answer.name;
         return Some(format!("{address} should be {name}, but {other} answers there"));
     }
-    if *name == own.name && answer.id != own.id {
+    if name == own.name && answer.id != own.id {
         return Some(format!(
             "another process answers at {address}, the address of this node: two have the name {name}, or \
              the address is wrong; end one of them, or correct cluster.members"

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 
 use tollgate_proto::peer as message;
 
+use crate::codec;
 use crate::meta::{ClusterId, LEVEL_MIN};
-use crate::network::convert;
 use crate::types::LogId;
 
 /// Where the group 0 ended that a node has on its disk.
@@ -25,7 +25,7 @@ pub(crate) struct Position {
 impl Position {
     pub(crate) fn to_message(self) -> message::Legacy {
         let origin = self.origin.to_bytes().to_vec().into();
-        message::Legacy { origin, last: Some(convert::log_id(&self.last)), level: self.level }
+        message::Legacy { origin, last: Some(codec::log_id(&self.last)), level: self.level }
     }
 
     /// Nothing if it makes no sense.
@@ -33,7 +33,7 @@ impl Position {
         let message::Legacy { origin, last, level } = legacy;
         Some(Self {
             origin: ClusterId::from_bytes(&origin)?,
-            last: convert::read_log_id(last?),
+            last: codec::read_log_id(last?),
             level: level.max(LEVEL_MIN),
         })
     }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use prost::Message;
 use tollgate_proto::peer as message;
 
+use crate::codec;
 use crate::meta::ClusterId;
-use crate::network::convert;
 use crate::snapshot::Whose;
 use crate::types::{Entry, LogId, RaftVote};
 
@@ -80,16 +80,16 @@ pub(super) struct HeadMessage {
 impl Change {
     pub(super) fn to_message(&self, committed: Option<LogId>) -> ChangeMessage {
         let mut written =
-            ChangeMessage { committed: committed.as_ref().map(convert::log_id), ..<_>::default() };
+            ChangeMessage { committed: committed.as_ref().map(codec::log_id), ..<_>::default() };
         match self {
-            Self::Vote(vote) => written.vote = Some(convert::vote(vote)),
+            Self::Vote(vote) => written.vote = Some(codec::vote(vote)),
             Self::Append(entries) => {
-                written.entries = entries.iter().map(convert::entry).collect();
+                written.entries = entries.iter().map(codec::entry).collect();
             }
             Self::Cut(last) => {
-                written.cut = Some(Cut { last: last.as_ref().map(convert::log_id) });
+                written.cut = Some(Cut { last: last.as_ref().map(codec::log_id) });
             }
-            Self::Skip(upto) => written.skip = Some(convert::log_id(upto)),
+            Self::Skip(upto) => written.skip = Some(codec::log_id(upto)),
             Self::Note => {}
         }
         written
@@ -100,17 +100,17 @@ impl Change {
         let ChangeMessage { committed, vote, entries, cut, skip } =
             ChangeMessage::decode(body).ok()?;
         let change = match (vote, cut, skip) {
-            (vote @ Some(_), None, None) => Self::Vote(convert::read_vote(vote).ok()?),
-            (None, Some(Cut { last }), None) => Self::Cut(last.map(convert::read_log_id)),
-            (None, None, Some(upto)) => Self::Skip(convert::read_log_id(upto)),
+            (vote @ Some(_), None, None) => Self::Vote(codec::read_vote(vote).ok()?),
+            (None, Some(Cut { last }), None) => Self::Cut(last.map(codec::read_log_id)),
+            (None, None, Some(upto)) => Self::Skip(codec::read_log_id(upto)),
             (None, None, None) if entries.is_empty() => Self::Note,
             (None, None, None) => {
-                let entries = entries.into_iter().map(convert::read_entry);
+                let entries = entries.into_iter().map(codec::read_entry);
                 Self::Append(entries.collect::<Result<_, _>>().ok()?)
             }
             _ => return None,
         };
-        Some((change, committed.map(convert::read_log_id)))
+        Some((change, committed.map(codec::read_log_id)))
     }
 }
 
@@ -121,9 +121,9 @@ impl Head {
             group: self.whose.group,
             len: self.len,
             previous_end: self.previous_end,
-            last: self.last.as_ref().map(convert::log_id),
-            vote: self.vote.as_ref().map(convert::vote),
-            committed: self.committed.as_ref().map(convert::log_id),
+            last: self.last.as_ref().map(codec::log_id),
+            vote: self.vote.as_ref().map(codec::vote),
+            committed: self.committed.as_ref().map(codec::log_id),
         }
     }
 
@@ -131,16 +131,16 @@ impl Head {
         let HeadMessage { cluster, group, previous_end, last, vote, committed, len } =
             HeadMessage::decode(body).ok()?;
         let vote = match vote {
-            vote @ Some(_) => Some(convert::read_vote(vote).ok()?),
+            vote @ Some(_) => Some(codec::read_vote(vote).ok()?),
             None => None,
         };
         Some(Self {
             whose: Whose { cluster: ClusterId::from_bytes(&cluster)?, group },
             len,
             previous_end,
-            last: last.map(convert::read_log_id),
+            last: last.map(codec::read_log_id),
             vote,
-            committed: committed.map(convert::read_log_id),
+            committed: committed.map(codec::read_log_id),
         })
     }
 }

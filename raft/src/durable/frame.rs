@@ -39,7 +39,8 @@ pub(super) enum Found {
 /// `safe` is surely kept by then.
 pub(super) fn push(
     frames: &mut Vec<u8>,
-    (segment, base): (u64, u64),
+    segment: u64,
+    base: u64,
     safe: u64,
     body: &impl Message,
 ) -> Result<(), EncodeError> {

@@ -63,7 +63,7 @@ impl Limits {
     }
 
     /// Whether the state is to be written down.
-    fn is_exceeded(&self, (segments, log): (usize, u64), state: u64, age: Duration) -> bool {
+    fn is_exceeded(&self, segments: usize, log: u64, state: u64, age: Duration) -> bool {
         let full = usize::try_from(log / SEGMENT_BYTES).unwrap_or(usize::MAX);
         log > self.log_bytes.max(state / self.state_parts)
             || segments > self.segments.saturating_add(full)
@@ -207,7 +207,11 @@ impl Kept {
             self.machine.applied().map(|last| last.index) > latest.map(|kept| kept.last.index);
         let state = latest.map_or(0, |kept| kept.bytes);
         let age = self.clock.monotonic().since(since);
-        is_new && limits.is_exceeded(self.segments.size(), state, age)
+        if !is_new {
+            return false;
+        }
+        let (segments, log_bytes) = self.segments.size();
+        limits.is_exceeded(segments, log_bytes, state, age)
     }
 }
 
@@ -265,14 +269,14 @@ mod tests {
         let age = Duration::from_secs(60);
         let limits = Limits { log_bytes: 100, state_parts: 1, segments: 3, age };
         let young = Duration::from_secs(60);
-        assert!(!limits.is_exceeded((3, 100), 0, young));
-        assert!(limits.is_exceeded((3, 101), 0, young));
-        assert!(!limits.is_exceeded((3, 101), 200, young));
-        assert!(limits.is_exceeded((3, 201), 200, young));
-        assert!(limits.is_exceeded((4, 1), 0, young));
-        assert!(limits.is_exceeded((1, 1), 0, Duration::from_secs(61)));
-        assert!(Limits { state_parts: 2, ..limits }.is_exceeded((3, 101), 200, young));
+        assert!(!limits.is_exceeded(3, 100, 0, young));
+        assert!(limits.is_exceeded(3, 101, 0, young));
+        assert!(!limits.is_exceeded(3, 101, 200, young));
+        assert!(limits.is_exceeded(3, 201, 200, young));
+        assert!(limits.is_exceeded(4, 1, 0, young));
+        assert!(limits.is_exceeded(1, 1, 0, Duration::from_secs(61)));
+        assert!(Limits { state_parts: 2, ..limits }.is_exceeded(3, 101, 200, young));
         // Full segments are not pieces.
-        assert!(!limits.is_exceeded((8, 5 * SEGMENT_BYTES), 6 * SEGMENT_BYTES, young));
+        assert!(!limits.is_exceeded(8, 5 * SEGMENT_BYTES, 6 * SEGMENT_BYTES, young));
     }
 }

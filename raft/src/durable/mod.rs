@@ -230,12 +230,13 @@ fn open_in(folder: Arc<dyn Folder>, options: &Options, segment_bytes: u64) -> Re
     folder.sync()?;
     let segments = Arc::new(Segments::new(folder, segments));
     let style = Style { is_synced: durability == Durability::Disk, segment_bytes };
-    let writer = Writer::after(end, Arc::clone(&segments), whose, style, tail)?;
+    let (segment, offset) = end;
+    let writer = Writer::after(segment, offset, Arc::clone(&segments), whose, style, tail)?;
     if let Some(snapshot) = snapshot {
         segments.forget(snapshot.last)?;
     }
     let snapshots = Arc::new(Snapshots::new(Arc::clone(&segments), whose, work, snapshot));
-    store.keep_in(Arc::clone(&snapshots));
+    store.keep_in(Arc::<Snapshots>::clone(&snapshots));
     let (queue, ended) = Queue::start(writer, tail.committed, work)?;
     let keeper = Keeper::new(options, machine.clone(), segments, snapshots, ended);
     let log = DurableLog::new(memory.clone(), Some(queue));

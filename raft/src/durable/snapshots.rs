@@ -7,10 +7,12 @@ use std::io::{self, BufReader, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::folder::{Folder, UNFINISHED};
 use super::segments::Segments;
+use crate::machine::SnapshotStore;
 use crate::snapshot::{BadSnapshot, FRAME_BYTES_MAX, Packer, SnapshotData, Unpacker, Whose, Work};
 use crate::types::{LogId, SnapshotMeta};
 
@@ -93,6 +95,16 @@ impl Snapshots {
             }
         }
         self.segments.forget(last)
+    }
+}
+
+impl SnapshotStore for Snapshots {
+    fn save(
+        self: Arc<Self>,
+        meta: SnapshotMeta,
+        data: SnapshotData,
+    ) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move { self.write(meta, data).await })
     }
 }
 

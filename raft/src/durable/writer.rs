@@ -72,7 +72,8 @@ pub(super) struct Writer {
 impl Writer {
     /// Goes on in a new segment after the one of this number, which ended at `end`.
     pub(super) fn after(
-        (number, end): (u64, u64),
+        number: u64,
+        end: u64,
         segments: Arc<Segments>,
         whose: Whose,
         style: Style,
@@ -135,7 +136,7 @@ impl Writer {
         self.frames.clear();
         for (change, committed) in changes {
             let body = change.to_message(committed);
-            frame::push(&mut self.frames, (self.number, self.at), self.at, &body)?;
+            frame::push(&mut self.frames, self.number, self.at, self.at, &body)?;
         }
         Ok(())
     }
@@ -148,7 +149,7 @@ impl Writer {
         let len = (HEAD_BYTES_MAX + room).next_multiple_of(usual);
         let head = Head { whose, len, previous_end: at, last, vote, committed };
         let mut frames = Vec::new();
-        frame::push(&mut frames, (number, 0), 0, &head.to_message())?;
+        frame::push(&mut frames, number, 0, 0, &head.to_message())?;
         let folder = &self.segments.folder;
         let name = name(number);
         let unfinished = format!("{name}{UNFINISHED}");

@@ -59,14 +59,15 @@ impl Gateway {
             }
             return Err(error);
         }
-        self.held(&call, id, (&holdings, &combining), &asked)
+        self.held(&call, id, &holdings, &combining, &asked)
     }
 
     fn held(
         &self,
         call: &Call,
         id: ReservationId,
-        (holdings, combining): (&[Holding], &Combining),
+        holdings: &[Holding],
+        combining: &Combining,
         asked: &[Asked],
     ) -> Result<Answered, Unavailable> {
         let told = |(part, got): &Asked| match got {

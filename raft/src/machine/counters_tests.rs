@@ -19,8 +19,9 @@ use tollgate_proto::log::encode_batch;
 use super::rig::Rig;
 use super::{Machine, SharedMachine, StateMachine, Unwatched, View, Watcher};
 use crate::log::{MemoryLog, Retention};
+use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
-use crate::snapshot::{Packer, SnapshotData, Unpacker, Whose, Work};
+use crate::snapshot::{Packer, Unpacker, Whose, Work};
 use crate::types::{Data, Entry, SnapshotMeta, log_id};
 
 const GROUP: u32 = 1;

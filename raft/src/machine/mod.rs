@@ -20,13 +20,13 @@ use tollgate_core::replica::{self, Replica};
 use tollgate_core::time::Now;
 
 pub(crate) use self::counters::add_forgotten;
-pub(crate) use self::parts::{Assembly, Parts};
+pub(crate) use self::parts::Parts;
 pub use self::roster::Roster;
+pub(crate) use self::store::SnapshotStore;
 pub use self::store::StateMachine;
 pub use self::trim::{TRIM_PERIOD, configure, keep_trimmed};
 use crate::log::ReadStamp;
 use crate::meta::{Applied, META_GROUP, Meta, Records, Write};
-use crate::snapshot::SnapshotData;
 use crate::types::{LogId, Membership, SnapshotMeta};
 
 /// The state of a group.
@@ -242,6 +242,22 @@ impl Machine {
             View::Meta(meta) => Self::Meta(meta),
             View::Counters(view) => Self::Counters(Box::new(Replica::from_view(*view))),
         }
+    }
+}
+
+/// The state that a snapshot stands for.
+#[derive(Clone, Debug)]
+pub struct SnapshotData(View);
+
+impl SnapshotData {
+    /// Of a picture.
+    pub fn new(view: View) -> Self {
+        Self(view)
+    }
+
+    /// The picture.
+    pub fn into_view(self) -> View {
+        self.0
     }
 }
 

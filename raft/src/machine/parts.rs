@@ -4,11 +4,10 @@ use std::hash::Hasher as _;
 
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
-use tollgate_proto::log::{Builder, Chunks, chunks};
+use tollgate_proto::log::{Chunks, chunks};
 
 use super::View;
-use crate::meta::{self, META_GROUP};
-use crate::snapshot::BadSnapshot;
+use crate::meta;
 
 /// The parts of a view, in order. What was written is dropped, so that the state which goes on
 /// copies no more of it.
@@ -46,40 +45,4 @@ impl Iterator for Parts {
             Self::Counters(chunks) => chunks.next(),
         }
     }
-}
-
-/// A state that is made of its parts.
-pub(crate) enum Assembly {
-    Meta(Box<meta::Builder>),
-    Counters(Box<Builder>),
-}
-
-impl Assembly {
-    pub(crate) fn of(group: u32) -> Self {
-        match group {
-            META_GROUP => Self::Meta(Box::default()),
-            _ => Self::Counters(Box::default()),
-        }
-    }
-
-    pub(crate) fn push(&mut self, part: Bytes) -> Result<(), BadSnapshot> {
-        match self {
-            Self::Meta(builder) => builder.push(part).map_err(bad_state),
-            Self::Counters(builder) => builder.push(part).map_err(bad_state),
-        }
-    }
-
-    pub(crate) fn finish(self) -> Result<View, BadSnapshot> {
-        match self {
-            Self::Meta(builder) => builder.finish().map(View::Meta).map_err(bad_state),
-            Self::Counters(builder) => {
-                let replica = builder.finish().map_err(bad_state)?;
-                Ok(View::Counters(Box::new(replica.view())))
-            }
-        }
-    }
-}
-
-fn bad_state(error: impl std::fmt::Display) -> BadSnapshot {
-    BadSnapshot::State(error.to_string())
 }

@@ -19,8 +19,9 @@ use tollgate_core::time::{ManualClock, Wall};
 
 use super::{Machine, SharedMachine, StateMachine, Unwatched, configure, keep_trimmed};
 use crate::log::{MemoryLog, Retention};
+use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
-use crate::snapshot::{Receiver, SnapshotData, Whose, Work, send};
+use crate::snapshot::{Receiver, Whose, Work, send};
 use crate::types::{Data, Member, NodeId, RaftVote, Types};
 
 /// Longest wait for anything.

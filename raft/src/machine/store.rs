@@ -4,22 +4,33 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt as _};
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
 use super::{Effects, Machine, SharedMachine, View, Watcher};
-use crate::durable::Snapshots;
 use crate::log::MemoryLog;
+use crate::machine::SnapshotData;
 #[cfg(test)]
 use crate::sim::planted;
-use crate::snapshot::{SnapshotData, Work};
 use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, Types};
+use crate::work::Work;
 
 /// Bytes of entries that are applied before other tasks of the thread have their turn: about a
 /// millisecond's work. Without it a node that catches up would miss its heartbeats.
 const APPLIED_AT_ONCE: usize = 256 << 10;
+
+/// Durable storage for snapshots received from a leader.
+pub(crate) trait SnapshotStore: Send + Sync {
+    /// Resolves once the snapshot is on disk.
+    fn save(
+        self: Arc<Self>,
+        meta: SnapshotMeta,
+        data: SnapshotData,
+    ) -> BoxFuture<'static, io::Result<()>>;
+}
 
 /// A group's state machine.
 pub struct StateMachine {
@@ -28,7 +39,7 @@ pub struct StateMachine {
     watcher: Arc<dyn Watcher>,
     work: Work,
     /// Where snapshots of leaders are written down before they count; nowhere, if the log is in memory.
-    kept: Option<Arc<Snapshots>>,
+    kept: Option<Arc<dyn SnapshotStore>>,
     /// Of the entry that is applied.
     effects: Effects,
 }
@@ -45,7 +56,7 @@ impl StateMachine {
     }
 
     /// Writes the snapshots that come from leaders down there, from now on.
-    pub(crate) fn keep_in(&mut self, snapshots: Arc<Snapshots>) {
+    pub(crate) fn keep_in(&mut self, snapshots: Arc<dyn SnapshotStore>) {
         self.kept = Some(snapshots);
     }
 
@@ -125,7 +136,7 @@ impl RaftStateMachine<Types> for StateMachine {
         data: SnapshotData,
     ) -> io::Result<()> {
         if let Some(kept) = &self.kept {
-            kept.write(meta.clone(), data.clone()).await?;
+            Arc::clone(kept).save(meta.clone(), data.clone()).await?;
         }
         let machine = Machine::from_view(data.into_view());
         let latest = machine.latest();

@@ -21,9 +21,10 @@ use tollgate_proto::peer::beat_response::Kind as Told;
 use tollgate_proto::peer::snapshot_request::Part;
 
 use super::appending::appending;
-use super::convert::{self, Malformed};
+use super::convert;
 use super::pace::{PACE_MAX, PACE_MIN};
 use super::peer::{Peer, Peers};
+use crate::codec::{self, Malformed};
 use crate::meta::ClusterId;
 use crate::snapshot::{self, SnapshotData, Whose, Work};
 use crate::types::{Member, NodeId, Types};
@@ -39,6 +40,11 @@ pub(crate) struct Factory {
 }
 
 impl Factory {
+    /// The same factory for another group of this node.
+    pub(crate) fn for_group(&self, group: u32) -> Self {
+        Self { group, ..self.clone() }
+    }
+
     fn network(&self, to: NodeId, member: &Member, is_heartbeat: bool) -> Network {
         let (cluster, group) = (self.cluster.to_bytes().to_vec().into(), self.group);
         Network {
@@ -98,7 +104,7 @@ impl Network {
     ) -> Result<SnapshotResponse<Types>, RPCError<Types>> {
         let begin = message::SnapshotBegin {
             route: Some(self.route.clone()),
-            vote: Some(convert::vote(vote)),
+            vote: Some(codec::vote(vote)),
         };
         let frames = snapshot::send(self.whose, &snapshot.meta, snapshot.snapshot, self.work);
         // The connection's task may poll the body after this call was given up.
@@ -110,7 +116,7 @@ impl Network {
             .take_until(ended.cancelled_owned());
         let mut client = self.peer.snapshot.clone();
         let answered = client.snapshot(parts).await.map_err(|status| unreachable(&status))?;
-        let vote = convert::read_vote(answered.into_inner().vote);
+        let vote = codec::read_vote(answered.into_inner().vote);
         Ok(SnapshotResponse::new(vote.map_err(|malformed| unreachable(&malformed))?))
     }
 }

@@ -24,7 +24,7 @@ pub use io::{
     BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, STRANGER_TIMEOUT, TcpDial, incoming, incoming_by,
 };
 pub(crate) use peer::Peers;
-pub use peer::{DIAL_TIMEOUT, MESSAGE_BYTES_MAX};
+pub use peer::{Contacts, DIAL_TIMEOUT, MESSAGE_BYTES_MAX};
 pub(crate) use refusals::NOT_A_MEMBER;
 pub use refusals::Refusal;
 pub(crate) use secret::Showing;

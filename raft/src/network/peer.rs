@@ -1,7 +1,7 @@
 //! The connections to one peer: one for entries and batches, one for what must not wait behind them,
 //! one for snapshots. All groups share them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::io::{BoxIo, Dial};
 use super::pace::{Pace, Tries};
 use super::refusals::Refusals;
 use super::secret::Showing;
-use crate::status::Contacts;
+use crate::types::NodeId;
 
 /// Bytes of a message, at most: a log message is capped at one mebibyte unless one entry is longer.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -162,4 +162,15 @@ fn why(address: &str, error: &io::Error) -> String {
         io::ErrorKind::TimedOut => format!("{address} does not answer"),
         _ => format!("{address}: {error}"),
     }
+}
+
+/// What became of the last round of asking the listed nodes who they are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Contacts {
+    /// Why some did not answer, by their names; this one may be among them.
+    pub unheard: BTreeMap<String, String>,
+    /// Why some that answer do not hear from this one, as they say, by their names.
+    pub deaf: BTreeMap<String, String>,
+    /// The starts that answered.
+    pub starts: BTreeSet<NodeId>,
 }

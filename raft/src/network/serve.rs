@@ -19,7 +19,7 @@ use tonic::service::Interceptor;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::convert::{self, Malformed};
+use super::convert;
 use super::forwarded;
 use super::io::{Incoming, Known, bounded};
 use super::peer::{
@@ -27,6 +27,7 @@ use super::peer::{
 };
 use super::refusals::{NOT_A_MEMBER, Refusal, Refusals};
 use super::secret::{Secret, Strangers};
+use crate::codec::{self, Malformed};
 use crate::group::{Committed, Group, GroupId, NotProposed};
 use crate::meta::ClusterId;
 use crate::snapshot::{Receiver, SnapshotData, Whose, Work};
@@ -90,7 +91,8 @@ pub(crate) trait Host: Send + Sync + 'static {
 /// Answers until `ended`, and then until what is under way is answered; streams end at once.
 pub(crate) async fn serve(
     host: Arc<dyn Host>,
-    (secret, refusals): (Secret, Arc<Refusals>),
+    secret: Secret,
+    refusals: Arc<Refusals>,
     work: Work,
     incoming: Incoming,
     ended: CancellationToken,
@@ -266,7 +268,7 @@ impl peer_server::Peer for Service {
         let message::SnapshotBegin { route, vote } = begin;
         let route = route.ok_or(Malformed("no route"))?;
         let group = self.host.group(&route)?;
-        let vote = convert::read_vote(vote)?;
+        let vote = codec::read_vote(vote)?;
         if *vote.leader_id.node_id() != route.from {
             return Err(Malformed("a snapshot that does not come from its leader").into());
         }
@@ -285,7 +287,7 @@ impl peer_server::Peer for Service {
             installed = tokio::time::timeout(SNAPSHOT_TIMEOUT, received) => installed,
         };
         let installed = installed.map_err(|_| Status::deadline_exceeded("too slow"))??;
-        let vote = Some(convert::vote(&installed.vote));
+        let vote = Some(codec::vote(&installed.vote));
         Ok(Response::new(message::SnapshotResponse { vote }))
     }
 

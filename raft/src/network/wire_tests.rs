@@ -17,6 +17,7 @@ use tonic::{Code, Status};
 
 use super::convert;
 use super::*;
+use crate::codec;
 use crate::group::{Committed, Group, NotProposed};
 use crate::machine::{Machine, Roster, SharedMachine};
 use crate::meta::{META_GROUP, Spec};
@@ -95,8 +96,8 @@ async fn served() -> (String, Arc<Refusals>, tokio_util::sync::DropGuard) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let ended = CancellationToken::new();
-    let (shown, incoming) = ((secret(1), Arc::clone(&refusals)), incoming(listener));
-    tokio::spawn(serve(Arc::new(Nobody), shown, Work::Here, incoming, ended.clone()));
+    let (counters, incoming) = (Arc::clone(&refusals), incoming(listener));
+    tokio::spawn(serve(Arc::new(Nobody), secret(1), counters, Work::Here, incoming, ended.clone()));
     (address, refusals, ended.drop_guard())
 }
 
@@ -196,7 +197,7 @@ async fn a_batch_that_did_not_leave_is_surely_not_executed() {
 
 #[test]
 fn entries_that_openraft_would_not_expect_are_refused() {
-    let vote = |term, node| convert::vote(&VoteOf::<Types>::new_committed(term, node));
+    let vote = |term, node| codec::vote(&VoteOf::<Types>::new_committed(term, node));
     let entry = |term, index| message::Entry {
         id: Some(message::LogId { term, index }),
         payload: Some(message::entry::Payload::Blank(message::Blank {})),

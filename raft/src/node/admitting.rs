@@ -142,7 +142,7 @@ async fn place(
 async fn is_alive(resident: &Resident, before: &Start, rival: &Start) -> bool {
     let (own, Member { name, address }) = (resident.own(), &before.member);
     let answered =
-        birth::hello_one(&resident.peers, &own, (name.as_str(), address.as_str()), Some(rival));
+        birth::hello_one(&resident.peers, &own, name.as_str(), address.as_str(), Some(rival));
     let answered = tokio::time::timeout(ALIVE_TIMEOUT, answered).await;
     matches!(answered, Ok(Ok(answer)) if answer.id == before.id)
 }

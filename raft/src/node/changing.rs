@@ -14,7 +14,7 @@ use super::running::Running;
 use crate::birth;
 use crate::group::{Group, GroupId};
 use crate::meta::{ClusterId, LEVEL_OF_CHANGE_SENDERS, META_GROUP, Meta, NO_START, Spec};
-use crate::network::{NOT_A_MEMBER, not_for_us};
+use crate::network::{Factory, NOT_A_MEMBER, not_for_us};
 use crate::types::NodeId;
 
 /// Longest wait for a new leader.
@@ -181,7 +181,7 @@ async fn make(running: &Running, change: &Change) -> Result<Result<(), String>, 
             }
             Meta::removing(name)
         }
-        Change::Lead { name, .. } => return Ok(lead(group, &spec, name).await),
+        Change::Lead { name, .. } => return Ok(lead(group, &running.factory, &spec, name).await),
     };
     group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))?;
     tracing::info!(event = "members_changed", change = ?change);
@@ -207,7 +207,7 @@ fn can_go(running: &Running, spec: &Spec, name: &str) -> Result<(), String> {
     Ok(())
 }
 
-async fn lead(group: &Group, spec: &Spec, name: &str) -> Result<(), String> {
+async fn lead(group: &Group, factory: &Factory, spec: &Spec, name: &str) -> Result<(), String> {
     let Some(start) = spec.named(name) else { return Err(format!("no member is called {name}")) };
     if start.id == *group.raft().node_id() {
         return Ok(());
@@ -217,7 +217,7 @@ async fn lead(group: &Group, spec: &Spec, name: &str) -> Result<(), String> {
         // A busy member may lack an entry for a moment, or need more than the time for which entries are held back
         // at once.
         while group.leader().map(|(leader, _)| leader) != Some(start.id) {
-            if !is_ready() || group.transfer_to(start.id).await.is_err() {
+            if !is_ready() || group.transfer_to(start.id, factory).await.is_err() {
                 tokio::time::sleep(LOOK_PERIOD).await;
             }
         }

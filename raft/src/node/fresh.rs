@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use super::resident::Resident;
 use super::running::{Fresh, Running};
-use crate::birth::{self, Led};
+use crate::birth;
 use crate::group::Group;
+use crate::progress::Led;
 
 /// Between two looks.
 const LOOK_PERIOD: Duration = Duration::from_millis(250);
@@ -37,8 +38,13 @@ async fn look(resident: &Resident, running: &Running) -> Option<Fresh> {
             let spec = running.roster.spec();
             let member = spec.member(leader)?;
             let own = resident.own();
-            let at = (member.name.as_str(), member.address.as_str());
-            let answer = birth::hello_one(&resident.peers, &own, at, None);
+            let answer = birth::hello_one(
+                &resident.peers,
+                &own,
+                member.name.as_str(),
+                member.address.as_str(),
+                None,
+            );
             let answer = tokio::time::timeout(TIMEOUT, answer).await.ok()?.ok()?;
             resident.note_members(running, [&answer]);
             answer.led.filter(|_| answer.id == leader)?

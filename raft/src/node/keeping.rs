@@ -5,7 +5,7 @@
 //! same change; so a group never has fewer votes than members, and never two of one name. openraft
 //! makes each change in two entries of which a majority of both the old and the new members knows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ use openraft::ChangeMembers;
 use crate::group::{Group, GroupId};
 use crate::machine::Roster;
 use crate::meta::{Spec, Start};
+use crate::network::Factory;
+use crate::progress::Seen;
 use crate::types::NodeId;
 
 /// Between two looks at a group.
@@ -24,19 +26,6 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Looks without any change, after which a leader hands its group to the member that it belongs to: 5 s.
 const QUIET_LOOKS: u32 = 50;
-
-/// What a leader sees of its group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
-    /// The names of those who vote; while a change is half done, before it or after.
-    pub(crate) voters: BTreeMap<NodeId, String>,
-    /// Those who only follow.
-    pub(crate) learners: BTreeSet<NodeId>,
-    /// Those who have nearly all entries, and answer.
-    pub(crate) level: BTreeSet<NodeId>,
-    /// A change is half done.
-    pub(crate) is_joint: bool,
-}
 
 /// What is to be done next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +43,7 @@ enum Step {
 }
 
 /// Looks after a group until it ends. Its owner is whoever owns the group's other tasks.
-pub(super) async fn keep_members(group: Arc<Group>, roster: Roster) {
+pub(super) async fn keep_members(group: Arc<Group>, roster: Roster, factory: Factory) {
     let mut quiet = 0;
     loop {
         tokio::time::sleep(LOOK_PERIOD).await;
@@ -71,7 +60,7 @@ pub(super) async fn keep_members(group: Arc<Group>, roster: Roster) {
             let home = home(group.id(), &spec).filter(|home| seen.level.contains(home));
             if let Some(home) = home.filter(|home| home != group.raft().node_id()) {
                 // Who leads in the end is the group's to say.
-                let _ = group.transfer_to(home).await;
+                let _ = group.transfer_to(home, &factory).await;
             }
         }
         take(&group, step).await;

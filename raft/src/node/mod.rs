@@ -51,58 +51,24 @@ pub use self::changing::{Change, NotChanged};
 use self::complaints::Complaints;
 pub use self::files::Data;
 use self::files::Files;
-pub(crate) use self::keeping::Seen;
 use self::legacy::Left;
 pub use self::options::{NotStarted, Options, Parts, Random, Timers, system_random};
 #[cfg(test)]
 use self::resident::Beginning;
 use self::resident::{Reached, Resident, State, new_id};
 use self::running::Fresh;
-pub(crate) use self::seen_logs::SeenLogs;
 pub use self::writing::{NotWritten, written};
 use crate::durable::Durability;
 use crate::group::{Committed, Group, GroupId, NotProposed};
-use crate::meta::{ClusterId, META_GROUP, Meta, Records, Spec, Write};
+use crate::meta::{META_GROUP, Meta, Records, Spec, Write};
 use crate::network::{Forwarder, Peers, Showing, serve};
 use crate::runtime::seeded;
 use crate::status::ClusterStatus;
+pub use crate::status::Phase;
 use crate::types::NodeId;
 
 /// Longest wait for tasks to end.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How far a node has come.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// It is a member of no cluster and waits for these.
-    Waiting {
-        /// Names of nodes.
-        missing: Vec<String>,
-    },
-    /// The other nodes are a cluster, and this start is to take the place of the one before: it waits
-    /// for whoever leads there, and for the counters. Nothing is decided here yet.
-    Joining {
-        /// Theirs.
-        cluster: ClusterId,
-        /// The name of one of them.
-        told_by: String,
-        /// What is left of that cluster, if its majority is lost; none as long as it may live.
-        left: Vec<String>,
-    },
-    /// It was a member before its process ended, and goes on as the same once a majority is there.
-    Resuming {
-        /// Names of nodes that do not answer.
-        missing: Vec<String>,
-    },
-    /// The nodes contradict each other, or this one's folder; people must repair it.
-    Refused(String),
-    /// All nodes are there, and group 0 begins.
-    Founded,
-    /// It is a member.
-    Member,
-    /// It was a member, and the cluster has it no more: why, and what helps.
-    Removed(String),
-}
 
 /// Takes the batches that other nodes hand to this one.
 pub trait Forwarded: Send + Sync + 'static {
@@ -164,9 +130,9 @@ impl Cluster {
             runtime: tokio::runtime::Handle::current(),
         });
         let host = Arc::new(Reached(Arc::clone(&resident)));
-        let shown = (secret, Arc::clone(&resident.peers.refusals));
+        let refusals = Arc::clone(&resident.peers.refusals);
         let knows_itself = CancellationToken::new();
-        let serving = serve(host, shown, work, incoming, ended.clone());
+        let serving = serve(host, secret, refusals, work, incoming, ended.clone());
         let is_ready = knows_itself.clone().cancelled_owned();
         let until = ended.clone();
         let serving = async move {
@@ -327,7 +293,7 @@ impl Cluster {
     /// ends. Takes a moment, and at most a second; what cannot be handed on stays.
     pub async fn hand_over(&self) {
         if let Some(running) = self.resident.running() {
-            leaving::hand_over(&running.groups).await;
+            leaving::hand_over(&running.groups, &running.factory).await;
         }
     }
 

@@ -69,7 +69,7 @@ pub(super) async fn retire(resident: &Resident) {
         group.raft().runtime_config().elect(false);
     }
     while running.groups.iter().any(|group| group.is_leader().is_some()) {
-        hand_over(&running.groups).await;
+        hand_over(&running.groups, &running.factory).await;
         tokio::time::sleep(LOOK_PERIOD).await;
     }
 }

@@ -47,11 +47,12 @@ async fn forward(nodes: &Nodes, from: &str, leader: &str) -> Result<(), NotPropo
 
 /// Whether `to` looks at a vote of `from`, which is not granted.
 async fn is_candidate(nodes: &Nodes, from: &str, to: &str) -> bool {
-    let (group, id) = (nodes.group(from, 1), nodes.node(to).id());
+    let mut factory = nodes.node(from).resident.running().unwrap().factory.for_group(1);
+    let id = nodes.node(to).id();
     let member = Member { name: to.into(), address: format!("{to}:{PORT}") };
     let request = VoteRequest::new(RaftVote::new(1, nodes.node(from).id()), None);
     let response = async move {
-        let mut way = group.factory.clone().new_heartbeat_client(id, &member).await;
+        let mut way = factory.new_heartbeat_client(id, &member).await;
         way.pre_vote(request, RPCOption::new(A_SECOND)).await.is_ok()
     };
     at(&nodes.node(from), response).await

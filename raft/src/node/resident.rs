@@ -21,11 +21,13 @@ use super::legacy::Left;
 use super::options::{NotStarted, Options, Random};
 use super::running::Running;
 use super::{Forwarded, Phase, writing};
-use crate::birth::{Led, Own, Position, rank};
+use crate::birth::{Own, Position, rank};
+use crate::codec;
 use crate::group::{Committed, Group, GroupId, NotProposed};
 use crate::machine::Watcher;
 use crate::meta::{ClusterId, META_GROUP, Spec};
-use crate::network::{Host, Peers, convert, not_for_us};
+use crate::network::{Host, Peers, not_for_us};
+use crate::progress::Led;
 #[cfg(test)]
 use crate::sim::planted::{self, Planted};
 use crate::snapshot::Work;
@@ -269,7 +271,7 @@ impl Host for Reached {
         let groups = || running.iter().flat_map(|running| &running.groups);
         let seen = |of: NodeId| {
             let log = move |group: &Arc<Group>| {
-                let last = Some(convert::log_id(&group.seen_log(of)?));
+                let last = Some(codec::log_id(&group.seen_log(of)?));
                 Some(message::SeenLog { group: group.id(), last })
             };
             groups().filter_map(log).collect()
@@ -299,7 +301,7 @@ impl Host for Reached {
             seen,
             own: own_logs,
             led: led.map(|Led { committed, elapsed }| message::Led {
-                committed: Some(convert::log_id(&committed)),
+                committed: Some(codec::log_id(&committed)),
                 elapsed: saturating_nanos(elapsed),
             }),
             unheard: unheard.collect(),

@@ -39,6 +39,8 @@ pub(super) struct Running {
     /// By their numbers.
     pub(super) groups: Vec<Arc<Group>>,
     pub(super) forwarder: Arc<Forwarder>,
+    /// The way to the other members.
+    pub(super) factory: Factory,
     /// The last entry that group 0 had before this cluster, if it goes on from another one.
     pub(super) begins_after: Option<LogId>,
     /// When this node last had all of group 0, as far as it knows.
@@ -96,14 +98,15 @@ impl Running {
         let (cluster, spec) = (spec.cluster(), Arc::new(spec));
         let ended = resident.ended.child_token();
         let (mut groups, mut keepers) = (Vec::new(), Vec::new());
+        let factory = Factory {
+            peers: Arc::clone(&resident.peers),
+            cluster,
+            group: META_GROUP,
+            from: id,
+            work: resident.work,
+        };
         for (group, opened) in (0..).zip(opened) {
-            let factory = Factory {
-                peers: Arc::clone(&resident.peers),
-                cluster,
-                group,
-                from: id,
-                work: resident.work,
-            };
+            let factory = factory.for_group(group);
             let started = start_group(resident, factory, opened, Arc::clone(config), &ended).await;
             let (group, keeper) = started.inspect_err(|_| ended.cancel())?;
             groups.push(group);
@@ -112,7 +115,7 @@ impl Running {
         let meta = groups.first().ok_or("no group 0")?;
         let roster = Roster::new(spec, meta.machine().clone());
         for group in &groups {
-            let kept = keep_members(Arc::clone(group), roster.clone());
+            let kept = keep_members(Arc::clone(group), roster.clone(), factory.clone());
             let ended = ended.clone();
             resident.tasks.spawn(async move { ended.run_until_cancelled(kept).await });
         }
@@ -131,6 +134,7 @@ impl Running {
             roster,
             groups,
             forwarder,
+            factory,
             begins_after,
             fresh,
             is_open,
@@ -231,7 +235,7 @@ async fn start_group(
 ) -> Result<(Arc<Group>, Arc<Keeper>), String> {
     let Opened { log, store, memory, machine, keeper } = opened;
     let (id, group) = (factory.from, factory.group);
-    let raft = Raft::new(id, config, factory.clone(), log, store);
+    let raft = Raft::new(id, config, factory, log, store);
     let raft = match resident.seed {
         Some(seed) => seeded(seed.wrapping_add(u64::from(group)), raft).await,
         None => raft.await,
@@ -247,5 +251,5 @@ async fn start_group(
         resident.tasks.spawn(async move { until.run_until_cancelled(kept).await });
     }
     let lease = resident.options.timers.election_max;
-    Ok((Arc::new(Group::new(group, raft, machine, memory, (lease, factory))), keeper))
+    Ok((Arc::new(Group::new(group, raft, machine, memory, lease)), keeper))
 }

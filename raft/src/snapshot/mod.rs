@@ -14,14 +14,13 @@ mod frame;
 mod header;
 mod receive;
 mod send;
-mod work;
 
 pub use self::frame::{BadSnapshot, FRAME_BYTES_MAX};
 pub use self::receive::{Receiver, Unpacker};
 pub use self::send::{Packer, send};
-pub use self::work::Work;
-use crate::machine::View;
+pub use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
+pub use crate::work::Work;
 
 /// Whose state a snapshot is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,22 +29,6 @@ pub struct Whose {
     pub cluster: ClusterId,
     /// The group.
     pub group: u32,
-}
-
-/// The state that a snapshot stands for.
-#[derive(Clone, Debug)]
-pub struct SnapshotData(View);
-
-impl SnapshotData {
-    /// Of a picture.
-    pub fn new(view: View) -> Self {
-        Self(view)
-    }
-
-    /// The picture.
-    pub fn into_view(self) -> View {
-        self.0
-    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! Makes a state of the frames of a snapshot, and gives it away only if all of it is right.
 
 use bytes::{Buf as _, Bytes};
+use tollgate_proto::log::Builder;
 
 use super::frame::{Kind, Sum, unframed};
 use super::{BadSnapshot, SnapshotData, Whose, Work, header};
-use crate::machine::{Assembly, View};
+use crate::machine::View;
+use crate::meta;
+use crate::meta::META_GROUP;
 use crate::types::SnapshotMeta;
 
 const NUMBER_LEN: usize = size_of::<u64>();
@@ -116,4 +119,40 @@ impl Receiver {
     pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), BadSnapshot> {
         self.unpacker.ok_or(BadSnapshot::Early)?.finish()
     }
+}
+
+/// A state that is made of its parts.
+enum Assembly {
+    Meta(Box<meta::Builder>),
+    Counters(Box<Builder>),
+}
+
+impl Assembly {
+    fn of(group: u32) -> Self {
+        match group {
+            META_GROUP => Self::Meta(Box::default()),
+            _ => Self::Counters(Box::default()),
+        }
+    }
+
+    fn push(&mut self, part: Bytes) -> Result<(), BadSnapshot> {
+        match self {
+            Self::Meta(builder) => builder.push(part).map_err(bad_state),
+            Self::Counters(builder) => builder.push(part).map_err(bad_state),
+        }
+    }
+
+    fn finish(self) -> Result<View, BadSnapshot> {
+        match self {
+            Self::Meta(builder) => builder.finish().map(View::Meta).map_err(bad_state),
+            Self::Counters(builder) => {
+                let replica = builder.finish().map_err(bad_state)?;
+                Ok(View::Counters(Box::new(replica.view())))
+            }
+        }
+    }
+}
+
+fn bad_state(error: impl std::fmt::Display) -> BadSnapshot {
+    BadSnapshot::State(error.to_string())
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tollgate_core::command::Bounds;
 
 use super::*;
-use crate::machine::Machine;
+use crate::machine::{Machine, View};
 use crate::meta::{ClusterId, META_GROUP, Meta, Spec, Start};
 use crate::types::{Member, Membership, NodeId, SnapshotMeta, log_id};
 

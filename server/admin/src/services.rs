@@ -98,7 +98,7 @@ pub(super) fn legs(
         timeout_seconds: leg.timeout.as_secs_f64(),
         changes: leg.changes(),
     };
-    compose.preview(table, (matches, route), &preview).into_iter().map(leg).collect()
+    compose.preview(table, matches, route, &preview).into_iter().map(leg).collect()
 }
 
 fn view(

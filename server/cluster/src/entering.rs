@@ -105,7 +105,7 @@ mod tests {
         let (budget, clock) = (Budget::new(usize::MAX), Arc::new(ManualClock::default()));
         let (door, _) = Door::tls("peer", &tls, Protocol::Cluster, budget, clock).unwrap();
         let (ours, _theirs) = UnixStream::pair().unwrap();
-        let mut entering = Entering::new(door.enter(Stream::Unix(ours), Peer::Local));
+        let mut entering = Entering::new(door.enter(Stream::Right(ours), Peer::Local));
         let written = entering.write_all(b"settings");
         let written = tokio::time::timeout(STRANGER_TIMEOUT + Duration::from_secs(1), written);
         let refused = written.await.unwrap().unwrap_err();

@@ -64,7 +64,7 @@ impl Peers {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let dialing = Arc::new(Dialing::new(door.clone()));
         let incoming = incoming_by(listener, move |stream, from| {
-            let entered = door.clone().enter(Stream::Tcp(stream), Peer::Address(from));
+            let entered = door.clone().enter(Stream::Left(stream), Peer::Address(from));
             Box::new(Entering::new(entered))
         });
         Ok((dialing, incoming.take_until(renew(renewal)).boxed()))

@@ -207,7 +207,7 @@ impl<D: Decide> Serve for ServeEdge<D> {
             let client = Client { peer, is_secure, principal, names, own, ..client.clone() };
             let agreed =
                 wire.agreed().map(|is_h2| if is_h2 { Protocol::Http2 } else { Protocol::Http1 });
-            tollgate_edge::serve(edge, wire, client, (agreed, settings), draining).await;
+            tollgate_edge::serve(edge, wire, client, agreed, settings, draining).await;
         }
     }
 }

@@ -22,10 +22,10 @@ type Fields = BTreeMap<String, Field>;
 
 /// What the second schema no longer promises of the first one's fields. Beside each stands the document that it
 /// belongs to.
-pub(super) fn lacking(then: (&Value, &Value), now: (&Value, &Value)) -> Vec<String> {
+pub(super) fn lacking(then: &Value, in_then: &Value, now: &Value, in_now: &Value) -> Vec<String> {
     let (mut earlier, mut today) = (Fields::new(), Fields::new());
-    collect(then, "", &mut earlier);
-    collect(now, "", &mut today);
+    collect(then, in_then, "", &mut earlier);
+    collect(now, in_now, "", &mut today);
     let mut lacking = Vec::new();
     for (place, field) in &earlier {
         let Some(now) = today.get(place) else {
@@ -43,7 +43,7 @@ pub(super) fn lacking(then: (&Value, &Value), now: (&Value, &Value)) -> Vec<Stri
     lacking
 }
 
-fn collect((schema, document): (&Value, &Value), place: &str, fields: &mut Fields) {
+fn collect(schema: &Value, document: &Value, place: &str, fields: &mut Fields) {
     if place.matches(['.', '[']).count() > DEPTH_MAX {
         return;
     }
@@ -52,12 +52,12 @@ fn collect((schema, document): (&Value, &Value), place: &str, fields: &mut Field
     field.kinds.extend(kinds(schema).into_iter().map(str::to_owned));
     for key in ["oneOf", "anyOf", "allOf"] {
         for one in schema[key].as_array().into_iter().flatten() {
-            collect((one, document), place, fields);
+            collect(one, document, place, fields);
         }
     }
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
         let place = format!("{place}.{name}");
-        collect((property, document), &place, fields);
+        collect(property, document, &place, fields);
         let required = schema["required"].as_array().into_iter().flatten();
         if let Some(field) = fields.get_mut(&place) {
             field.is_required |= required.into_iter().any(|one| one == name);
@@ -65,7 +65,7 @@ fn collect((schema, document): (&Value, &Value), place: &str, fields: &mut Field
     }
     for (key, step) in [("items", "[]"), ("additionalProperties", ".*")] {
         if let Some(inner) = schema.get(key).filter(|inner| inner.is_object()) {
-            collect((inner, document), &format!("{place}{step}"), fields);
+            collect(inner, document, &format!("{place}{step}"), fields);
         }
     }
 }
@@ -89,7 +89,7 @@ mod tests {
             (of(json!({"type": ["string", "null"]}), &["id"]), Some("[].id may be [\"null\"] now")),
             (json!({"type": "array", "items": {"type": "object"}}), Some("[].id is gone")),
         ] {
-            let found = lacking((&then, &then), (&now, &now));
+            let found = lacking(&then, &then, &now, &now);
             assert_eq!(found.is_empty(), lacks.is_none(), "{found:?}");
             assert!(lacks.is_none_or(|lacks| found[0].starts_with(lacks)), "{found:?}");
         }

@@ -50,7 +50,7 @@ impl Documents<'_> {
     ) -> anyhow::Result<()> {
         let Self { then: in_then, now: in_now } = self;
         let mut takes = |place: String, then: &Value, now: &Value| {
-            let refused = refused((then, in_then), (now, in_now))?;
+            let refused = refused(then, in_then, now, in_now)?;
             broken.extend(refused.into_iter().map(|why| format!("{place}{why}")));
             anyhow::Ok(())
         };
@@ -84,7 +84,7 @@ impl Documents<'_> {
                 let place = format!("{place} {status} {kind}");
                 match now["responses"][status]["content"].get(kind) {
                     Some(one) => {
-                        let lacking = lacking((&body["schema"], in_then), (&one["schema"], in_now));
+                        let lacking = lacking(&body["schema"], in_then, &one["schema"], in_now);
                         gone.extend(lacking.into_iter().map(|what| format!("{place}{what}")));
                     }
                     None => gone.push(format!("{place} is no answer any more")),

@@ -23,7 +23,7 @@ fn every_key_and_value_is_allowed() -> anyhow::Result<()> {
     for version in versions()? {
         let file = "tollgate.schema.json";
         let earlier: Value = serde_json::from_str(&version.text(file)?)?;
-        version.expect_kept(file, &refused((&earlier, &earlier), (&today, &today))?)?;
+        version.expect_kept(file, &refused(&earlier, &earlier, &today, &today)?)?;
     }
     Ok(())
 }
@@ -31,8 +31,10 @@ fn every_key_and_value_is_allowed() -> anyhow::Result<()> {
 /// What the second schema refuses of that which the first one allows. Beside each stands the document that it
 /// belongs to.
 pub(super) fn refused(
-    (then, in_then): (&Value, &Value),
-    (now, in_now): (&Value, &Value),
+    then: &Value,
+    in_then: &Value,
+    now: &Value,
+    in_now: &Value,
 ) -> anyhow::Result<Vec<String>> {
     let (earlier, today) = (validator(then, in_then)?, validator(now, in_now)?);
     let mut named = named(in_then, then, 0);
@@ -163,7 +165,7 @@ mod tests {
 
     /// How many values the second schema refuses.
     fn count(then: &Value, now: &Value) -> usize {
-        refused((then, then), (now, now)).unwrap().len()
+        refused(then, then, now, now).unwrap().len()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Which crates of others a program of this workspace is made of, on this machine's kind.
+//! Lists the third-party crates that a workspace package links on the host platform.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -8,19 +8,19 @@ use serde_json::Value;
 
 use crate::process;
 
-/// A crate that was fetched.
+/// A third-party crate.
 #[derive(Debug, Default)]
 pub(super) struct Crate {
     pub(super) name: String,
     pub(super) version: String,
-    /// As its manifest says it, in SPDX's words.
+    /// The SPDX expression from its manifest.
     pub(super) license: String,
     pub(super) authors: Vec<String>,
-    /// Where its sources are kept; may be empty.
+    /// The repository URL; may be empty.
     pub(super) source: String,
-    /// A licence under a name of its own.
+    /// The `license-file` from its manifest.
     pub(super) license_file: Option<String>,
-    /// Its sources here.
+    /// The local source directory.
     pub(super) folder: PathBuf,
 }
 
@@ -30,17 +30,17 @@ impl Crate {
     }
 }
 
-/// All that `program` needs to be built, but for build scripts and tests; by name and version.
+/// The transitive normal dependencies of `program`, sorted by name and version.
 pub(super) fn crates(program: &str) -> Result<Vec<Crate>> {
-    let about = process::output(process::rustc().arg("-vV"))?;
-    let host = about.lines().find_map(|line| line.strip_prefix("host: "));
-    let host = host.context("rustc does not say what it builds for")?;
-    // Fetches nothing that was fetched before.
+    let version = process::output(process::rustc().arg("-vV"))?;
+    let host = version.lines().find_map(|line| line.strip_prefix("host: "));
+    let host = host.context("`rustc -vV` printed no host")?;
+    // Downloads only crates that are not cached.
     let args = ["metadata", "--format-version", "1", "--locked", "--filter-platform", host];
-    of_metadata(&process::output(process::cargo().args(args))?, program)
+    from_metadata(&process::output(process::cargo().args(args))?, program)
 }
 
-fn of_metadata(text: &str, program: &str) -> Result<Vec<Crate>> {
+fn from_metadata(text: &str, program: &str) -> Result<Vec<Crate>> {
     let metadata: Value = serde_json::from_str(text).context("cargo metadata: not JSON")?;
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let by_id = |all: &Value| -> BTreeMap<String, Value> {
@@ -49,28 +49,28 @@ fn of_metadata(text: &str, program: &str) -> Result<Vec<Crate>> {
     };
     let packages = by_id(&metadata["packages"]);
     let nodes = by_id(&metadata["resolve"]["nodes"]);
-    let first = packages.iter().find(|(_, package)| package["name"] == program);
-    let (first, _) = first.with_context(|| format!("there is no package {program}"))?;
-    let (mut met, mut next) = (BTreeSet::from([first.clone()]), vec![first.clone()]);
-    while let Some(id) = next.pop() {
+    let root = packages.iter().find(|(_, package)| package["name"] == program);
+    let (root, _) = root.with_context(|| format!("there is no package {program}"))?;
+    let (mut visited, mut pending) = (BTreeSet::from([root.clone()]), vec![root.clone()]);
+    while let Some(id) = pending.pop() {
         let node = nodes.get(&id).with_context(|| format!("cargo metadata lacks {id}"))?;
         for dependency in list(&node["deps"]) {
             let is_linked =
                 list(&dependency["dep_kinds"]).iter().any(|kind| kind["kind"].is_null());
             let id = dependency["pkg"].as_str().unwrap_or_default();
-            if is_linked && met.insert(id.to_owned()) {
-                next.push(id.to_owned());
+            if is_linked && visited.insert(id.to_owned()) {
+                pending.push(id.to_owned());
             }
         }
     }
-    let of_others = met.iter().filter_map(|id| packages.get(id));
-    let of_others = of_others.filter(|package| !package["source"].is_null());
-    let mut crates: Vec<_> = of_others.map(read).collect::<Result<_>>()?;
+    let external = visited.iter().filter_map(|id| packages.get(id));
+    let external = external.filter(|package| !package["source"].is_null());
+    let mut crates: Vec<_> = external.map(parse_crate).collect::<Result<_>>()?;
     crates.sort_by(|a, b| (&a.name, &a.version).cmp(&(&b.name, &b.version)));
     Ok(crates)
 }
 
-fn read(package: &Value) -> Result<Crate> {
+fn parse_crate(package: &Value) -> Result<Crate> {
     let text = |key: &str| package[key].as_str().unwrap_or_default().to_owned();
     let authors = package["authors"].as_array().into_iter().flatten();
     let manifest = PathBuf::from(text("manifest_path"));
@@ -87,10 +87,10 @@ fn read(package: &Value) -> Result<Crate> {
 
 #[cfg(test)]
 mod tests {
-    use super::of_metadata;
+    use super::from_metadata;
 
     #[test]
-    fn only_what_is_linked_of_others_counts() {
+    fn only_linked_external_crates_count() {
         let package = |id: &str, source: &str| {
             format!(
                 r#"{{"id": "{id}", "name": "{id}", "version": "1", "source": {source},
@@ -115,8 +115,8 @@ mod tests {
         let nodes = nodes.join(", ");
         let text = format!(r#"{{"packages": [{packages}], "resolve": {{"nodes": [{nodes}]}}}}"#);
         let names: Vec<_> =
-            of_metadata(&text, "p").unwrap().iter().map(|one| one.title()).collect();
+            from_metadata(&text, "p").unwrap().iter().map(|krate| krate.title()).collect();
         assert_eq!(names, ["a 1"]);
-        assert!(of_metadata(&text, "q").is_err());
+        assert!(from_metadata(&text, "q").is_err());
     }
 }

@@ -1,49 +1,48 @@
-//! How a file begins and what it may not say about lints.
+//! Requires a `//!` comment at the top of each module, and rejects file-wide lint overrides.
 //!
-//! Every module begins with `//!`: what it is, why, and what it does not do. Lints are set once,
-//! in the workspace's Cargo.toml; an exception is an `#[expect]` with a reason at one item, never
-//! a blanket over a file, and warnings become errors in ci only, never in the source.
+//! Lints are configured once, in the workspace's Cargo.toml. An exception is an `#[expect]` with a
+//! reason on a single item. Warnings become errors in CI only, never in the source.
 
 use super::Finding;
 use super::code::{Attribute, Code};
 use super::tree::{SourceFile, Tree};
 
-/// Every missing header and every blanket.
+/// Reports missing module comments and file-wide lint overrides.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (file, code) in tree.rust() {
-        findings.extend(header(file));
-        findings.extend(blankets(file, code));
+        findings.extend(missing_header(file));
+        findings.extend(lint_overrides(file, code));
     }
     findings
 }
 
-fn header(file: &SourceFile) -> Option<Finding> {
-    let wants_one = file.path.split('/').rev().skip(1).any(|folder| folder == "src")
+fn missing_header(file: &SourceFile) -> Option<Finding> {
+    let is_required = file.path.split('/').rev().skip(1).any(|folder| folder == "src")
         || file.path.starts_with("tests/")
         || file.path.starts_with("benches/");
-    (wants_one && !file.text.starts_with("//!")).then(|| {
+    (is_required && !file.text.starts_with("//!")).then(|| {
         let message = "must start with `//!`: what this is, why, and what it does not do";
         Finding::new(&file.path, 1, message.into())
     })
 }
 
-fn blankets(file: &SourceFile, code: &Code) -> Vec<Finding> {
-    let wrong = |Attribute { offset, is_inner, content, .. }: Attribute| {
+fn lint_overrides(file: &SourceFile, code: &Code) -> Vec<Finding> {
+    let violation = |Attribute { line, is_inner, content }: &Attribute| {
         let message = if content.contains("deny(warnings") {
             "never deny(warnings) in source: `cargo xtask ci` makes warnings errors"
-        } else if is_inner && sets(&content, "allow") {
+        } else if *is_inner && sets_level(content, "allow") {
             "no blanket allow: put `#[expect(lint, reason = ...)]` on the one item"
         } else {
             return None;
         };
-        Some(Finding::new(&file.path, code.line(offset), message.into()))
+        Some(Finding::new(&file.path, *line, message.into()))
     };
-    code.attributes().filter_map(wrong).collect()
+    code.attributes.iter().filter_map(violation).collect()
 }
 
-/// Whether an attribute sets lints to this level, itself or behind `cfg_attr`.
-fn sets(content: &str, level: &str) -> bool {
+/// Whether an attribute sets this lint level, directly or through `cfg_attr`.
+fn sets_level(content: &str, level: &str) -> bool {
     let call = format!("{level}(");
     content.starts_with(&call) || content.contains(&format!(",{call}"))
 }
@@ -59,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn modules_begin_with_what_they_are() {
+    fn modules_need_a_doc_comment() {
         for path in ["core/src/a/b.rs", "tests/harness/lib.rs", "benches/rls/main.rs"] {
             assert_eq!(lines(path, "use a;\n"), [1], "{path}");
             assert!(lines(path, "//! A.\nuse a;\n").is_empty(), "{path}");
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn lints_are_not_silenced_for_a_whole_file() {
+    fn blanket_lint_overrides_are_rejected() {
         let blanket = "//! A.\n#![allow(dead_code)]\n#![cfg_attr(test, allow(unused))]\n";
         assert_eq!(lines("core/src/a.rs", blanket), [2, 3]);
         let item = "//! A.\n#[allow(dead_code)]\nfn a() {}\n// #![allow(x)]\n";

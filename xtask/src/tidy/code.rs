@@ -1,165 +1,160 @@
-//! One Rust file, scanned: its words, its brackets, its lines, and which parts of it are tests.
+//! An index of one Rust file: everything the checks need, with line numbers.
+//!
+//! `items` reads the syntax tree. `tokens` reads the token stream, which also covers macro bodies.
+//! Both inputs are dropped afterwards, so only one file's syntax tree is in memory at a time.
 
-use std::ops::Range;
+mod items;
+mod tokens;
 
-use super::lex::{Blanked, Literal, blank, is_word};
+use std::ops::RangeInclusive;
 
-/// A Rust file without its literals and comments, and with what the checks ask about it.
+use proc_macro2::{Span, TokenStream};
+
+/// The index of one file. Line numbers start at 1.
+#[derive(Default)]
 pub(crate) struct Code {
-    /// As long as the source; spaces for literals and comments.
-    pub(crate) text: String,
-    pub(crate) literals: Vec<Literal>,
-    line_starts: Vec<usize>,
-    tests: Vec<Range<usize>>,
+    /// The first syntax error. If there is one, the rest of the index is incomplete.
+    pub(crate) error: Option<Located>,
+    /// Identifiers and keywords.
+    pub(crate) identifiers: Vec<Located>,
+    /// Names of called functions and methods.
+    pub(crate) calls: Vec<Located>,
+    /// Values of string literals, excluding doc comments.
+    pub(crate) strings: Vec<Located>,
+    /// Paths in `include!`.
+    pub(crate) included_sources: Vec<Located>,
+    /// Paths in `include_str!` and `include_bytes!`.
+    pub(crate) included_data: Vec<Located>,
+    pub(crate) attributes: Vec<Attribute>,
+    pub(crate) functions: Vec<Function>,
+    pub(crate) modules: Vec<Module>,
+    /// Names of declared structs, enums, traits and type aliases.
+    pub(crate) types: Vec<Located>,
+    /// Tuple patterns in parameters outside trait implementations, each with its function's name.
+    pub(crate) tuple_parameters: Vec<Located>,
+    deprecated_lines: Vec<RangeInclusive<usize>>,
+    test_lines: Vec<RangeInclusive<usize>>,
 }
 
-/// An attribute, outer or inner.
+/// A piece of text and the line on which it starts.
+pub(crate) struct Located {
+    pub(crate) text: String,
+    pub(crate) line: usize,
+}
+
+/// An outer or inner attribute.
 pub(crate) struct Attribute {
-    pub(crate) offset: usize,
-    /// The offset after the closing bracket.
-    pub(crate) end: usize,
+    pub(crate) line: usize,
     pub(crate) is_inner: bool,
-    /// Between the brackets, without white space and literals.
+    /// The text between the brackets, without whitespace and literals.
     pub(crate) content: String,
+}
+
+/// A function with a body.
+pub(crate) struct Function {
+    pub(crate) name: String,
+    /// The line of the `fn` keyword.
+    pub(crate) line: usize,
+    /// The number of lines from there to the closing brace.
+    pub(crate) length: usize,
+}
+
+/// A `mod name;` declaration.
+pub(crate) struct Module {
+    pub(crate) name: String,
+    pub(crate) line: usize,
+    /// The enclosing inline modules, outermost first.
+    pub(crate) parents: Vec<String>,
+    /// The value of `#[path]`.
+    pub(crate) path: Option<String>,
 }
 
 impl Code {
     pub(crate) fn new(source: &str) -> Self {
-        let Blanked { text, literals } = blank(source);
-        let breaks = text.match_indices('\n').map(|(index, _)| index + 1);
-        let line_starts = std::iter::once(0).chain(breaks).collect();
-        let mut code = Self { text, literals, line_starts, tests: Vec::new() };
-        code.tests = code.test_items();
+        let mut code = Self::default();
+        code.error = code.index(source).err().map(|error| Located::new(&error, error.span()));
         code
     }
 
-    /// The line, from 1, that an offset is on.
-    pub(crate) fn line(&self, offset: usize) -> usize {
-        self.line_starts.partition_point(|start| *start <= offset)
+    fn index(&mut self, source: &str) -> syn::Result<()> {
+        let stream: TokenStream = source.parse()?;
+        tokens::index(stream.clone(), self);
+        items::index(&syn::parse2(stream)?, self);
+        Ok(())
     }
 
-    /// Whether an offset is inside an item that only test builds have.
-    pub(crate) fn is_test(&self, offset: usize) -> bool {
-        self.tests.iter().any(|range| range.contains(&offset))
+    /// Whether the line belongs to a `#[deprecated]` item, or to an `#[expect(deprecated)]` item
+    /// that re-exports or tests one.
+    pub(crate) fn is_deprecated(&self, line: usize) -> bool {
+        self.deprecated_lines.iter().any(|lines| lines.contains(&line))
     }
 
-    /// Names, keywords and numbers, each with its offset.
-    pub(crate) fn words(&self) -> impl Iterator<Item = (usize, &str)> {
-        let mut at = 0;
-        std::iter::from_fn(move || {
-            at += self.text[at..].find(is_word)?;
-            let rest = &self.text[at..];
-            let word = &rest[..rest.find(|c| !is_word(c)).unwrap_or(rest.len())];
-            let offset = at;
-            at += word.len();
-            Some((offset, word))
-        })
-    }
-
-    /// The offset of the bracket that closes the one at `open`, the end if there is none.
-    pub(crate) fn close_of(&self, open: usize) -> usize {
-        let mut depth = 0_usize;
-        for (index, byte) in self.text.bytes().enumerate().skip(open) {
-            match byte {
-                b'(' | b'[' | b'{' => depth += 1,
-                b')' | b']' | b'}' => {
-                    depth = depth.saturating_sub(1);
-                    if depth == 0 {
-                        return index;
-                    }
-                }
-                _ => {}
-            }
-        }
-        self.text.len()
-    }
-
-    /// The first offset from `at` on that is not white space.
-    pub(crate) fn skip_space(&self, at: usize) -> usize {
-        let rest = self.text.get(at..).unwrap_or_default();
-        at + (rest.len() - rest.trim_start().len())
-    }
-
-    pub(crate) fn byte(&self, at: usize) -> Option<u8> {
-        self.text.as_bytes().get(at).copied()
-    }
-
-    pub(crate) fn attributes(&self) -> impl Iterator<Item = Attribute> {
-        self.text.match_indices('#').filter_map(|(offset, _)| {
-            let is_inner = self.byte(offset + 1) == Some(b'!');
-            let open = offset + 1 + usize::from(is_inner);
-            if self.byte(open) != Some(b'[') {
-                return None;
-            }
-            let close = self.close_of(open);
-            let inside = self.text.get(open + 1..close).unwrap_or_default();
-            let content = inside.split_whitespace().collect();
-            Some(Attribute { offset, end: close + 1, is_inner, content })
-        })
-    }
-
-    fn test_items(&self) -> Vec<Range<usize>> {
-        let tests = self.attributes().filter(|attribute| is_test_only(&attribute.content));
-        let ranges = tests.map(|attribute| {
-            let whole_file = attribute.is_inner;
-            if whole_file {
-                0..self.text.len()
-            } else {
-                attribute.offset..self.item_end(attribute.end)
-            }
-        });
-        ranges.collect()
-    }
-
-    /// Where the item ends whose attributes end at `at`: after its `;` or its closing brace.
-    fn item_end(&self, mut at: usize) -> usize {
-        while let Some(byte) = self.byte(at) {
-            match byte {
-                b'(' | b'[' => at = self.close_of(at),
-                b'{' => return self.close_of(at) + 1,
-                b'}' | b';' => return at + 1,
-                _ => {}
-            }
-            at += 1;
-        }
-        self.text.len()
+    /// Whether the line is compiled only under `cfg(test)`.
+    pub(crate) fn is_test(&self, line: usize) -> bool {
+        self.test_lines.iter().any(|lines| lines.contains(&line))
     }
 }
 
-/// `cfg(test)` and what holds only beside it, not `cfg(not(test))` or `cfg(any(test, …))`.
-fn is_test_only(attribute: &str) -> bool {
-    attribute == "cfg(test)" || attribute.starts_with("cfg(all(test,")
+impl Located {
+    fn new(text: &impl ToString, span: Span) -> Self {
+        Self { text: text.to_string(), line: span.start().line }
+    }
+}
+
+impl Function {
+    fn new(name: &syn::Ident, keyword: Span, body: Span) -> Self {
+        let line = keyword.start().line;
+        Self { name: name.to_string(), line, length: body.end().line - line + 1 }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Code;
+    use super::{Code, Located};
 
-    #[test]
-    fn finds_words_with_their_lines() {
-        let code = Code::new("mod a;\n// mod b;\nlet x = \"mod c\";");
-        let words: Vec<_> = code.words().map(|(at, word)| (code.line(at), word)).collect();
-        assert_eq!(words, [(1, "mod"), (1, "a"), (3, "let"), (3, "x")]);
+    fn pairs(list: &[Located]) -> Vec<(usize, &str)> {
+        list.iter().map(|entry| (entry.line, entry.text.as_str())).collect()
     }
 
     #[test]
-    fn brackets_close_across_strings() {
-        let code = Code::new("{ a(\"}\", '}'); [{}] } b");
-        assert_eq!(code.close_of(0), 20);
-        assert_eq!(Code::new("{ a").close_of(0), 3);
+    fn identifiers_exclude_comments_and_literals() {
+        let code =
+            Code::new("mod a;\n// mod b;\n/* { /* \" */ } */\n/// c\nm!(\"mod d\", '{', x);");
+        assert_eq!(pairs(&code.identifiers), [(1, "mod"), (1, "a"), (5, "m"), (5, "x")]);
     }
 
     #[test]
-    fn knows_which_items_are_tests() {
-        let source = "fn a() { x }\n#[cfg(test)]\n#[path = \"t.rs\"]\nmod t { fn b() { y } }\n\
-                      #[cfg(all(test, unix))]\nuse z;\n#[cfg(not(test))]\nfn c() { w }";
+    fn string_literals_keep_their_values() {
+        let code = Code::new("/// doc\nm!(\"x\\\"y\",\nr#\"z\"w\"#, b\"q\", '\"', 1);");
+        assert_eq!(pairs(&code.strings), [(2, "x\"y"), (3, "z\"w"), (3, "q")]);
+    }
+
+    #[test]
+    fn raw_identifiers_are_not_keywords() {
+        let code = Code::new("m! { r#fn a() {} r#mod b; }");
+        assert!(code.functions.is_empty() && code.modules.is_empty());
+    }
+
+    #[test]
+    fn cfg_test_covers_one_item() {
+        let source = "fn a() {}\n#[cfg(test)]\n#[path = \"t.rs\"]\nmod t { fn b() {} }\n\
+                      #[cfg(all(test, unix))]\nuse z;\n#[cfg(not(test))]\nfn c() {\n\
+                      #[cfg(test)]\nd();\ne();\n}";
         let code = Code::new(source);
-        let at = |word: &str| code.is_test(source.find(word).unwrap());
-        assert_eq!(["x", "y", "z", "w"].map(at), [false, true, true, false]);
+        let lines: Vec<_> = (1..=12).filter(|line| code.is_test(*line)).collect();
+        assert_eq!(lines, [2, 3, 4, 5, 6, 9, 10]);
     }
 
     #[test]
-    fn an_inner_attribute_makes_the_whole_file_a_test() {
-        assert!(Code::new("//! A.\n#![cfg(test)]\nfn a() {}").is_test(27));
+    fn inner_cfg_test_covers_whole_file() {
+        assert!(Code::new("//! A.\n#![cfg(test)]\nfn a() {}").is_test(3));
+    }
+
+    #[test]
+    fn syntax_errors_are_reported() {
+        for source in ["\"a", "r#\"a", "'", "'\\", "/* a", "b'", "r#", "'é", "\"\\", "{ a"] {
+            assert!(Code::new(source).error.is_some(), "{source}");
+        }
+        assert_eq!(Code::new("fn a() {}\nlet b;").error.unwrap().line, 2);
     }
 }

@@ -1,18 +1,18 @@
-//! No Rust file is longer than 400 lines, but for those listed with an allowance that only shrinks.
+//! Limits Rust files to 400 lines.
 //!
-//! The list is xtask/tidy-exceptions.txt: a path and an allowed number of lines on each line. An
-//! allowance that is more than its file needs is itself a finding, so the list cannot rot.
+//! xtask/tidy-exceptions.txt lists exceptions, one path and limit per line. A limit well above the
+//! file's length is itself reported, so the list cannot go stale.
 
 use super::Finding;
 use super::tree::{SourceFile, Tree};
 
-/// What a file may have without being listed.
+/// The default limit.
 const LINES_MAX: usize = 400;
 
-/// What no file may have, listed or not.
+/// The highest limit that an exception may set.
 const LINES_MAX_LISTED: usize = 800;
 
-/// How far an allowance may stay above its file before it has to be lowered.
+/// How far an exception may exceed its file's length before it must be lowered.
 const SLACK_MAX: usize = 20;
 
 const LIST: &str = "xtask/tidy-exceptions.txt";
@@ -20,11 +20,11 @@ const LIST: &str = "xtask/tidy-exceptions.txt";
 struct Exception<'a> {
     path: &'a str,
     allowed: usize,
-    /// In the list itself.
+    /// The line in the exception list.
     line: usize,
 }
 
-/// Every file that is too long, and every line of the list that is wrong or too generous.
+/// Reports files that are too long, and invalid or stale exceptions.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let list = tree.find(LIST).map_or("", |file| file.text.as_str());
     let (exceptions, mut findings) = parse(list);
@@ -33,18 +33,18 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         let allowed = exception.map_or(LINES_MAX, |exception| exception.allowed);
         let lines = file.text.lines().count();
         if lines > allowed {
-            let message = format!("{lines} lines, at most {allowed}: split it by what it is about");
+            let message = format!("{lines} lines, at most {allowed}: split it by topic");
             findings.push(Finding::new(&file.path, allowed + 1, message));
         }
     }
     let files = |path: &str| tree.find(path);
     findings.extend(
-        exceptions.iter().filter_map(|exception| too_generous(exception, files(exception.path))),
+        exceptions.iter().filter_map(|exception| stale_exception(exception, files(exception.path))),
     );
     findings
 }
 
-fn too_generous(exception: &Exception<'_>, file: Option<&SourceFile>) -> Option<Finding> {
+fn stale_exception(exception: &Exception<'_>, file: Option<&SourceFile>) -> Option<Finding> {
     let Exception { path, allowed, line } = exception;
     let lines = file.map_or(0, |file| file.text.lines().count());
     let message = if lines <= LINES_MAX {
@@ -73,7 +73,7 @@ fn parse(list: &str) -> (Vec<Exception<'_>>, Vec<Finding>) {
             Some(exception) => {
                 let allowed = exception.allowed;
                 let message =
-                    format!("{allowed} lines is past the stop: at most {LINES_MAX_LISTED}");
+                    format!("{allowed} lines exceeds the hard limit of {LINES_MAX_LISTED}");
                 findings.push(Finding::new(LIST, line, message));
             }
             None => {
@@ -90,8 +90,8 @@ mod tests {
     use super::{LIST, check};
     use crate::tidy::tree::{SourceFile, Tree};
 
-    /// Where findings are, for one file of so many lines and a list.
-    fn found(lines: usize, list: &str) -> Vec<(String, usize)> {
+    /// The locations of the findings for one file of this length and an exception list.
+    fn locations(lines: usize, list: &str) -> Vec<(String, usize)> {
         let files = vec![
             SourceFile::new("a.rs", "x\n".repeat(lines)),
             SourceFile::new(LIST, list.to_owned()),
@@ -101,29 +101,29 @@ mod tests {
     }
 
     #[test]
-    fn four_hundred_lines_pass_and_one_more_does_not() {
-        assert!(found(400, "").is_empty());
-        assert_eq!(found(401, ""), [("a.rs".to_owned(), 401)]);
+    fn limit_is_four_hundred_lines() {
+        assert!(locations(400, "").is_empty());
+        assert_eq!(locations(401, ""), [("a.rs".to_owned(), 401)]);
     }
 
     #[test]
-    fn a_listed_file_may_be_as_long_as_listed() {
-        assert!(found(500, "# why\na.rs 500\n").is_empty());
-        assert_eq!(found(501, "a.rs 500"), [("a.rs".to_owned(), 501)]);
+    fn exception_raises_the_limit() {
+        assert!(locations(500, "# why\na.rs 500\n").is_empty());
+        assert_eq!(locations(501, "a.rs 500"), [("a.rs".to_owned(), 501)]);
     }
 
     #[test]
-    fn an_allowance_shrinks_with_its_file() {
-        assert!(found(480, "a.rs 500").is_empty());
-        assert_eq!(found(479, "a.rs 500"), [(LIST.to_owned(), 1)]);
-        assert_eq!(found(399, "a.rs 410"), [(LIST.to_owned(), 1)]);
-        assert_eq!(found(1, "gone.rs 410"), [(LIST.to_owned(), 1)]);
+    fn stale_exceptions_are_reported() {
+        assert!(locations(480, "a.rs 500").is_empty());
+        assert_eq!(locations(479, "a.rs 500"), [(LIST.to_owned(), 1)]);
+        assert_eq!(locations(399, "a.rs 410"), [(LIST.to_owned(), 1)]);
+        assert_eq!(locations(1, "gone.rs 410"), [(LIST.to_owned(), 1)]);
     }
 
     #[test]
-    fn nothing_is_allowed_past_the_stop() {
+    fn invalid_exceptions_are_reported() {
         let at = |path: &str, line| (path.to_owned(), line);
-        assert_eq!(found(801, "\na.rs 801"), [at(LIST, 2), at("a.rs", 401)]);
-        assert_eq!(found(1, "a.rs many"), [at(LIST, 1)]);
+        assert_eq!(locations(801, "\na.rs 801"), [at(LIST, 2), at("a.rs", 401)]);
+        assert_eq!(locations(1, "a.rs many"), [at(LIST, 1)]);
     }
 }

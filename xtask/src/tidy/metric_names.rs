@@ -1,34 +1,35 @@
-//! Every metric that the server names is described in docs/metrics.md.
+//! Requires every metric to be documented in docs/metrics.md.
 //!
-//! Reads whole string literals that look like a metric name in server/src/metrics.rs and the folder
-//! beside it; a name that is put together from parts is not seen.
+//! Looks at string literals in the `metrics` module of each crate under server/. Names that are
+//! assembled at run time are not detected.
 
 use super::Finding;
-use super::lex::is_word;
 use super::tree::Tree;
 
 const PREFIXES: [&str; 2] = ["tollgate_", "ratelimit_"];
 const DOCUMENT: &str = "docs/metrics.md";
 
-/// Every metric name that the document lacks.
+/// Reports undocumented metrics.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let document = tree.find(DOCUMENT).map_or("", |file| file.text.as_str());
-    let documented: Vec<&str> = document.split(|c| !is_word(c)).collect();
+    let documented: Vec<&str> =
+        document.split(|c: char| c != '_' && !c.is_alphanumeric()).collect();
     let mut findings = Vec::new();
-    for (file, code) in tree.rust().filter(|(file, _)| names_metrics(&file.path)) {
-        for literal in &code.literals {
+    for (file, code) in tree.rust().filter(|(file, _)| is_metrics_module(&file.path)) {
+        for literal in &code.strings {
             let name = literal.text.as_str();
             if is_metric(name) && !documented.contains(&name) {
                 let message = format!("metric {name} is not in {DOCUMENT}: describe it there");
-                findings.push(Finding::new(&file.path, code.line(literal.offset), message));
+                findings.push(Finding::new(&file.path, literal.line, message));
             }
         }
     }
     findings
 }
 
-fn names_metrics(path: &str) -> bool {
-    path == "server/src/metrics.rs" || path.starts_with("server/src/metrics/")
+fn is_metrics_module(path: &str) -> bool {
+    let module = path.split_once("/src/").map_or("", |(_, module)| module);
+    path.starts_with("server/") && (module == "metrics.rs" || module.starts_with("metrics/"))
 }
 
 fn is_metric(name: &str) -> bool {
@@ -43,18 +44,19 @@ mod tests {
     use crate::tidy::tree::{SourceFile, Tree};
 
     #[test]
-    fn a_name_must_stand_whole_in_the_document() {
+    fn undocumented_metrics_are_reported() {
         let source = "const A: &str = \"tollgate_checks\";\nconst B: &str = \"tollgate_checks_total\";\n\
-                      // \"tollgate_x\"\nconst C: &str = \"ratelimit_over\";\nlet d = \"tollgate_\";\n";
-        let found = |path: &str, document: &str| -> Vec<usize> {
+                      // \"tollgate_x\"\nconst C: &str = \"ratelimit_over\";\nconst D: &str = \"tollgate_\";\n";
+        let lines = |path: &str, document: &str| -> Vec<usize> {
             let files = vec![
                 SourceFile::new(path, source.to_owned()),
                 SourceFile::new("docs/metrics.md", document.to_owned()),
             ];
             check(&Tree { files }).into_iter().map(|finding| finding.line).collect()
         };
-        assert_eq!(found("server/src/metrics.rs", "`tollgate_checks_total`: all"), [1, 4]);
-        assert_eq!(found("server/src/metrics/names.rs", "tollgate_checks ratelimit_over"), [2]);
-        assert!(found("core/src/metrics.rs", "").is_empty());
+        assert_eq!(lines("server/src/metrics.rs", "`tollgate_checks_total`: all"), [1, 4]);
+        assert_eq!(lines("server/src/metrics/names.rs", "tollgate_checks ratelimit_over"), [2]);
+        assert_eq!(lines("server/telemetry/src/metrics/mod.rs", ""), [1, 2, 4]);
+        assert!(lines("core/src/metrics.rs", "").is_empty());
     }
 }

@@ -1,60 +1,59 @@
-//! What a release is built with is named exactly, and once: the toolchain in `Cargo.toml`, which
-//! the image's recipe has to follow, and the images that the recipe begins with.
+//! Requires exact versions for the release toolchain and the Dockerfile's base images. The builder
+//! image must match `rust-version` in `Cargo.toml`.
 //!
-//! There is no `rust-toolchain.toml`: rustup would fetch what it names, and a machine without a
-//! network could build nothing, though its own toolchain is new enough. `cargo xtask ci` says if it
-//! ran with another.
+//! There is no `rust-toolchain.toml`: rustup would try to download that toolchain, which fails
+//! offline even if the installed one is new enough. `cargo xtask ci` reports a mismatch instead.
 
 use super::Finding;
 use super::tree::Tree;
 
 const MANIFEST: &str = "Cargo.toml";
-const RECIPE: &str = "deploy/docker/Dockerfile";
+const DOCKERFILE: &str = "deploy/docker/Dockerfile";
 
-/// The toolchain that releases are built with, and where it stands.
+/// The release toolchain and its line in the manifest.
 pub(crate) fn toolchain(manifest: &str) -> Option<(&str, usize)> {
     let mut lines = manifest.lines().enumerate();
     lines.find_map(|(index, line)| {
         let (key, value) = line.split_once('=')?;
-        let is_it = key.trim() == "rust-version";
-        Some((value.split('"').nth(1)?, index + 1)).filter(|_| is_it)
+        let is_match = key.trim() == "rust-version";
+        Some((value.split('"').nth(1)?, index + 1)).filter(|_| is_match)
     })
 }
 
-/// Everything that another day could make another release of.
+/// Reports unpinned and mismatched versions.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let text = |path: &str| tree.find(path).map_or("", |file| file.text.as_str());
     let Some((toolchain, line)) = toolchain(text(MANIFEST)) else {
-        return vec![Finding::new(MANIFEST, 1, "names no rust-version".to_owned())];
+        return vec![Finding::new(MANIFEST, 1, "rust-version is missing".to_owned())];
     };
     let mut findings = Vec::new();
     if !is_exact(toolchain) {
-        let message = format!("rust-version {toolchain} is no exact version, such as 1.95.0");
+        let message = format!("rust-version {toolchain} is not an exact version, such as 1.95.0");
         findings.push(Finding::new(MANIFEST, line, message));
     }
-    let mut builds = false;
-    for (index, line) in text(RECIPE).lines().enumerate() {
+    let mut has_builder = false;
+    for (index, line) in text(DOCKERFILE).lines().enumerate() {
         let Some(image) = image(line) else { continue };
         let tag = image.split('@').next().unwrap_or_default().rsplit_once(':');
         let version = tag.map_or("", |(_, tag)| tag.split('-').next().unwrap_or_default());
         let is_rust = image.starts_with("rust:");
-        builds |= is_rust;
-        let why = match (is_rust, is_exact(version)) {
-            (_, false) => format!("{image} is another image next month: name an exact version"),
+        has_builder |= is_rust;
+        let message = match (is_rust, is_exact(version)) {
+            (_, false) => format!("{image} is a moving tag: use an exact version"),
             (true, true) if version != toolchain => {
                 format!("{image} is not the rust-version {toolchain} of {MANIFEST}")
             }
             _ => continue,
         };
-        findings.push(Finding::new(RECIPE, index + 1, why));
+        findings.push(Finding::new(DOCKERFILE, index + 1, message));
     }
-    if !builds {
-        findings.push(Finding::new(RECIPE, 1, format!("no image rust:{toolchain}-… builds it")));
+    if !has_builder {
+        findings.push(Finding::new(DOCKERFILE, 1, format!("no stage uses rust:{toolchain}-…")));
     }
     findings
 }
 
-/// The image that a line names: `FROM IMAGE`, or the default of an argument that is one.
+/// The image in a `FROM` line, or in the default value of an `ARG`.
 fn image(line: &str) -> Option<&str> {
     let (word, rest) = line.split_once(' ')?;
     let image = match word {
@@ -75,27 +74,27 @@ mod tests {
     use super::check;
     use crate::tidy::tree::{SourceFile, Tree};
 
-    fn lines(version: &str, recipe: &str) -> Vec<(String, usize)> {
+    fn lines(version: &str, dockerfile: &str) -> Vec<(String, usize)> {
         let manifest = format!("[workspace.package]\nrust-version = \"{version}\" # \"\"\n");
         let files = vec![
             SourceFile::new("Cargo.toml", manifest),
-            SourceFile::new("deploy/docker/Dockerfile", recipe.to_owned()),
+            SourceFile::new("deploy/docker/Dockerfile", dockerfile.to_owned()),
         ];
         let findings = check(&Tree { files }).into_iter();
         findings.map(|finding| (finding.path, finding.line)).collect()
     }
 
     #[test]
-    fn the_image_is_built_by_the_toolchain_that_the_manifest_names() {
-        let right = "ARG BUILDER=rust:1.95.0-bookworm\nFROM ${BUILDER} AS build\nFROM scratch\n";
-        assert!(lines("1.95.0", right).is_empty());
+    fn builder_must_match_rust_version() {
+        let pinned = "ARG BUILDER=rust:1.95.0-bookworm\nFROM ${BUILDER} AS build\nFROM scratch\n";
+        assert!(lines("1.95.0", pinned).is_empty());
         assert!(lines("1.95.0", "FROM rust:1.95.0-bookworm@sha256:0 AS build\n").is_empty());
-        let recipe = |line| ("deploy/docker/Dockerfile".to_owned(), line);
-        assert_eq!(lines("1.96.0", right), [recipe(1)]);
-        assert_eq!(lines("1.95", right), [("Cargo.toml".to_owned(), 2), recipe(1)]);
-        for wrong in ["FROM rust:1-bookworm AS build\n", "FROM rust AS build\n"] {
-            assert!(lines("1.95.0", wrong).contains(&recipe(1)), "{wrong}");
+        let dockerfile = |line| ("deploy/docker/Dockerfile".to_owned(), line);
+        assert_eq!(lines("1.96.0", pinned), [dockerfile(1)]);
+        assert_eq!(lines("1.95", pinned), [("Cargo.toml".to_owned(), 2), dockerfile(1)]);
+        for unpinned in ["FROM rust:1-bookworm AS build\n", "FROM rust AS build\n"] {
+            assert!(lines("1.95.0", unpinned).contains(&dockerfile(1)), "{unpinned}");
         }
-        assert_eq!(lines("1.95.0", "FROM scratch\n"), [recipe(1)]);
+        assert_eq!(lines("1.95.0", "FROM scratch\n"), [dockerfile(1)]);
     }
 }

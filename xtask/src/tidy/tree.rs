@@ -1,4 +1,4 @@
-//! The files that the house rules are about: what git tracks, and what it would track.
+//! The files that tidy checks: those that git tracks or would track.
 
 use std::fs;
 use std::process::Command;
@@ -14,7 +14,7 @@ pub(crate) struct Tree {
     pub(crate) files: Vec<SourceFile>,
 }
 
-/// One text file; `code` is there for Rust.
+/// One text file; `code` is set for Rust files.
 pub(crate) struct SourceFile {
     /// Relative to the root, with `/`.
     pub(crate) path: String,
@@ -23,18 +23,15 @@ pub(crate) struct SourceFile {
 }
 
 impl Tree {
-    /// Links, files that are not UTF-8 text, and tracked files that are gone are not part of it.
-    pub(crate) fn read(workspace: &Workspace) -> Result<Self> {
-        let mut git = Command::new("git");
-        git.args(["ls-files", "-co", "--exclude-standard", "-z"]).current_dir(&workspace.root);
-        let listed = process::output(&mut git).context("tidy reads the files that git knows")?;
+    /// Skips symlinks, binary files and deleted files.
+    pub(crate) fn read(workspace: &Workspace, paths: &[String]) -> Result<Self> {
         let mut files = Vec::new();
-        for path in listed.split_terminator('\0') {
+        for path in paths {
             let full = workspace.root.join(path);
-            let Ok(kind) = fs::symlink_metadata(&full) else {
+            let Ok(metadata) = fs::symlink_metadata(&full) else {
                 continue;
             };
-            if !kind.is_file() {
+            if !metadata.is_file() {
                 continue;
             }
             let bytes =
@@ -46,7 +43,7 @@ impl Tree {
         Ok(Self { files })
     }
 
-    /// The Rust files, each with its scanned code.
+    /// The Rust files, each with its index.
     pub(crate) fn rust(&self) -> impl Iterator<Item = (&SourceFile, &Code)> {
         self.files.iter().filter_map(|file| Some((file, file.code.as_ref()?)))
     }
@@ -58,9 +55,17 @@ impl Tree {
 
 impl SourceFile {
     pub(crate) fn new(path: &str, text: String) -> Self {
-        // Generated code has the shape that its generator gives it; a test keeps it fresh.
-        let is_ours = path.ends_with(".rs") && !path.contains("/src/generated/");
-        let code = is_ours.then(|| Code::new(&text));
+        // Generated code is exempt; a separate test checks that it is up to date.
+        let is_checked = path.ends_with(".rs") && !path.contains("/src/generated/");
+        let code = is_checked.then(|| Code::new(&text));
         Self { path: path.to_owned(), text, code }
     }
+}
+
+/// The paths of all files that git tracks or would track.
+pub(crate) fn list_files(workspace: &Workspace) -> Result<Vec<String>> {
+    let mut git = Command::new("git");
+    git.args(["ls-files", "-co", "--exclude-standard", "-z"]).current_dir(&workspace.root);
+    let output = process::output(&mut git).context("tidy needs a git checkout")?;
+    Ok(output.split_terminator('\0').map(str::to_owned).collect())
 }

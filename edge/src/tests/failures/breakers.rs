@@ -49,7 +49,8 @@ struct World {
 
 impl World {
     async fn new(
-        (client, upstream): (Protocol, Protocol),
+        client: Protocol,
+        upstream: Protocol,
         tune: impl FnOnce(&mut Service),
         forward_by: impl FnOnce(Forward) -> Forward,
     ) -> Self {
@@ -73,7 +74,7 @@ impl World {
 
     /// Nothing, if the answer breaks off.
     async fn try_status(&self, path: &str) -> Option<u16> {
-        let answered = ask((self.edge, self.client), request(path, Then::End, &[])).await;
+        let answered = ask(self.edge, self.client, request(path, Then::End, &[])).await;
         answered.ok().map(|(status, _)| status.as_u16())
     }
 
@@ -103,7 +104,7 @@ impl World {
 fn five_failures_open_and_one_answer_closes() {
     let faults = [("/breaks", 502), ("/never", 504), ("/busy", 503)];
     run(matrix(&faults, async |(path, expected), client, upstream| {
-        let world = World::new((client, upstream), |_| {}, |forward| forward).await;
+        let world = World::new(client, upstream, |_| {}, |forward| forward).await;
         for _ in 0..5 {
             assert_eq!(world.status(path).await, expected, "{path}, {client:?} to {upstream:?}");
         }
@@ -125,7 +126,7 @@ fn answers_that_break_off_open_it_too() {
         let tune = |service: &mut Service| {
             service.ejection.failures *= u32::from(!of_route);
         };
-        let world = World::new((client, upstream), tune, breaker).await;
+        let world = World::new(client, upstream, tune, breaker).await;
         for _ in 0..5 {
             assert!(world.try_status("/half").await.is_none(), "{client:?} to {upstream:?}");
         }
@@ -139,8 +140,7 @@ fn answers_that_break_off_open_it_too() {
 fn a_hung_server_gets_one_request_a_period() {
     run(async {
         for upstream in PROTOCOLS {
-            let protocols = (Protocol::Http1, upstream);
-            let world = World::new(protocols, |_| {}, |forward| forward).await;
+            let world = World::new(Protocol::Http1, upstream, |_| {}, |forward| forward).await;
             let flood = || join_all((0..500).map(|_| world.status("/never")));
             let first = flood().await;
             assert!(first.iter().all(|status| *status == 504), "{upstream:?}");
@@ -164,11 +164,11 @@ fn an_open_breaker_says_when_to_return() {
                 (Duration::from_secs(90), Duration::from_secs(90));
         };
         for client in PROTOCOLS {
-            let world = World::new((client, Protocol::Http1), open, |forward| forward).await;
+            let world = World::new(client, Protocol::Http1, open, |forward| forward).await;
             for _ in 0..5 {
                 world.status("/breaks").await;
             }
-            let answer = super::servers::response((world.edge, client), "/who").await;
+            let answer = super::servers::response(world.edge, client, "/who").await;
             assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
             let after: u64 = answer.headers()["retry-after"].to_str().unwrap().parse().unwrap();
             assert!((80..=99).contains(&after), "{after}");
@@ -183,8 +183,7 @@ fn errors_open_by_their_rate_alone() {
     run(async {
         for (rate, expected) in [(None, 500), (Some(rate), 503)] {
             let tune = |service: &mut Service| service.ejection.rate = rate;
-            let protocols = (Protocol::Http1, Protocol::Http2);
-            let world = World::new(protocols, tune, |forward| forward).await;
+            let world = World::new(Protocol::Http1, Protocol::Http2, tune, |forward| forward).await;
             for _ in 0..20 {
                 assert_eq!(world.status("/error").await, 500);
             }
@@ -197,7 +196,7 @@ fn errors_open_by_their_rate_alone() {
 fn a_broken_route_shuts_no_other() {
     run(async {
         let tune = |service: &mut Service| service.ejection.failures = 0;
-        let world = World::new((Protocol::Http1, Protocol::Http1), tune, guarded).await;
+        let world = World::new(Protocol::Http1, Protocol::Http1, tune, guarded).await;
         for _ in 0..5 {
             assert_eq!(world.status("/busy").await, 503);
         }
@@ -215,22 +214,22 @@ fn a_fallback_answers_for_a_shut_service() {
         let reply = Reply { status: StatusCode::ACCEPTED, body: "later".into() };
         let fallback =
             |forward| Forward { fallback: Some(Box::new(Fallback::Reply(reply))), ..forward };
-        let world = World::new((Protocol::Http1, Protocol::Http1), |_| {}, fallback).await;
+        let world = World::new(Protocol::Http1, Protocol::Http1, |_| {}, fallback).await;
         for _ in 0..5 {
             assert_eq!(world.status("/breaks").await, 502, "it may have been done: no other one");
         }
         assert_eq!(world.status("/who").await, 202);
 
-        let other = World::new((Protocol::Http1, Protocol::Http2), |_| {}, |forward| forward).await;
+        let other = World::new(Protocol::Http1, Protocol::Http2, |_| {}, |forward| forward).await;
         let service = Arc::clone(&other.service);
         let fallback =
             |forward| Forward { fallback: Some(Box::new(Fallback::Service(service))), ..forward };
-        let world = World::new((Protocol::Http2, Protocol::Http1), |_| {}, fallback).await;
+        let world = World::new(Protocol::Http2, Protocol::Http1, |_| {}, fallback).await;
         for _ in 0..5 {
             world.status("/breaks").await;
         }
         let (status, body) =
-            ask((world.edge, world.client), request("/who", Then::End, &[10])).await.unwrap();
+            ask(world.edge, world.client, request("/who", Then::End, &[10])).await.unwrap();
         assert_eq!((status.as_u16(), &*body), (200, "a"));
         assert_eq!(other.seen.begun.load(SeqCst), 1);
     });
@@ -244,8 +243,7 @@ fn requests_beyond_the_bound_are_refused_at_once() {
                 service.requests_max = Some(3);
                 service.answer_max = Duration::from_secs(30);
             };
-            let protocols = (Protocol::Http1, upstream);
-            let world = World::new(protocols, tune, |forward| forward).await;
+            let world = World::new(Protocol::Http1, upstream, tune, |forward| forward).await;
             let held = join_all((0..3).map(|_| world.status("/endless/released")));
             let refused = async {
                 while world.seen.begun.load(SeqCst) < 3 {

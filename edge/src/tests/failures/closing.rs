@@ -150,12 +150,12 @@ fn http2(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool)
 /// Sends requests one after the other, and some at once, each with a body of its own.
 async fn send(method: &Method, way: Way, upstream: Protocol) -> (Vec<u16>, Vec<u32>) {
     let (address, done) = serve(way, upstream);
-    let (edge, _drain) = edge(vec![address], (Protocol::Http1, upstream), |_| ());
+    let (edge, _drain) = edge(vec![address], Protocol::Http1, upstream, |_| ());
     let mut statuses = Vec::new();
     let one = async |length: usize| {
         let mut request = request("/", Then::End, &[length]);
         *request.method_mut() = method.clone();
-        ask((edge, Protocol::Http1), request).await.unwrap().0.as_u16()
+        ask(edge, Protocol::Http1, request).await.unwrap().0.as_u16()
     };
     for length in 1..=9 {
         statuses.push(one(length).await);
@@ -222,12 +222,12 @@ fn an_unreachable_server_holds_up_no_queue() {
             (0..4).map(|_| TcpStream::connect_timeout(&there, Duration::from_millis(50))).collect();
         let (address, _) = serve(Way::Refuses, Protocol::Http2);
         let servers = vec![there.to_string().into(), address];
-        let (edge, _drain) = edge(servers, (Protocol::Http1, Protocol::Http2), |service| {
+        let (edge, _drain) = edge(servers, Protocol::Http1, Protocol::Http2, |service| {
             service.connect_max = Duration::from_millis(200);
             service.answer_max = Duration::from_secs(2);
         });
         let all =
-            (1..=40).map(|length| ask((edge, Protocol::Http1), request("/", Then::End, &[length])));
+            (1..=40).map(|length| ask(edge, Protocol::Http1, request("/", Then::End, &[length])));
         for answer in join_all(all).await {
             assert_eq!(answer.unwrap().0, 200);
         }
@@ -240,13 +240,12 @@ fn connections_are_kept_as_long_as_configured() {
         for (idle_max, expected) in [(Duration::from_secs(30), 1), (Duration::ZERO, 2)] {
             for upstream in PROTOCOLS {
                 let (address, done) = serve(Way::Refuses, upstream);
-                let protocols = (Protocol::Http1, upstream);
-                let (edge, _drain) = edge(vec![address], protocols, |service| {
+                let (edge, _drain) = edge(vec![address], Protocol::Http1, upstream, |service| {
                     service.idle_max = idle_max;
                 });
                 for length in [1, 2] {
                     let request = request("/", Then::End, &[length]);
-                    assert_eq!(ask((edge, Protocol::Http1), request).await.unwrap().0, 200);
+                    assert_eq!(ask(edge, Protocol::Http1, request).await.unwrap().0, 200);
                 }
                 assert_eq!(done.1.load(SeqCst), expected, "{upstream:?}, {idle_max:?}");
             }

@@ -94,7 +94,7 @@ impl Pair {
             endpoints.push(listener.local_addr().unwrap().to_string().into());
             tokio::spawn(serve(listener, upstream, name, Arc::clone(&seen)));
         }
-        let (edge, drain) = edge(endpoints, (client, upstream), |service| {
+        let (edge, drain) = edge(endpoints, client, upstream, |service| {
             service.balance = Balance::Hash(None);
             (service.retries_max, service.answer_max) = (0, ANSWER_MAX);
         });
@@ -119,14 +119,15 @@ impl Pair {
 
     /// What comes back; an error, if the connection ends or the request is given up.
     pub(super) async fn ask(&self, request: Request<Parts>) -> Result<Answered, hyper::Error> {
-        ask((self.edge, self.client), request).await
+        ask(self.edge, self.client, request).await
     }
 }
 
 /// An edge that forwards all to these servers.
 pub(super) fn edge(
     endpoints: Vec<Arc<str>>,
-    (client, upstream): (Protocol, Protocol),
+    client: Protocol,
+    upstream: Protocol,
     tune: impl FnOnce(&mut Service),
 ) -> (SocketAddr, Drain) {
     let mut service = Service::new("pair", endpoints);
@@ -155,16 +156,16 @@ pub(super) fn edge_of(
     let routes = Routes::new(routes).unwrap();
     let table = Table { routes, services: vec![Arc::clone(service)], ..Table::default() };
     let settings = Settings { patience: PATIENCE, silence: SILENCE, ..Settings::default() };
-    let settings = ((Some(client), settings), Client::default());
-    start(settings, Arc::new(table), &Records::default())
+    start(Some(client), settings, Client::default(), Arc::new(table), &Records::default())
 }
 
 /// The head of an answer.
 pub(super) async fn response(
-    (edge, protocol): (SocketAddr, Protocol),
+    edge: SocketAddr,
+    protocol: Protocol,
     path: &str,
 ) -> Response<Incoming> {
-    send((edge, protocol), request(path, Then::End, &[])).await.unwrap()
+    send(edge, protocol, request(path, Then::End, &[])).await.unwrap()
 }
 
 /// A status and a body.
@@ -172,17 +173,19 @@ pub(super) type Answered = (StatusCode, String);
 
 /// What comes back; an error, if the connection ends.
 pub(super) async fn ask(
-    edge: (SocketAddr, Protocol),
+    edge: SocketAddr,
+    protocol: Protocol,
     request: Request<Parts>,
 ) -> Result<Answered, hyper::Error> {
-    let response = send(edge, request).await?;
+    let response = send(edge, protocol, request).await?;
     let status = response.status();
     let body = response.into_body().collect().await?.to_bytes();
     Ok((status, String::from_utf8_lossy(&body).into_owned()))
 }
 
 async fn send(
-    (edge, protocol): (SocketAddr, Protocol),
+    edge: SocketAddr,
+    protocol: Protocol,
     request: Request<Parts>,
 ) -> Result<Response<Incoming>, hyper::Error> {
     let stream = TokioIo::new(TcpStream::connect(edge).await.unwrap());

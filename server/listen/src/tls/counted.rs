@@ -96,7 +96,7 @@ mod tests {
 
     fn counted(budget: Budget) -> (Counted, UnixStream) {
         let (ours, theirs) = UnixStream::pair().unwrap();
-        (Counted::new(Stream::Unix(ours), budget), theirs)
+        (Counted::new(Stream::Right(ours), budget), theirs)
     }
 
     /// Sends and takes so many bytes, a kilobyte at a time.

@@ -210,7 +210,7 @@ fn headers(decision: &Decision<'_>, now: Now) -> Headers {
     let mut headers = Headers::with_capacity(HEADERS_MAX);
     for style in STYLES {
         // Both have names of their own.
-        each_header(decision, (style, [""; 3]), now, |name, value| {
+        each_header(decision, style, [""; 3], now, |name, value| {
             // Each style says when to come back.
             if !headers.iter().any(|(known, _)| *known == name) {
                 headers.push((name, value));

@@ -5,12 +5,12 @@
 
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::bucket::{Bucket, Outcome};
-use tollgate_core::key::{Key, ReservationId};
+use tollgate_core::key::{HoldKey, Key, ReservationId};
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::Operation;
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{self, Bounds, Held, Refused, Settled, Shard, Shards, Slot, Unsettled};
-use tollgate_core::time::{LogTime, Now};
+use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
 /// The fewest shards of a ledger. Enough that cores rarely meet in one, and that a shard whose index
@@ -79,7 +79,7 @@ impl LocalLedger {
     pub fn hold_all_or_none(
         &self,
         operations: &[Operation<'_>],
-        hold: (LogTime, ReservationId),
+        hold: HoldKey,
         now: Now,
         passes: impl FnOnce(&[Outcome]) -> bool,
     ) -> Result<Vec<Outcome>, Refused> {
@@ -122,7 +122,7 @@ impl LocalLedger {
     }
 
     /// Hits that one reservation holds of a key.
-    pub(super) fn held_by(&self, key: Key, hold: (LogTime, ReservationId), now: Now) -> u64 {
+    pub(super) fn held_by(&self, key: Key, hold: HoldKey, now: Now) -> u64 {
         self.shard(key).map_or(0, |shard| shard.lock().held_by(key, hold, now))
     }
 

@@ -11,6 +11,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Answer, Command, KeySlot, NotDone};
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
+use tollgate_core::key::HoldKey;
 use tollgate_core::plan::Plan;
 use tollgate_core::reservation::{
     Full, HOLD_MAX, HOLD_MIN, Reservation, ReservationId, Reservations,
@@ -123,7 +124,8 @@ impl Decider {
         // Read after the wait for the record, which is no part of the time that it is held.
         let now = self.own_now();
         let number = self.admit(&mut reservations, ledger, Reservation::parts_of(plan), now)?;
-        let hold = (now.log.plus(ends_after), self.secret.reservation_id(number));
+        let hold =
+            HoldKey { end: now.log.plus(ends_after), id: self.secret.reservation_id(number) };
         let passes = |outcomes: &[Outcome]| Decision::of(plan, outcomes, modes).overall == Code::Ok;
         let outcomes = ledger.hold_all_or_none(&plan.operations, hold, now, passes)?;
         let decision = Decision::of(plan, &outcomes, modes);
@@ -134,7 +136,7 @@ impl Decider {
             reservations.insert(reservation, plan.operations.iter().map(of).collect());
         }
         let charged = Charged { outcomes, decision, now, is_repeated: false };
-        Ok((charged, is_held.then_some(hold.1)))
+        Ok((charged, is_held.then_some(hold.id)))
     }
 
     async fn hold_there<'a>(

@@ -47,7 +47,7 @@ async fn ends(bounds: Http2Bounds, age: Age, door: Door, peer: impl AsyncFnOnce(
     let serve =
         ServeGrpc { service, bounds, budget: Budget::new(0), door, age, draining: drain.watch() };
     let (ours, theirs) = UnixStream::pair().unwrap();
-    let served = serve.connection(Stream::Unix(ours), Peer::Local, Connection::default());
+    let served = serve.connection(Stream::Right(ours), Peer::Local, Connection::default());
     let forgotten = async {
         peer(theirs).await;
         std::future::pending::<()>().await;
@@ -139,7 +139,7 @@ fn whole_records_pass_through_tls_whatever_others_hold() {
         let (door, connector) = tls(folder.path(), Budget::new(0));
         let (ours, theirs) = UnixStream::pair().unwrap();
         let name = ServerName::try_from("node").unwrap();
-        let entering = door.enter(Stream::Unix(ours), Peer::Local);
+        let entering = door.enter(Stream::Right(ours), Peer::Local);
         let (connected, entered) = tokio::join!(connector.connect(name, theirs), entering);
         let (mut stream, mut wire) = (connected.unwrap(), entered.unwrap());
         let sends = async { send(&mut stream, &vec![7; BYTES]).await };

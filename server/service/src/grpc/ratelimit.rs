@@ -76,8 +76,8 @@ impl RateLimit {
         let checked = self.decider.check(&active, &request, terms).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
-            let style = (active.headers(domain), &active.answers.header_names);
-            ratelimit::add_headers(&mut response, &checked.decision, style, checked.now);
+            let (style, names) = (active.headers(domain), &active.answers.header_names);
+            ratelimit::add_headers(&mut response, &checked.decision, style, names, checked.now);
         }
         if active.answers.dynamic_metadata {
             let metadata = ratelimit::dynamic_metadata(message, &checked.plan, &checked.decision);

@@ -1,0 +1,52 @@
+//! The operands of replicated commands: owned charges and holds, and how their outcomes combine.
+//!
+//! The store and reservations consume them, and commands return results of both, so they are defined below all
+//! three. Their public path is in [`command`](crate::command).
+
+use std::sync::Arc;
+
+use crate::decision::{Modes, Shown};
+use crate::descriptor::Charge;
+use crate::key::{DomainTag, Key, KeySlot};
+use crate::limit::Quota;
+
+/// One charge of one bucket.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Charging {
+    /// Which bucket.
+    pub key: Key,
+    /// Where its group is found.
+    pub slot: KeySlot,
+    /// The numbers that judge it.
+    pub quota: Quota,
+    /// What to spend, look at or give back.
+    pub charge: Charge,
+    /// Whose share of the store a new bucket counts against.
+    pub domain: DomainTag,
+    /// The key's printable text.
+    pub text: Box<str>,
+    /// The limit's mode: see [`Limit::shadow`](crate::limit::Limit::shadow).
+    pub shadow: bool,
+    /// The limit's mode: see [`Limit::quota_mode`](crate::limit::Limit::quota_mode).
+    pub quota_mode: bool,
+}
+
+/// A charge that is held until its cost is known.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Holding {
+    /// What is held; never a refund.
+    pub charging: Charging,
+    /// Its cost is what it holds, whatever the commit says.
+    pub is_fixed: bool,
+    /// The limit's name, if it has one.
+    pub name: Option<Arc<str>>,
+}
+
+/// How outcomes combine into one answer: may the request pass?
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Combining {
+    /// One for each descriptor.
+    pub items: Vec<Shown>,
+    /// Modes of combining.
+    pub modes: Modes,
+}

@@ -1,0 +1,11 @@
+//! The HTTP version of a downstream or upstream connection.
+
+/// What is spoken on a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Protocol {
+    /// HTTP/1.1 and 1.0.
+    #[default]
+    Http1,
+    /// HTTP/2.
+    Http2,
+}
