@@ -7,8 +7,8 @@ mod in_process;
 
 use tollgate_tests::issuer::Issuer;
 
-use crate::cases::{CASES, COUNTED};
-use crate::in_process::Judge;
+use self::cases::{CASES, COUNTED};
+use self::in_process::Judge;
 
 #[test]
 fn a_decision_allocates_as_often_as_is_known() {

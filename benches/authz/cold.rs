@@ -15,8 +15,8 @@ use tollgate_benches::spread::Spread;
 use tollgate_proto::authorization::CheckRequest;
 use tollgate_tests::issuer::Issuer;
 
-use crate::cases::strangers;
-use crate::in_process::Judge;
+use super::cases::strangers;
+use super::in_process::Judge;
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "jwt-cold";

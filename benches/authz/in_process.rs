@@ -23,7 +23,7 @@ use tollgate_service::decide::{Active, Decider};
 use tollgate_service::grpc::ExtAuthz;
 use tollgate_tests::issuer::Issuer;
 
-use crate::cases::{self, Case};
+use super::cases::{self, Case};
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "in-process";

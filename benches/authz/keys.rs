@@ -99,7 +99,7 @@ fn wanted(number: u32) -> Wanted {
 fn written(clock: &Arc<dyn Clock>) -> anyhow::Result<(f64, f64)> {
     let folder = tempfile::tempdir()?;
     let registry = Arc::new(Registry::new(Arc::clone(clock), true));
-    let alone = Alone::start((Some(folder.path().to_owned()), None), &registry, clock)?;
+    let alone = Alone::start(Some(folder.path().to_owned()), None, &registry, clock)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build()?;
     let (issuing, mut ids) = (Issuing::default(), Vec::new());
     let begun = Stopwatch::start();

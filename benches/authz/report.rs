@@ -10,11 +10,11 @@ use tollgate_benches::machine::Machine;
 use tollgate_benches::reading::Figures;
 use tollgate_benches::spread::Spread;
 
-use crate::cold::Cold;
-use crate::in_process::InProcess;
-use crate::keys::Keys;
-use crate::rounds::Round;
-use crate::servers::Side;
+use super::cold::Cold;
+use super::in_process::InProcess;
+use super::keys::Keys;
+use super::rounds::Round;
+use super::servers::Side;
 
 /// What a decision may cost over gRPC: so many times the floor.
 const GOAL: f64 = 1.5;
@@ -136,7 +136,7 @@ impl Report {
         let [case, whole, raw] = ["case", "in-process ns/decision", "ns/signature alone"];
         let [ratio, goal] = ["÷ signature", "goal"];
         writeln!(out, "\n{case:<11} {whole:>23} {raw:>18} {ratio:>18} {goal:>5}")?;
-        let (case, ratio) = (crate::cold::NAME, ratio_to_signature.to_string());
+        let (case, ratio) = (super::cold::NAME, ratio_to_signature.to_string());
         writeln!(
             out,
             "{case:<11} {nanos_per_decision:>23.0} {nanos_per_signature:>18.0} {ratio:>18} {goal_ratio:>5}"

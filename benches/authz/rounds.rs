@@ -9,13 +9,13 @@ use tollgate_benches::drive::{Fleet, Shape};
 use tollgate_benches::extent::Extent;
 use tollgate_benches::method::{CHECK, code_of};
 use tollgate_benches::process::ServerProcess;
-use tollgate_benches::reading::{RUN_TIME_MAX, Reading, Sample};
+use tollgate_benches::reading::{RUN_TIME_MAX, Reading, Sample, rotation};
 use tollgate_proto::authorization::CheckResponse;
 use tollgate_tests::issuer::Issuer;
 
-use crate::cases::Case;
-use crate::report::Row;
-use crate::servers::{Side, Starter, leave};
+use super::cases::Case;
+use super::report::Row;
+use super::servers::{Side, Starter, leave};
 
 /// The readings of one round, in the order of [`Side::ALL`].
 pub(crate) type Round = [Sample; Side::ALL.len()];
@@ -68,9 +68,7 @@ async fn read(
     servers: &[ServerProcess; Side::ALL.len()],
 ) -> anyhow::Result<Round> {
     let mut samples = [Sample::default(); Side::ALL.len()];
-    // Going last may be an advantage or not: no side has it always.
-    let turns = (0..Side::ALL.len()).cycle().skip(reading.round as usize % Side::ALL.len());
-    for turn in turns.take(Side::ALL.len()) {
+    for turn in rotation(reading.round, Side::ALL.len()) {
         let (side, server) = (Side::ALL[turn], &servers[turn]);
         let expected = if side == Side::Floor { Code::Ok } else { case.expected };
         let sample = reading.of(server, expected).await;

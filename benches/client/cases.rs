@@ -12,7 +12,7 @@ use tollgate_benches::client::client;
 use tollgate_client::{Check, Client, Decide as _, Decision, Transport};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::KEYS;
+use super::KEYS;
 
 /// The limit that is asked for; nobody reaches it.
 pub(crate) const LIMIT: &str = "bench";

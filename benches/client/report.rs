@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use tollgate_benches::machine::Machine;
 
-use crate::cases::Case;
+use super::cases::Case;
 
 /// One reading of one case.
 #[derive(Clone, Copy, Debug, Serialize)]

@@ -13,7 +13,7 @@ use tollgate_benches::outcome::Outcome;
 use tollgate_benches::picks::{Order, Picks};
 use tollgate_client::{Check, Client, Decide as _, Error, Transport};
 
-use crate::cases::{Api, Requests};
+use super::cases::{Api, Requests};
 
 /// Connections to each node for calls of the rate-limit protocol, and as many streams, each with a
 /// connection of its own. A node takes 256 checks of a stream at once.

@@ -8,11 +8,11 @@ use tollgate_benches::callers::{Length, Pace};
 use tollgate_benches::outcome::Outcome;
 use tollgate_benches::picks::Order;
 
-use crate::cases::{Api, Requests};
-use crate::doors::{self, Share};
-use crate::reading::{entries, grown};
-use crate::rounds::Bench;
-use crate::views::Views;
+use super::cases::{Api, Requests};
+use super::doors::{self, Share};
+use super::reading::{entries, grown};
+use super::rounds::Bench;
+use super::views::Views;
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "flood";

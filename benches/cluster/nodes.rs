@@ -15,8 +15,8 @@ use tollgate_benches::process::ServerProcess;
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::cases::LIMITS;
-use crate::views::{GROUPS, Views};
+use super::cases::LIMITS;
+use super::views::{GROUPS, Views};
 
 /// The nodes of the cluster.
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];

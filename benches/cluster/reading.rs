@@ -7,8 +7,8 @@ use anyhow::{Context as _, ensure};
 use tollgate_benches::outcome::Outcome;
 use tollgate_benches::usage;
 
-use crate::nodes::{NAMES, Node};
-use crate::views::Views;
+use super::nodes::{NAMES, Node};
+use super::views::Views;
 
 /// Figures by name.
 pub(crate) type Figures = BTreeMap<String, f64>;

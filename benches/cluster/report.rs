@@ -8,10 +8,10 @@ use serde::Serialize;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::spread::Spread;
 
-use crate::cases::{Api, Case};
-use crate::flood::{Flood, TIMES};
-use crate::reading::{Figures, name};
-use crate::rounds::{Asked, Sample};
+use super::cases::{Api, Case};
+use super::flood::{Flood, TIMES};
+use super::reading::{Figures, name};
+use super::rounds::{Asked, Sample};
 
 /// Figures over the rounds, by name.
 pub(crate) type Spreads = BTreeMap<String, Spread>;
@@ -160,7 +160,7 @@ impl FloodRow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cases::CASES;
+    use crate::cluster::cases::CASES;
 
     fn sample(asked: Asked, rate: f64, cpu: f64) -> Sample {
         let figures = |rate| {

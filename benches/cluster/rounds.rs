@@ -10,13 +10,14 @@ use serde::Serialize;
 use tollgate_benches::callers::{Length, Pace};
 use tollgate_benches::outcome::Outcome;
 use tollgate_benches::picks::Order;
+use tollgate_benches::reading::rotation;
 
-use crate::cases::{Api, Case, Question, Requests};
-use crate::doors::{self, Door, Share};
-use crate::nodes::Nodes;
-use crate::reading::{self, Figures, name};
-use crate::tenants;
-use crate::views::GROUPS;
+use super::cases::{Api, Case, Question, Requests};
+use super::doors::{self, Door, Share};
+use super::nodes::Nodes;
+use super::reading::{self, Figures, name};
+use super::tenants;
+use super::views::GROUPS;
 
 /// Who is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -88,9 +89,8 @@ impl Bench {
         time: Duration,
     ) -> anyhow::Result<Vec<Sample>> {
         let mut samples = Vec::new();
-        // Going later may be an advantage or not: nobody has it always.
-        for at in 0..ASKED.len() {
-            let asked = ASKED[(at + round as usize) % ASKED.len()];
+        for at in rotation(round, ASKED.len()) {
+            let asked = ASKED[at];
             let sample = self.sample(case, asked, round, time).await;
             samples.push(sample.with_context(|| format!("{}, {asked:?}", case.name))?);
         }

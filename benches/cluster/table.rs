@@ -4,10 +4,10 @@ use std::fmt;
 
 use tollgate_benches::spread::Spread;
 
-use crate::nodes::NAMES;
-use crate::reading::{name, of_node};
-use crate::report::{FloodRow, Goal, Load, Report, Row, Spreads};
-use crate::rounds::Asked;
+use super::nodes::NAMES;
+use super::reading::{name, of_node};
+use super::report::{FloodRow, Goal, Load, Report, Row, Spreads};
+use super::rounds::Asked;
 
 /// A column: a figure of one load.
 struct Column {

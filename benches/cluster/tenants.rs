@@ -9,10 +9,10 @@ use anyhow::{Context as _, bail, ensure};
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::cases::{Question, Requests};
-use crate::doors::Door;
-use crate::nodes::Node;
-use crate::views::{GROUPS, Views};
+use super::cases::{Question, Requests};
+use super::doors::Door;
+use super::nodes::Node;
+use super::views::{GROUPS, Views};
 
 /// Tenants in each group.
 const TENANTS_EACH: usize = 8;

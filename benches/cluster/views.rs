@@ -10,7 +10,7 @@ use tokio::net::UnixStream;
 use tollgate_api::view::{AskedView, ClusterView, GroupView};
 use tollgate_tests::http::send_over;
 
-use crate::nodes::Node;
+use super::nodes::Node;
 
 /// Groups of counters; group 0 has none.
 pub(crate) const GROUPS: usize = 3;

@@ -7,8 +7,8 @@ use serde::Serialize;
 use tokio::net::TcpStream;
 use tollgate_runtime::files;
 
-use crate::load;
-use crate::servers::Case;
+use super::load;
+use super::servers::Case;
 
 /// Of what Tollgate may open, three tenths are for clients of its edge, less what it needs otherwise.
 const FILES_BESIDE: usize = 200;

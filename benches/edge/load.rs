@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tollgate_benches::clock::Stopwatch;
 
-use crate::origin::BODY_BYTES;
-use crate::servers::Case;
+use super::origin::BODY_BYTES;
+use super::servers::Case;
 
 /// How much is asked for.
 #[derive(Clone, Copy, Debug, Serialize)]

@@ -13,10 +13,10 @@ use tollgate_benches::reading::Sample;
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::proxy::file;
 
-use crate::Arguments;
-use crate::load::{self, Load};
-use crate::nodes::Nodes;
-use crate::servers::{Case, Question, origin, questions};
+use super::Arguments;
+use super::load::{self, Load};
+use super::nodes::Nodes;
+use super::servers::{Case, Question, origin, questions};
 
 /// Requests before anything is counted.
 const WARM_UP: u64 = 2_000;

@@ -7,9 +7,9 @@ use serde::Serialize;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::spread::Spread;
 
-use crate::idle::Idle;
-use crate::load::{Load, Sample};
-use crate::servers::{COMPOSED, Case, LEGS, PLAIN};
+use super::idle::Idle;
+use super::load::{Load, Sample};
+use super::servers::{COMPOSED, Case, LEGS, PLAIN};
 
 /// All of one run.
 #[derive(Debug, Serialize)]

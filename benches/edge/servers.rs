@@ -14,8 +14,8 @@ use tollgate_benches::usage;
 use tollgate_tests::issuer::{self, Issuer};
 use tollgate_tests::proxy::Proxy;
 
-use crate::nodes::{Asked, Nodes};
-use crate::peers::{self, Peer, Place};
+use super::nodes::{Asked, Nodes};
+use super::peers::{self, Peer, Place};
 
 /// Longer than any run, and not longer than a token may live.
 const TOKEN_SECONDS: u64 = 12 * 60 * 60;
@@ -109,7 +109,7 @@ pub(crate) fn questions(issuer: &Issuer) -> anyhow::Result<[Question; 4]> {
 
 /// Starts the upstream: this program, which knows by its arguments that it is one.
 pub(crate) async fn origin(own: &Path) -> anyhow::Result<Proxy> {
-    Proxy::start(own, |_, at| Ok(vec!["--origin".into(), at.to_string()])).await
+    Proxy::start(own, |_, at| Ok(vec!["edge".into(), "--origin".into(), at.to_string()])).await
 }
 
 /// All that runs; dropped, it ends.
@@ -130,7 +130,7 @@ pub(crate) async fn start(tollgate: Option<&Path>, open: usize) -> anyhow::Resul
     let origin = origin(&own).await?;
     let upstream = origin.address();
     let arrange = |_: &TempDir, at: SocketAddr| {
-        Ok(vec!["--bare".to_owned(), at.to_string(), upstream.to_string()])
+        Ok(vec!["edge".into(), "--bare".to_owned(), at.to_string(), upstream.to_string()])
     };
     let bare = Proxy::start(&own, arrange).await?;
     let issuer = Issuer::rsa("bench")?;

@@ -12,7 +12,7 @@ use anyhow::Context;
 use tollgate_listen::budget::Budget;
 use tollgate_listen::tls::Door;
 use tollgate_runtime::connections::Evicts;
-use tollgate_runtime::cores::{Cores, Options, Serve};
+use tollgate_runtime::cores::{BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::listen;
 use tollgate_service::grpc::{Age, Http2Bounds, ServeGrpc};
@@ -41,13 +41,15 @@ where
     // Never started; the cores hold its other end.
     let drain = Drain::new();
     let draining = drain.watch();
-    let make = move |_| ServeGrpc {
-        service: service.clone(),
-        bounds: Http2Bounds::default(),
-        budget: Budget::new(IN_FLIGHT_BYTES_MAX),
-        door: Door::clear(),
-        age: Age::UNBOUNDED,
-        draining: draining.clone(),
+    let make = move |_| {
+        BoxServe::new(ServeGrpc {
+            service: service.clone(),
+            bounds: Http2Bounds::default(),
+            budget: Budget::new(IN_FLIGHT_BYTES_MAX),
+            door: Door::clear(),
+            age: Age::UNBOUNDED,
+            draining: draining.clone(),
+        })
     };
     let cores = Cores::start(options, make).context("starting the cores")?;
     let acceptor = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

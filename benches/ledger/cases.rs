@@ -11,8 +11,8 @@ use tollgate_core::store::Bounds;
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_service::decide::LocalLedger;
 
-use crate::Case;
-use crate::report::Figures;
+use super::Case;
+use super::report::Figures;
 
 /// A quiet moment of a window.
 const NOW: Now = Now {

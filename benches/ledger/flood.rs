@@ -5,8 +5,8 @@ use tollgate_core::key::DomainTag;
 use tollgate_core::limit::Algorithm;
 use tollgate_core::store::Bounds;
 
-use crate::cases::{Charger, measure, name};
-use crate::report::Figures;
+use super::cases::{Charger, measure, name};
+use super::report::Figures;
 
 /// Keys of the quiet domain, one hit each before the flood.
 const QUIET_KEYS: u32 = 1_000;

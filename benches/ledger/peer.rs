@@ -5,8 +5,8 @@ use tollgate_core::key::Key;
 use tollgate_core::limit::Algorithm;
 use tollgate_core::store::Bounds;
 
-use crate::cases::{Charger, measure, name};
-use crate::report::Figures;
+use super::cases::{Charger, measure, name};
+use super::report::Figures;
 
 /// What has to be remembered of a fixed window and its key, without any bound or order of eviction.
 struct Counter {

@@ -163,6 +163,12 @@ impl fmt::Display for Figures {
     }
 }
 
+/// The order in which `sides` servers are measured in a round. It rotates, because going first or
+/// last may be an advantage.
+pub fn rotation(round: u32, sides: usize) -> impl Iterator<Item = usize> {
+    (0..sides).map(move |side| (side + round as usize) % sides)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -38,7 +38,8 @@ impl Caller for Honest {
 /// Makes so many calls a second for so long.
 pub(crate) async fn ask(
     node: &Tollgate,
-    (per_second, time): (u64, Duration),
+    per_second: u64,
+    time: Duration,
 ) -> anyhow::Result<Outcome> {
     let client = node.rls().await?;
     let callers = (0..CALLERS).map(|_| Honest(client.clone()));

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::outcome::Outcome;
 
-use crate::cores::Places;
+use super::cores::Places;
 
 /// How many times as long a caller may wait beside a greedy one.
 const RATIO_MAX: f64 = 3.0;

@@ -14,8 +14,8 @@ use tollgate_benches::reading::check;
 use tollgate_benches::spread::Spread;
 use tollgate_benches::usage;
 
-use crate::cases::Case;
-use crate::servers::Starter;
+use super::cases::Case;
+use super::servers::Starter;
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "core-load";

@@ -21,7 +21,7 @@ use tollgate_service::decide::{Active, Decider};
 use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
 
-use crate::cases::{LIMITS, requests};
+use super::cases::{LIMITS, requests};
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "in-process";

@@ -11,8 +11,8 @@ use tollgate_benches::method::RLS;
 use tollgate_benches::reading::{RUN_TIME_MAX, check};
 use tollgate_benches::usage;
 
-use crate::cases::addresses;
-use crate::servers::Starter;
+use super::cases::addresses;
+use super::servers::Starter;
 
 /// The name that `--case` knows it by.
 pub(crate) const NAME: &str = "memory-1m-keys";

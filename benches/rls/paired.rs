@@ -10,10 +10,10 @@ use tollgate_benches::pair::{self, Load, Report};
 use tollgate_benches::process::ServerProcess;
 use tollgate_benches::reading::Sample;
 
-use crate::Arguments;
-use crate::cases::{Case, NAMES};
-use crate::rounds::{self, touch, verify};
-use crate::servers::{Side, Starter};
+use super::Arguments;
+use super::cases::{Case, NAMES};
+use super::rounds::{self, touch, verify};
+use super::servers::{Side, Starter};
 
 /// For counting: one request after the other.
 const ALONE: Shape = Shape { connections: 1, streams: 1 };

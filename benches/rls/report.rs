@@ -12,10 +12,10 @@ use tollgate_benches::machine::Machine;
 use tollgate_benches::reading::Figures;
 use tollgate_benches::spread::Spread;
 
-use crate::balance::Balance;
-use crate::in_process::InProcess;
-use crate::memory::Memory;
-use crate::rounds::Pair;
+use super::balance::Balance;
+use super::in_process::InProcess;
+use super::memory::Memory;
+use super::rounds::Pair;
 
 /// All of one run.
 #[derive(Debug, Serialize)]

@@ -9,12 +9,12 @@ use tollgate_benches::drive::{Fleet, Length, Order, Shape, Work};
 use tollgate_benches::extent::Extent;
 use tollgate_benches::method::RLS;
 use tollgate_benches::process::ServerProcess;
-use tollgate_benches::reading::{RUN_TIME_MAX, Sample, check};
+use tollgate_benches::reading::{RUN_TIME_MAX, Sample, check, rotation};
 use tollgate_proto::rls::RateLimitResponse;
 
-use crate::cases::Case;
-use crate::report::Row;
-use crate::servers::{Servers, Side, Starter};
+use super::cases::Case;
+use super::report::Row;
+use super::servers::{Servers, Side, Starter};
 
 /// The connections over which every request goes once.
 const TOUCH: Shape = Shape { connections: 8, streams: 16 };
@@ -105,14 +105,13 @@ async fn pair(
             format!("{}: {side:?}, {}x{}", case.name, shape.connections, shape.streams)
         })
     };
-    // Going second may be an advantage or not: neither side has it always.
-    if round.is_multiple_of(2) {
-        let floor = read(Side::Floor).await?;
-        Ok(Pair { floor, tollgate: read(Side::Tollgate).await? })
-    } else {
-        let tollgate = read(Side::Tollgate).await?;
-        Ok(Pair { floor: read(Side::Floor).await?, tollgate })
+    let sides = [Side::Floor, Side::Tollgate];
+    let mut samples = [Sample::default(); 2];
+    for at in rotation(round, sides.len()) {
+        samples[at] = read(sides[at]).await?;
     }
+    let [floor, tollgate] = samples;
+    Ok(Pair { floor, tollgate })
 }
 
 fn expected(case: &Case, side: Side) -> Code {

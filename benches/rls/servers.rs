@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tollgate_benches::process::ServerProcess;
 use tollgate_benches::{floor, node};
 
-use crate::cases::LIMITS;
+use super::cases::LIMITS;
 
 /// Twice the most that any case has, so that nothing is evicted.
 const KEYS_MAX: usize = 2_000_000;

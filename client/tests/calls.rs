@@ -1,16 +1,14 @@
 //! What is sent again and what is not, and where: against nodes that do as a script says.
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "a test ends where its helpers do")]
-
-mod nodes;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use h2::Reason;
-use nodes::{Act, BOUND, Node};
 use tollgate_client::{Builder, Check, Client, Decide as _, Error, Executed, OnUnavailable};
 use tollgate_proto::v1;
 use tonic::Code;
+
+use crate::nodes::{self, Act, BOUND, Node};
 
 fn client(endpoints: &[&str]) -> Builder {
     let builder = Client::builder().timeout(BOUND);

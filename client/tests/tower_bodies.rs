@@ -1,5 +1,4 @@
 //! The layer among others: every response body comes through, and a denial is JSON in each.
-#![expect(clippy::unwrap_used, reason = "a test ends where its helpers do")]
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -8,6 +8,7 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
@@ -60,6 +61,21 @@ pub trait Serve: 'static {
         peer: Peer,
         own: Connection,
     ) -> impl Future<Output = ()> + 'static;
+}
+
+/// A type-erased [`Serve`].
+///
+/// Rust compiles a future in the crate that boxes it, at that crate's optimization level. Crates
+/// with a hot path therefore box their own servers, and the code of the cores exists only once.
+pub struct BoxServe(Box<dyn Fn(Stream, Peer, Connection) -> ConnectionFuture>);
+
+type ConnectionFuture = Pin<Box<dyn Future<Output = ()>>>;
+
+impl BoxServe {
+    /// Erases the type of `serve`.
+    pub fn new(serve: impl Serve) -> Self {
+        Self(Box::new(move |stream, peer, handle| Box::pin(serve.connection(stream, peer, handle))))
+    }
 }
 
 /// The running cores.
@@ -123,11 +139,11 @@ impl Cores {
     ///
     /// # Errors
     /// If a thread or its runtime cannot be made.
-    pub fn start<S: Serve>(
+    pub fn start(
         options: Options,
-        make: impl Fn(usize) -> S + Send + Sync + 'static,
+        make: impl Fn(usize) -> BoxServe + Send + Sync + 'static,
     ) -> io::Result<Self> {
-        Self::shared(options, 1, move |index| vec![make(index)])
+        Self::shared(options, 1, Box::new(move |index| vec![make(index)]))
     }
 
     /// Starts threads that several listeners share, so many. `make` gives on each thread what serves the
@@ -135,10 +151,10 @@ impl Cores {
     ///
     /// # Errors
     /// As of [`Cores::start`].
-    pub fn shared<S: Serve>(
+    pub fn shared(
         options: Options,
         listeners: usize,
-        make: impl Fn(usize) -> Vec<S> + Send + Sync + 'static,
+        make: Box<dyn Fn(usize) -> Vec<BoxServe> + Send + Sync>,
     ) -> io::Result<Self> {
         let make = Arc::new(make);
         let closing = CancellationToken::new();
@@ -307,8 +323,8 @@ impl Acceptor {
 
 /// The life of one core: take connections until the end is near, then wait for them, within the
 /// bound.
-async fn work<S: Serve>(
-    serve: &[S],
+async fn work(
+    serve: &[BoxServe],
     mut receiver: mpsc::Receiver<Handover>,
     closing: CancellationToken,
     drain_max: Duration,
@@ -324,7 +340,7 @@ async fn work<S: Serve>(
         let owner = Owner::of_connection();
         // Whatever it makes for its calls knows whose they are.
         owner.begin();
-        let mut connection = Box::pin(serve.connection(stream, peer, own.clone()));
+        let mut connection = serve.0(stream, peer, own.clone());
         let task = connections.spawn_local(async move {
             let owned = poll_fn(|cx| {
                 owner.begin();

@@ -73,7 +73,7 @@ fn cores_of_which_one_cannot_be_made_do_not_start() {
     let start = |broken: Option<usize>| {
         Cores::start(options, move |index| {
             assert_ne!(Some(index), broken, "planted by this test");
-            Nothing
+            BoxServe::new(Nothing)
         })
     };
     assert!(start(Some(0)).is_err());

@@ -45,8 +45,7 @@ fn bare(addresses: &AddressArgs) -> Ended {
         (listeners.edge.as_mut(), addresses.edge_address, "TOLLGATE_EDGE_ADDRESS"),
     ] {
         let Some(listener) = listener else { continue };
-        let name = (variable, listener.port());
-        match variables::address(flag, name, |name| std::env::var_os(name)) {
+        match variables::address(flag, variable, listener.port(), |name| std::env::var_os(name)) {
             Ok(Some(address)) => *listener = address,
             // Many try things on these ports, and any other one does for a demo.
             Ok(None) if TcpListener::bind(*listener).is_err() => listener.set_port(0),

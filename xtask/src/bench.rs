@@ -10,10 +10,10 @@ use anyhow::Result;
 use crate::process::{self, cargo};
 use crate::setup;
 use crate::test::binary;
+use crate::usage;
 use crate::workspace::Workspace;
-use crate::{EXIT_USAGE, usage};
 
-/// The drivers there are, by the name after `bench`; each is the binary `bench-NAME`.
+/// The subcommands of the program `bench`.
 const DRIVERS: [&str; 9] =
     ["rls", "authz", "ledger", "client", "cluster", "failover", "edge", "neighbours", "start"];
 
@@ -36,27 +36,12 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     if let Some(problem) = unpaired(name, args) {
         return Ok(usage(&problem));
     }
-    let driver = format!("bench-{name}");
-    if !workspace.has_bin(&driver) {
-        eprintln!("xtask: nothing exists yet for `bench {name}`: no binary {driver}. Nothing ran.");
-        return Ok(ExitCode::from(EXIT_USAGE));
+    // Built alone, so that it has the features of an installed binary and not those of the drivers.
+    for package in ["tollgate-server", "tollgate-benches"] {
+        process::run(cargo().args(["build", "--release", "--locked", "--package", package]))?;
     }
-    // Each binary takes minutes to link as a release: only those that run.
-    let mut build = cargo();
-    build.args(["build", "--release", "--locked", "--package", "tollgate-server"]);
-    build.args([
-        "--package",
-        "tollgate-benches",
-        "--bin",
-        "tollgate",
-        "--bin",
-        "floor-rls",
-        "--bin",
-        &driver,
-    ]);
-    process::run(&mut build)?;
-    let mut driver = Command::new(binary(workspace, "release", &driver));
-    driver.args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
+    let mut driver = Command::new(binary(workspace, "release", "bench"));
+    driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
     if name == "edge" {
         driver.env("TOLLGATE_ENVOY", setup::envoy(workspace)?);
         // They are measured where they are; their place is known to the driver.

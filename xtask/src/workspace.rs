@@ -30,8 +30,6 @@ pub(crate) struct Package {
 /// Something that cargo compiles from one root file.
 pub(crate) struct Target {
     pub(crate) name: String,
-    /// `lib`, `bin`, `test`, `bench`, `example`, `custom-build`, `proc-macro`.
-    pub(crate) kinds: Vec<String>,
     /// Absolute path of the root file.
     pub(crate) file: PathBuf,
 }
@@ -73,12 +71,6 @@ impl Workspace {
         let path = path.strip_prefix(&self.root).unwrap_or(path);
         path.to_string_lossy().replace('\\', "/")
     }
-
-    /// Whether some member builds a binary of this name.
-    pub(crate) fn has_bin(&self, name: &str) -> bool {
-        let mut targets = self.packages.iter().flat_map(|package| &package.targets);
-        targets.any(|target| target.name == name && target.kinds.iter().any(|kind| kind == "bin"))
-    }
 }
 
 fn metadata(manifest: Option<&Path>) -> Result<String> {
@@ -103,12 +95,7 @@ fn package(value: &Value) -> Result<Package> {
 }
 
 fn target(value: &Value) -> Result<Target> {
-    let kinds = list_at(value, "kind")?;
-    Ok(Target {
-        name: text_at(value, "name")?.into(),
-        kinds: kinds.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-        file: text_at(value, "src_path")?.into(),
-    })
+    Ok(Target { name: text_at(value, "name")?.into(), file: text_at(value, "src_path")?.into() })
 }
 
 fn dependency(value: &Value) -> Result<Dependency> {
@@ -146,7 +133,7 @@ mod tests {
         let workspace = Workspace::from_metadata(text).unwrap();
         let package = &workspace.packages[0];
         assert_eq!(workspace.relative(&package.manifest), "a/Cargo.toml");
-        assert!(workspace.has_bin("a") && !workspace.has_bin("b"));
+        assert_eq!(package.targets[0].name, "a");
         let [local, external] = &package.dependencies[..] else { panic!("two dependencies") };
         assert_eq!((local.written.as_str(), local.kind.as_str()), ("bee", "dev"));
         assert!(local.is_local && !external.is_local);

@@ -14,7 +14,7 @@ use tollgate_core::names::Names;
 use tollgate_core::route::{Match, PathPattern, Routes};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_runtime::connections::{Connection, Evicts};
-use tollgate_runtime::cores::{Cores, Options, Serve};
+use tollgate_runtime::cores::{BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::{Drain, Draining};
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::{Peer, Stream};
@@ -244,17 +244,19 @@ pub(super) fn start(
     let evicts = Evicts::Idle;
     let options =
         Options { name: "core", count: 1, connections_max: 1_000, evicts, drain_max: WAIT_MAX };
-    let cores = Cores::start(options, move |core| ServeEdge {
-        edge: Rc::new(Edge::new(
-            Everybody(Arc::clone(&table)),
-            [core as u8; 16],
-            Arc::new(SystemClock::start()),
-            Rc::new(watch.clone()),
-        )),
-        client: client.clone(),
-        agreed,
-        settings,
-        draining: draining.clone(),
+    let cores = Cores::start(options, move |core| {
+        BoxServe::new(ServeEdge {
+            edge: Rc::new(Edge::new(
+                Everybody(Arc::clone(&table)),
+                [core as u8; 16],
+                Arc::new(SystemClock::start()),
+                Rc::new(watch.clone()),
+            )),
+            client: client.clone(),
+            agreed,
+            settings,
+            draining: draining.clone(),
+        })
     });
     let (cores, listener) = (cores.unwrap(), listen::tcp("127.0.0.1:0".parse().unwrap()));
     let (listener, draining) = (listener.unwrap(), drain.watch());

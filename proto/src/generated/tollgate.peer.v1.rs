@@ -344,14 +344,14 @@ pub struct HelloResponse {
     pub own: ::prost::alloc::vec::Vec<SeenLog>,
     /// Which listed nodes did not answer it when it last asked.
     #[prost(message, repeated, tag = "15")]
-    pub unheard: ::prost::alloc::vec::Vec<Unheard>,
+    pub unreachable: ::prost::alloc::vec::Vec<Unreachable>,
     /// It is a member, and knows of no leader of some group.
     #[prost(bool, tag = "16")]
     pub is_leaderless: bool,
 }
 /// A node that does not answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Unheard {
+pub struct Unreachable {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// For people.

@@ -126,7 +126,7 @@ pub(crate) async fn hello_one(
 fn read(response: message::HelloResponse) -> Option<Answer> {
     let is_bounded = response.names.len() <= MEMBERS_MAX
         && response.members.len() <= MEMBERS_MAX
-        && response.unheard.len() <= MEMBERS_MAX
+        && response.unreachable.len() <= MEMBERS_MAX
         && response.times.len() <= GROUPS_MAX as usize
         && response.seen.len().max(response.own.len()) <= 1 + GROUPS_MAX as usize
         && response.names.iter().chain([&response.name]).all(|name| name.len() <= NAME_BYTES_MAX);
@@ -149,12 +149,12 @@ fn read(response: message::HelloResponse) -> Option<Answer> {
         seen: response.seen.into_iter().filter_map(seen).collect(),
         own: response.own.into_iter().filter_map(seen).collect(),
         led: response.led.and_then(led),
-        unheard: response.unheard.into_iter().filter_map(unheard).collect(),
+        unheard: response.unreachable.into_iter().filter_map(unheard).collect(),
         is_leaderless: response.is_leaderless,
     })
 }
 
-fn unheard(message::Unheard { name, why }: message::Unheard) -> Option<(String, String)> {
+fn unheard(message::Unreachable { name, why }: message::Unreachable) -> Option<(String, String)> {
     let is_bounded = is_name(&name) && why.chars().count() <= WHY_CHARS_MAX;
     is_bounded.then_some((name, why))
 }

@@ -279,7 +279,7 @@ impl Host for Reached {
         let led = groups().next().and_then(|meta| meta.led());
         let is_leaderless = running.as_ref().is_some_and(|running| running.is_leaderless());
         let unheard = self.0.peers.contacts.lock().unheard.clone();
-        let unheard = unheard.into_iter().map(|(name, why)| message::Unheard { name, why });
+        let unheard = unheard.into_iter().map(|(name, why)| message::Unreachable { name, why });
         let (seen, own_logs) = (seen(request.id), seen(own.id));
         // A removed node has nothing that others could join or go on from.
         let member = running.as_ref().filter(|_| !self.0.is_removed());
@@ -304,7 +304,7 @@ impl Host for Reached {
                 committed: Some(codec::log_id(&committed)),
                 elapsed: saturating_nanos(elapsed),
             }),
-            unheard: unheard.collect(),
+            unreachable: unheard.collect(),
             is_leaderless,
         }
     }

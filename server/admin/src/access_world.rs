@@ -159,8 +159,14 @@ impl World {
         let (name, plan) = ("orders-2", Plan::default());
         if self.registry.rollout(name).is_none() {
             let state = Rollout::started(&plan, 1);
-            let services = ("shop".into(), "shop-next".into());
-            let rollout = Recorded::new(name.into(), (state, plan), services, Wall::default());
+            let rollout = Recorded::new(
+                name.into(),
+                state,
+                plan,
+                "shop".into(),
+                "shop-next".into(),
+                Wall::default(),
+            );
             assert!(self.registry.write_rollout(&rollout).done().unwrap());
         }
         name.to_owned()

@@ -14,10 +14,10 @@ use super::find;
 
 /// The status of a call over the socket, and its audit events.
 fn post(world: &World, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
-    call(world, ("POST", path), body)
+    call(world, "POST", path, body)
 }
 
-fn call(world: &World, (method, path): (&str, &str), body: &str) -> (StatusCode, Vec<Value>) {
+fn call(world: &World, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
     let found = find(method, path).unwrap();
     let (answer, mut lines) =
         logged(|| world.api.answer(&found, "", body.as_bytes(), &Caller::owner(7)).done());
@@ -45,7 +45,7 @@ fn renaming_a_key_logs_both_names() {
     let world = World::new();
     let (_, made) = post(&world, "/v1/keys", r#"{"client": "acme", "name": "old"}"#);
     let path = format!("/v1/keys/{}", made[0]["resource"].as_str().unwrap());
-    let (status, events) = call(&world, ("PATCH", &path), r#"{"name": "new one"}"#);
+    let (status, events) = call(&world, "PATCH", &path, r#"{"name": "new one"}"#);
     assert_eq!((status, events.len()), (StatusCode::OK, 1));
     assert_eq!(events[0]["before"], r#"active client=acme name="old""#);
     assert_eq!(events[0]["after"], r#"active client=acme name="new one""#);

@@ -51,8 +51,8 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
     let edge = route.and_then(|route| route.action.in_words());
     let changes = route.map(Route::changes).unwrap_or_default();
     let table = &active.authorization.table;
-    let service = services::chosen(table, (&asked, &verdict), decider.clock().monotonic());
-    let legs = services::legs(table, (&asked, &verdict), decider.clock().monotonic());
+    let service = services::chosen(table, &asked, &verdict, decider.clock().monotonic());
+    let legs = services::legs(table, &asked, &verdict, decider.clock().monotonic());
     let explained =
         ExplainedRequest { edge, service, legs, changes, ..explained(&asked, &verdict, providers) };
     Ok(limited(explained, counters))

@@ -139,11 +139,11 @@ fn rows(
 ) -> Vec<CounterRow> {
     let (active, now) = (decider.active(), decider.clock().wall());
     let labels = copies.iter().map(|copy| &*copy.text);
-    let numbers = numbers::of_labels(&active, (registry, now), tier, labels);
+    let numbers = numbers::of_labels(&active, registry, now, tier, labels);
     let row = |(copy, numbers): (&Copied, Vec<_>)| {
         let (ledger, now) = (decider.ledger(), copy.now);
         let held = ledger.held(copy.key, now);
-        let row = meets::row(&active, &copy.slot(), (held, numbers.as_slice()), now);
+        let row = meets::row(&active, &copy.slot(), held, numbers.as_slice(), now);
         let most = if held > 0 { HOLDERS_SHOWN } else { 0 };
         let holders = ledger.holders(copy.key, most, now);
         CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row }

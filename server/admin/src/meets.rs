@@ -21,7 +21,8 @@ use super::{limits, numbers};
 pub(super) fn row(
     active: &Active,
     slot: &Slot<'_>,
-    (held, numbers): (u64, &[Quota]),
+    held: u64,
+    numbers: &[Quota],
     now: Now,
 ) -> CounterRow {
     let parsed = Label::parse(slot.text);

@@ -48,14 +48,15 @@ impl<'a> Owner<'a> {
 /// named limit's. `tier` stands in for everybody's.
 pub(super) fn of_labels<'l>(
     active: &Active,
-    (registry, now): (&Registry, Wall),
+    registry: &Registry,
+    now: Wall,
     tier: Option<&str>,
     labels: impl Iterator<Item = &'l str>,
 ) -> Vec<Vec<Quota>> {
     let counted: Vec<_> = labels.map(|label| counted(active, label)).collect();
     let owner = |counted: &Option<(_, _)>| counted.map(|(_, owner)| owner).unwrap_or_default();
     let owners: Vec<_> = counted.iter().map(owner).collect();
-    let keys = newest_keys((registry, now), &owners);
+    let keys = newest_keys(registry, now, &owners);
     let numbers = |(counted, key): (Option<(&Charged, Owner<'_>)>, _)| match counted {
         Some((limit, owner)) => numbers_of(limit, tier.or(owner.tier), key),
         None => Vec::new(),
@@ -73,7 +74,8 @@ pub(super) fn deciding(slot: &Slot<'_>, own: &Quota, numbers: &[Quota]) -> Quota
 
 /// The newest API key that counts of each owner. Reads every key once, however many owners there are.
 pub(super) fn newest_keys(
-    (registry, now): (&Registry, Wall),
+    registry: &Registry,
+    now: Wall,
     owners: &[Owner<'_>],
 ) -> Vec<Option<ApiKey>> {
     let mut by_name: HashMap<&str, Vec<usize>> = HashMap::new();

@@ -42,7 +42,7 @@ fn make_key(world: &World, client: &str, tier: Option<&str>, number: Option<u32>
 }
 
 /// Charges a limit for a client of this tier, as a token tells it.
-fn spend(world: &World, limit: &str, (client, tier): (&str, Option<&str>), hits: u64) {
+fn spend(world: &World, limit: &str, client: &str, tier: Option<&str>, hits: u64) {
     let active = world.decider.active();
     let limit = active.authorization.named.iter().find(|one| *one.name == *limit).unwrap();
     let identity = Identity { tier: tier.map(Box::from), ..Identity::default() };
@@ -76,7 +76,7 @@ fn counters_have_the_numbers_of_keys_and_tiers() {
     make_key(&world, "tiered", Some("large"), None);
     make_key(&world, "own", Some("large"), Some(7));
     for client in ["tiered", "own", "nobody"] {
-        spend(&world, "plan", (client, None), 4);
+        spend(&world, "plan", client, None, 4);
     }
     let label = |client: &str| format!("tollgate limit=plan client={client}");
     let expected = [(label("nobody"), 10, 6), (label("own"), 7, 3), (label("tiered"), 100, 96)];
@@ -88,8 +88,8 @@ fn counters_have_the_numbers_of_keys_and_tiers() {
 #[test]
 fn who_is_denied_by_the_tier_of_a_token_is_found() {
     let world = world();
-    spend(&world, "plan", ("acme", Some("small")), 5);
-    spend(&world, "plan", ("shop", Some("large")), 10);
+    spend(&world, "plan", "acme", Some("small"), 5);
+    spend(&world, "plan", "shop", Some("large"), 10);
     let over = found(&world, Search { over: true, ..Search::default() });
     assert_eq!(over, [("tollgate limit=plan client=acme".to_owned(), 5, 0)]);
     assert_eq!(used(&world, "client=acme")[0], (5, 0));
@@ -99,7 +99,7 @@ fn who_is_denied_by_the_tier_of_a_token_is_found() {
 #[test]
 fn limits_that_count_by_more_are_shown_as_in_the_tier_that_is_asked_for() {
     let world = world();
-    spend(&world, "each", ("acme", None), 4);
+    spend(&world, "each", "acme", None, 4);
     for (query, expected) in [
         ("client=acme", (10, 6)),
         ("client=acme&tier=small", (5, 1)),

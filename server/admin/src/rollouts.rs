@@ -147,14 +147,14 @@ impl Api {
             reason => format!("{done} by {who}: {reason}"),
         };
         let (wanted, now) = (request.wanted()?, self.wall());
-        let (registry, about) = (&self.registry, (name, reason.as_str()));
+        let registry = &self.registry;
         let active = self.decider.snapshot();
         let configured = &active.authorization.rollouts;
-        let planned = wanted.preview(registry, configured, about, now)?;
+        let planned = wanted.preview(registry, configured, name, &reason, now)?;
         if dry_run {
             return Ok(RolloutChanged { rollout: self.rollout_row(&planned.1), dry_run });
         }
-        let made = wanted.make(registry, configured, about, now);
+        let made = wanted.make(registry, configured, name, &reason, now);
         let unknown = || tell(audit::write_unknown, who, planned.0.as_ref(), &planned.1);
         let (before, after) = audit::awaited(made, ChangeError::is_open, unknown).await?;
         if before.as_ref() != Some(&after) {
@@ -185,17 +185,17 @@ impl Api {
             epoch: state.epoch,
             started_at: Some(rfc3339(*started)),
             changed_at: Some(rfc3339(*changed)),
-            ..planned((name, from, to), plan, &stats)
+            ..planned(name, from, to, plan, &stats)
         }
     }
 }
 
 fn idle(rollout: &tollgate_config::Rollout) -> RolloutRow {
     let tollgate_config::Rollout { name, plan, from, to } = rollout;
-    planned((name, from, to), plan, &IntervalStats::default())
+    planned(name, from, to, plan, &IntervalStats::default())
 }
 
-fn planned((name, from, to): (&str, &str, &str), plan: &Plan, stats: &IntervalStats) -> RolloutRow {
+fn planned(name: &str, from: &str, to: &str, plan: &Plan, stats: &IntervalStats) -> RolloutRow {
     RolloutRow {
         name: name.to_owned(),
         from: from.to_owned(),

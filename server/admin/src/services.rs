@@ -38,7 +38,8 @@ pub(super) fn out(table: &Table, now: Monotonic) -> Vec<ServiceView> {
 /// The service that a request would get.
 pub(super) fn chosen(
     table: &Table,
-    (asked, verdict): (&Asked<'_>, &Verdict<'_>),
+    asked: &Asked<'_>,
+    verdict: &Verdict<'_>,
     now: Monotonic,
 ) -> Option<ChosenView> {
     let allowed = verdict.outcome.as_ref().ok()?;
@@ -65,13 +66,14 @@ pub(super) fn chosen(
             (found.service, by, found.rollout.map(|(rollout, _)| rollout.name.to_string()))
         }
     };
-    Some(view(service, (by, rollout), forward, now))
+    Some(view(service, by, rollout, forward, now))
 }
 
 /// The requests that the edge would make of a request, where several services answer it.
 pub(super) fn legs(
     table: &Table,
-    (asked, verdict): (&Asked<'_>, &Verdict<'_>),
+    asked: &Asked<'_>,
+    verdict: &Verdict<'_>,
     now: Monotonic,
 ) -> Vec<LegView> {
     let Ok(allowed) = &verdict.outcome else { return Vec::new() };
@@ -90,7 +92,7 @@ pub(super) fn legs(
     };
     let leg = |(leg, path): (&Leg, String)| LegView {
         name: leg.name.to_string(),
-        service: view(&leg.forward.service, ("only", None), &leg.forward, now),
+        service: view(&leg.forward.service, "only", None, &leg.forward, now),
         method: leg.method.to_string(),
         path,
         required: leg.is_required,
@@ -103,7 +105,8 @@ pub(super) fn legs(
 
 fn view(
     service: &Service,
-    (by, rollout): (&str, Option<String>),
+    by: &str,
+    rollout: Option<String>,
     forward: &Forward,
     now: Monotonic,
 ) -> ChosenView {

@@ -87,7 +87,7 @@ impl Api {
     fn known(&self, fact: Fact, name: &str, tier: Option<&str>) -> (Identity, bool) {
         let now = self.decider.clock().wall();
         let owner = Owner::default().with(fact, name);
-        let key = numbers::newest_keys((&self.registry, now), &[owner]).pop().flatten();
+        let key = numbers::newest_keys(&self.registry, now, &[owner]).pop().flatten();
         numbers::identity(tier, key)
     }
 

@@ -101,9 +101,10 @@ impl<'a> Placeholder<'a> {
     }
 
     fn find(text: &'a str, is_variable: impl Fn(&str) -> bool) -> Option<Self> {
-        let part = BRACES.iter().find_map(|braces| enclosed(text, *braces));
-        let part = part.or_else(|| WHOLE.iter().find_map(|braces| whole(text, *braces)));
-        let part = part.or_else(|| WHOLE.iter().find_map(|braces| between(text, *braces)));
+        let part = BRACES.iter().find_map(|(open, close)| enclosed(text, open, close));
+        let part = part.or_else(|| WHOLE.iter().find_map(|(open, close)| whole(text, open, close)));
+        let part =
+            part.or_else(|| WHOLE.iter().find_map(|(open, close)| between(text, open, close)));
         let part = part.or_else(|| variable(text, is_variable)).or_else(|| reference(text))?;
         Some(Self { shown: shown(part) })
     }
@@ -121,7 +122,7 @@ impl std::fmt::Display for Placeholder<'_> {
 
 /// A part in braces that begins with a name. What is no expression has to be one: other braces stand in random
 /// texts by chance, with a letter or two between them.
-fn enclosed<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<&'a str> {
+fn enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     text.match_indices(open).find_map(|(start, _)| {
         let inner = &text[start + open.len()..];
         let inner = &inner[..inner.find(close)?];
@@ -138,7 +139,7 @@ fn enclosed<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<&'a str> {
 }
 
 /// The text itself, if all of it is enclosed. A hexadecimal number is none of a name: GUIDs have braces, too.
-fn whole<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<&'a str> {
+fn whole<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     let inner = text.strip_prefix(open)?.strip_suffix(close)?;
     let is_name = inner.starts_with(|first: char| first.is_ascii_alphabetic());
     let is_number = inner.contains(|letter: char| letter.is_ascii_digit())
@@ -147,7 +148,7 @@ fn whole<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<&'a str> {
 }
 
 /// A part that encloses the name of a variable for a secret.
-fn between<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<&'a str> {
+fn between<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     text.match_indices(open).find_map(|(start, _)| {
         let behind = &text[start + open.len()..];
         let name = &behind[..behind.find(close)?];

@@ -11,7 +11,8 @@ use std::net::{IpAddr, SocketAddr};
 /// A sentence, if the variable holds no address.
 pub fn address(
     flag: Option<SocketAddr>,
-    (name, port): (&str, u16),
+    name: &str,
+    port: u16,
     look_up: impl FnOnce(&str) -> Option<OsString>,
 ) -> Result<Option<SocketAddr>, String> {
     if flag.is_some() {
@@ -41,12 +42,11 @@ mod tests {
     fn a_flag_goes_before_the_variable_and_an_empty_one_is_unset() {
         let flag = "127.0.0.1:1".parse().ok();
         let set = |value: &'static str| move |_: &str| Some(OsString::from(value));
-        let name = ("A", 80);
-        assert_eq!(address(flag, name, set("nonsense")), Ok(flag));
-        assert_eq!(address(None, name, set("127.0.0.1:1")), Ok(flag));
-        assert_eq!(address(None, name, set("")), Ok(None));
-        assert_eq!(address(None, name, |_| None), Ok(None));
-        let error = address(None, name, set("localhost")).unwrap_err();
+        assert_eq!(address(flag, "A", 80, set("nonsense")), Ok(flag));
+        assert_eq!(address(None, "A", 80, set("127.0.0.1:1")), Ok(flag));
+        assert_eq!(address(None, "A", 80, set("")), Ok(None));
+        assert_eq!(address(None, "A", 80, |_| None), Ok(None));
+        let error = address(None, "A", 80, set("localhost")).unwrap_err();
         assert_eq!(error, "A: expected an IP address and a port, found \"localhost\"");
     }
 
@@ -55,7 +55,7 @@ mod tests {
         for (text, expected) in
             [("[::]", "[::]:80"), ("::1", "[::1]:80"), ("10.0.0.1", "10.0.0.1:80")]
         {
-            let address = address(None, ("A", 80), |_| Some(text.into()));
+            let address = address(None, "A", 80, |_| Some(text.into()));
             assert_eq!(address, Ok(expected.parse().ok()), "{text}");
         }
     }

@@ -57,7 +57,8 @@ impl Joined {
         config: &Config,
         member: Option<&str>,
         recover_from: Option<PathBuf>,
-        (clock, registry): (&Arc<dyn Clock>, &Arc<Registry>),
+        clock: &Arc<dyn Clock>,
+        registry: &Arc<Registry>,
         progress: Progress,
     ) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = &config.cluster else { return Ok(None) };
@@ -71,8 +72,8 @@ impl Joined {
         figures::describe();
         let options = Options { recover_from, ..options(cluster, name, config)? };
         let peers = Peers::new(listener, cluster, clock)?;
-        let shared = (Arc::clone(clock), Arc::clone(registry));
-        let (thread, ledger) = Thread::start(options, peers, shared, progress)?;
+        let (thread, ledger) =
+            Thread::start(options, peers, Arc::clone(clock), Arc::clone(registry), progress)?;
         Ok(Some(Self { thread, ledger }))
     }
 

@@ -43,7 +43,8 @@ impl Thread {
     pub(super) fn start(
         options: Options,
         peers: Peers,
-        (clock, registry): (Arc<dyn Clock>, Arc<Registry>),
+        clock: Arc<dyn Clock>,
+        registry: Arc<Registry>,
         progress: Progress,
     ) -> anyhow::Result<(Self, Arc<ReplicatedLedger>)> {
         let ended = CancellationToken::new();
@@ -51,7 +52,7 @@ impl Thread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let until = ended.clone();
         let live = move || {
-            runtime.block_on(live(options, peers, (clock, registry), (told, progress), until));
+            runtime.block_on(live(options, peers, clock, registry, told, progress, until));
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(live)?;
         match started.recv().unwrap_or_else(|_| Err(NotJoined::Ended.into())) {
@@ -75,8 +76,10 @@ impl Thread {
 async fn live(
     options: Options,
     peers: Peers,
-    (clock, registry): (Arc<dyn Clock>, Arc<Registry>),
-    (told, progress): (mpsc::Sender<Started>, Progress),
+    clock: Arc<dyn Clock>,
+    registry: Arc<Registry>,
+    told: mpsc::Sender<Started>,
+    progress: Progress,
     ended: CancellationToken,
 ) {
     let denials = Arc::new(Denials::new(

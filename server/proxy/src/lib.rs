@@ -20,7 +20,7 @@ use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::drained::in_time;
 use tollgate_listen::tls::Door;
 use tollgate_runtime::connections::Connection;
-use tollgate_runtime::cores::{Acceptor, Cores, Options, Serve};
+use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::stream::{Peer, Stream};
 use tollgate_service::authorize::Authorize;
@@ -69,7 +69,8 @@ impl Running {
         all: &[At],
         manners: &Manners,
         options: Options,
-        (decider, decided_by): (&Arc<Decider>, DecidedBy),
+        decider: &Arc<Decider>,
+        decided_by: DecidedBy,
         draining: &Draining,
     ) -> anyhow::Result<Self> {
         let authorize = Authorize::new(Arc::clone(decider), "edge").patient();
@@ -110,14 +111,16 @@ impl Running {
             let watching =
                 Watching::new(decider.statistics(), lines.as_ref().map(|it| it.of_core()));
             let edge = Rc::new(Edge::new(decide(), secret, clock, Rc::new(watching)));
-            let serve = |address: &Address| ServeEdge {
-                edge: Rc::clone(&edge),
-                address: Rc::new(address.clone()),
-                settings,
+            let serve = |address: &Address| {
+                BoxServe::new(ServeEdge {
+                    edge: Rc::clone(&edge),
+                    address: Rc::new(address.clone()),
+                    settings,
+                })
             };
             addresses.iter().map(serve).collect()
         };
-        Ok(Self { cores: Cores::shared(options, count, serve)?, log })
+        Ok(Self { cores: Cores::shared(options, count, Box::new(serve))?, log })
     }
 
     /// What gives it connections, for each of its addresses.

@@ -71,7 +71,8 @@ impl Alone {
     /// # Errors
     /// The folder cannot be used.
     pub fn start(
-        (folder, level_max): (Option<PathBuf>, Option<u32>),
+        folder: Option<PathBuf>,
+        level_max: Option<u32>,
         registry: &Arc<Registry>,
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
@@ -81,7 +82,7 @@ impl Alone {
         let (registry, clock, until) = (Arc::clone(registry), Arc::clone(clock), ended.clone());
         let live = move || {
             runtime.block_on(async {
-                let cluster = match start((folder, level_max), &registry, clock).await {
+                let cluster = match start(folder, level_max, &registry, clock).await {
                     Ok(cluster) => cluster,
                     Err(error) => return drop(told.send(Err(error))),
                 };
@@ -107,7 +108,8 @@ impl Alone {
 }
 
 async fn start(
-    (folder, level_max): (Option<PathBuf>, Option<u32>),
+    folder: Option<PathBuf>,
+    level_max: Option<u32>,
     registry: &Arc<Registry>,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Cluster> {

@@ -3,22 +3,21 @@
 //! Told of each entry as it is applied, before its author hears of it: whoever was told that a key is taken
 //! back finds it so on this node. Records are shared with the group's state, not copied.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
-use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
-use parking_lot::RwLock;
+use dashmap::{DashMap, Entry};
 use tollgate_core::key::Key;
 use tollgate_raft::machine::Watcher;
 use tollgate_raft::meta::{Record, Records, Write};
 
 use super::place::Kind;
 
-/// Parts with a lock of their own: readers of a few keys meet seldom, and a writer holds up few.
-const PARTS: usize = 64;
+/// Enough shards that a writer, or a shard that grows, blocks few readers.
+const SHARDS: usize = 64;
 
 /// Records by their keys. Clones are the same.
 #[derive(Clone, Default)]
@@ -27,10 +26,32 @@ pub(super) struct Index(Arc<ArcSwap<Table>>);
 /// What there is, and how many of each kind. Replaced as a whole where a leader's state takes the place of
 /// this node's.
 struct Table {
-    parts: Box<[RwLock<HashTable<Record>>]>,
-    hasher: RandomState,
+    records: DashMap<ByKey, ()>,
     counts: [AtomicUsize; Kind::ALL.len()],
 }
+
+/// A record that hashes and compares as its key, so the map holds no second copy of the key.
+struct ByKey(Record);
+
+impl Borrow<[u8]> for ByKey {
+    fn borrow(&self) -> &[u8] {
+        self.0.key()
+    }
+}
+
+impl Hash for ByKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.key().hash(state);
+    }
+}
+
+impl PartialEq for ByKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.key() == other.0.key()
+    }
+}
+
+impl Eq for ByKey {}
 
 impl Index {
     /// The record of this key.
@@ -58,33 +79,24 @@ impl Default for Table {
 impl Table {
     /// An empty one with room for so many records: to grow would be to read all of them again.
     fn for_some(records: usize) -> Self {
-        // Parts are not all as full.
-        let of_part = (records / PARTS).saturating_mul(21) / 20;
-        let parts = (0..PARTS).map(|_| RwLock::new(HashTable::with_capacity(of_part))).collect();
-        Self { parts, hasher: RandomState::new(), counts: Default::default() }
-    }
-
-    fn part(&self, key: &[u8]) -> (u64, &RwLock<HashTable<Record>>) {
-        let hash = self.hasher.hash_one(key);
-        // The table takes its tag from the highest bits, and its place from the lowest.
-        let part = (hash >> 32) as usize % PARTS;
-        (hash, &self.parts[part])
+        // Shards fill unevenly.
+        let records =
+            DashMap::with_capacity_and_shard_amount(records.saturating_mul(21) / 20, SHARDS);
+        Self { records, counts: Default::default() }
     }
 
     fn find(&self, key: &[u8]) -> Option<Record> {
-        let (hash, part) = self.part(key);
-        part.read().find(hash, |record| record.key() == key).cloned()
+        self.records.get(key).map(|entry| entry.key().0.clone())
     }
 
     /// Nobody ever finds nothing in the place of a record that is replaced.
     fn put(&self, record: Record) {
-        let (hash, part) = self.part(record.key());
         let kind = Kind::of(record.key());
-        let hash_of = |record: &Record| self.hasher.hash_one(record.key());
-        match part.write().entry(hash, |known| known.key() == record.key(), hash_of) {
-            Entry::Occupied(mut known) => *known.get_mut() = record,
-            Entry::Vacant(place) => {
-                place.insert(record);
+        match self.records.entry(ByKey(record)) {
+            // Replaces the stored key, which is the record, under the shard's lock.
+            Entry::Occupied(entry) => drop(entry.replace_entry(())),
+            Entry::Vacant(entry) => {
+                entry.insert(());
                 kind.into_iter().for_each(|kind| {
                     self.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
                 });
@@ -93,9 +105,7 @@ impl Table {
     }
 
     fn remove(&self, key: &[u8]) {
-        let (hash, part) = self.part(key);
-        if let Ok(known) = part.write().find_entry(hash, |record| record.key() == key) {
-            known.remove();
+        if self.records.remove(key).is_some() {
             Kind::of(key).into_iter().for_each(|kind| {
                 self.counts[kind as usize].fetch_sub(1, Ordering::Relaxed);
             });

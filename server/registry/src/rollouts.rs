@@ -57,8 +57,10 @@ impl Recorded {
     /// One that nobody has written down.
     pub fn new(
         name: Arc<str>,
-        (state, plan): (Rollout, Plan),
-        (from, to): (Arc<str>, Arc<str>),
+        state: Rollout,
+        plan: Plan,
+        from: Arc<str>,
+        to: Arc<str>,
         now: Wall,
     ) -> Self {
         let reason = "started".to_owned();
@@ -328,8 +330,14 @@ mod tests {
         stats.canary.errors = 7;
         (0..300).for_each(|millis| stats.canary.latency.record(Duration::from_millis(millis)));
         let state = Rollout { past: vec![stats; 3], ..Rollout::started(&plan, 77) };
-        let services = ("shop".into(), "shop-next".into());
-        Recorded::new("orders-2".into(), (state, plan), services, Wall::from_nanos(5_000_000_000))
+        Recorded::new(
+            "orders-2".into(),
+            state,
+            plan,
+            "shop".into(),
+            "shop-next".into(),
+            Wall::from_nanos(5_000_000_000),
+        )
     }
 
     #[tokio::test]

@@ -316,7 +316,7 @@ struct Started {
 fn start(folder: Option<&Path>) -> Started {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
     let registry = Arc::new(Registry::new(Arc::clone(&clock), folder.is_some()));
-    let alone = Alone::start((folder.map(Path::to_owned), None), &registry, &clock).unwrap();
+    let alone = Alone::start(folder.map(Path::to_owned), None, &registry, &clock).unwrap();
     Started { registry, alone }
 }
 
@@ -325,7 +325,7 @@ fn a_node_alone_writes_what_an_older_version_reads_if_it_is_told_to() {
     let begin = |folder: &Path, level_max| {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
         let registry = Arc::new(Registry::new(Arc::clone(&clock), true));
-        Alone::start((Some(folder.to_owned()), level_max), &registry, &clock).map(Alone::end)
+        Alone::start(Some(folder.to_owned()), level_max, &registry, &clock).map(Alone::end)
     };
     let (held, free) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     begin(held.path(), Some(3)).unwrap();

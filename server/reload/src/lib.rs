@@ -79,7 +79,8 @@ impl Reload {
     pub fn prepare(
         origin: Origin,
         config: &Config,
-        (decider, access): (&Arc<Decider>, &Arc<Access>),
+        decider: &Arc<Decider>,
+        access: &Arc<Access>,
         sources: Arc<Sources>,
         clock: Arc<dyn Clock>,
     ) -> std::io::Result<Self> {

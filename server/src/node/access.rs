@@ -13,7 +13,8 @@ use tollgate_service::decide::Decider;
 pub(super) fn open_access(
     config: &Config,
     decider: &Arc<Decider>,
-    (joined, registry): (Option<&Joined>, &Arc<Registry>),
+    joined: Option<&Joined>,
+    registry: &Arc<Registry>,
     runtime: &tokio::runtime::Runtime,
 ) -> anyhow::Result<Arc<Access>> {
     let at = &config.listeners;

@@ -44,7 +44,8 @@ impl Ending {
         signals: &mut Signals,
         health: &Health,
         notice: Duration,
-        (open, handover): (&Open, Option<HandOver>),
+        open: &Open,
+        handover: Option<HandOver>,
     ) -> anyhow::Result<()> {
         let given = async {
             match handover {

@@ -19,7 +19,7 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::Access;
 use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::Evicts;
-use tollgate_runtime::cores::{Acceptor, Cores, Options, Serve};
+use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Draining;
 use tollgate_service::authorize::{Authorize, OverHttp};
 use tollgate_service::decide::Decider;
@@ -121,13 +121,25 @@ impl Listeners {
         let edges = edges(config, &addresses.edge, |name, tls| door(name, tls, Protocol::Either))?;
         let edge = (!edges.is_empty()).then(|| {
             let most = options("edge", workers(config), shares.edge);
-            let by = (&decider, decided_by);
-            tollgate_proxy::Running::start(&edges, &at.edge_manners, most, by, &callers)
+            tollgate_proxy::Running::start(
+                &edges,
+                &at.edge_manners,
+                most,
+                &decider,
+                decided_by,
+                &callers,
+            )
         });
         let edge = edge.transpose()?;
         let native = native(config, &decider, &access);
-        let held = (Arc::clone(&parts.registry), Arc::clone(&parts.attached));
-        let edges = edges_apart(config, held, (&decider, &access), callers.clone());
+        let edges = edges_apart(
+            config,
+            Arc::clone(&parts.registry),
+            Arc::clone(&parts.attached),
+            &decider,
+            &access,
+            callers.clone(),
+        );
         let answering = Answering { health, native: native.clone(), edges, budget };
         let decide = decide(config, &decider, answering, door_of_decide, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
@@ -157,12 +169,15 @@ impl Listeners {
         let socket = socket.map(|socket| Served::start(socket, admin.clone(), leaving));
         let most = options("core", workers(config), shares.decide);
         let decide = addresses.decide.is_some().then(|| Cores::start(most, decide));
-        let http = addresses.http.is_some().then(|| start(options("http", 1, shares.http), http));
+        let http = addresses
+            .http
+            .is_some()
+            .then(|| Cores::start(options("http", 1, shares.http), move |_| http.clone().boxed()));
         let callers = Callers { decide: decide.transpose()?, http: http.transpose()?, edge };
-        let operators =
-            Operators { admin: start(of_operators(shares), admin)?, socket: socket.transpose()? };
+        let admin = Cores::start(of_operators(shares), move |_| admin.clone().boxed())?;
+        let operators = Operators { admin, socket: socket.transpose()? };
         let page = page.map(|(_, acceptor)| acceptor);
-        let open = Open::of(&callers, &operators, page, (api, native, Allowed::of(config)));
+        let open = Open::of(&callers, &operators, page, api, native, Allowed::of(config));
         Ok(Self { callers, operators, open, renewals })
     }
 }
@@ -280,8 +295,10 @@ struct Answering {
 /// What edges apart are told by.
 fn edges_apart(
     config: &Config,
-    (registry, attached): (Arc<Registry>, Arc<Attached>),
-    (decider, access): (&Arc<Decider>, &Arc<Access>),
+    registry: Arc<Registry>,
+    attached: Arc<Attached>,
+    decider: &Arc<Decider>,
+    access: &Arc<Access>,
     draining: Draining,
 ) -> edges::Service {
     edges::Service::new(edges::Parts {
@@ -302,7 +319,7 @@ fn decide(
     Answering { health, native, edges, budget }: Answering,
     door: Door,
     draining: Draining,
-) -> impl Fn(usize) -> ServeGrpc<Router> + Send + Sync + 'static {
+) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
     let (rate_limit, health) = (rate_limit(config, decider, "rls"), health.service());
     let authorization = ExtAuthz::new(Authorize::new(Arc::clone(decider), "ext_authz"));
@@ -316,13 +333,8 @@ fn decide(
         };
         let (draining, door) = (draining.clone(), door.clone());
         let service = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
-        ServeGrpc { service, bounds: Http2Bounds::default(), budget, door, age, draining }
+        ServeGrpc { service, bounds: Http2Bounds::default(), budget, door, age, draining }.boxed()
     }
-}
-
-/// Starts cores that serve with clones of `serve`.
-fn start<S: Serve + Clone + Send + Sync>(options: Options, serve: S) -> std::io::Result<Cores> {
-    Cores::start(options, move |_| serve.clone())
 }
 
 const fn options(name: &'static str, count: usize, connections_max: usize) -> Options {

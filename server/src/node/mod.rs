@@ -81,7 +81,7 @@ pub(crate) fn run(loaded: Loaded, greeting: Greeting) -> anyhow::Result<()> {
 fn start(loaded: Loaded, greeting: Greeting, early_end: EarlyEnd) -> anyhow::Result<()> {
     let Loaded { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let config = own(&file, member.as_deref(), role);
-    startup_warnings::log(&config, (&origin, role), &greeting);
+    startup_warnings::log(&config, &origin, role, &greeting);
     let metrics = metrics::install();
     let clock = Arc::new(SystemClock::start());
     let budget = Budget::new(config.bounds.in_flight_bytes_max);
@@ -92,7 +92,6 @@ fn start(loaded: Loaded, greeting: Greeting, early_end: EarlyEnd) -> anyhow::Res
     let admin = sockets::bind_admin(&config, taken.as_mut())?;
     let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
     let registry = Arc::new(Registry::new(Arc::clone(&any_clock), keeps_records(&config)));
-    let shared = (&any_clock, &registry);
     let admin_socket = if role == Role::Node { sockets::bind_admin_socket() } else { None };
     let early = Early {
         admin: &admin,
@@ -100,27 +99,36 @@ fn start(loaded: Loaded, greeting: Greeting, early_end: EarlyEnd) -> anyhow::Res
         source: origin.to_string(),
         metrics: metrics.clone(),
     };
-    let joined = join(&config, (member.as_deref(), recover_from), early.clone(), budget, shared)?;
+    let joined = join(
+        &config,
+        member.as_deref(),
+        recover_from,
+        early.clone(),
+        budget,
+        &any_clock,
+        &registry,
+    )?;
     let alone = joined.is_none() && origin.may_authorize() && role == Role::Node;
-    let alone = alone.then(|| keep_alone(&config, early, budget, shared)).transpose()?;
+    let alone =
+        alone.then(|| keep_alone(&config, early, budget, &any_clock, &registry)).transpose()?;
     let secret = joined.as_ref().map_or_else(fresh_secret, |joined| Ok(joined.key_secret()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = Sources::new(Arc::clone(&registry), runtime.handle().clone());
     let sources = if role == Role::Node { sources } else { sources.fetching_nothing() };
     let sources = Arc::new(sources);
     let domains = origin.is_loaded().then_some(domains);
-    let active = first_active(domains, &config, (&sources, &secret));
+    let active = first_active(domains, &config, &sources, &secret);
     let decider = Arc::new(decider(&config, active, secret, joined.as_ref(), &clock));
-    let access = open_access(&config, &decider, (joined.as_ref(), &registry), &runtime)?;
+    let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
     let shares = shares(&config, role);
     let sockets = match role {
-        Role::Node => Sockets::of_node(&config, (admin, admin_socket))?,
+        Role::Node => Sockets::of_node(&config, admin, admin_socket)?,
         Role::Edge { .. } => runtime.block_on(Sockets::of_edge(&config, admin, taken.as_mut()))?,
     };
     let page = telemetry::bind(&config)?;
     let reload = {
         let _entered = runtime.enter();
-        Reload::prepare(origin, &file, (&decider, &access), Arc::clone(&sources), clock)?
+        Reload::prepare(origin, &file, &decider, &access, Arc::clone(&sources), clock)?
     };
     let start = Start {
         greeting,
@@ -150,7 +158,8 @@ fn start(loaded: Loaded, greeting: Greeting, early_end: EarlyEnd) -> anyhow::Res
 fn first_active(
     domains: Option<Domains>,
     config: &Config,
-    (sources, secret): (&Arc<Sources>, &KeySecret),
+    sources: &Arc<Sources>,
+    secret: &KeySecret,
 ) -> Active {
     let Some(domains) = domains else { return Active::unloaded(config.answers.clone(), secret) };
     let authorization = authorization(&config.authorization, sources);
@@ -261,8 +270,15 @@ async fn live(
     let Sockets { decide, http, admin, edge, admin_socket, addresses, handover } = sockets;
     let budget = start.budget;
     let attached = Arc::<Attached>::default();
-    let shown = (Arc::clone(&decider), metrics.clone(), reload.status());
-    let telemetry = telemetry(config, (start.page, budget), shown, ending.operators.watch())?;
+    let telemetry = telemetry(
+        config,
+        start.page,
+        budget,
+        Arc::clone(&decider),
+        metrics.clone(),
+        reload.status(),
+        ending.operators.watch(),
+    )?;
     let parts = Parts {
         decider: Arc::clone(&decider),
         health: health.clone(),
@@ -288,12 +304,19 @@ async fn live(
     let demo = welcome(start.greeting, &addresses, &start.registry, &decider).await?;
     // The sockets listen already: whoever connects now waits for a moment.
     start.taken.map(Taken::ready).transpose().context("taking over")?;
-    let accepting = open.accept((decide, http, edge), ending.callers.watch());
-    let records = (start.cluster.as_deref(), &*start.registry);
-    let ticking = Ticking::new(&decider, records, &open, &health, (&state, start.role));
+    let accepting = open.accept(decide, http, edge, ending.callers.watch());
+    let ticking = Ticking::new(
+        &decider,
+        start.cluster.as_deref(),
+        &*start.registry,
+        &open,
+        &health,
+        &state,
+        start.role,
+    );
     let ended = async {
         let notice = config.node.drain_notice;
-        tokio::try_join!(accepting, ending.lead(&mut signals, &health, notice, (&open, handover)))?;
+        tokio::try_join!(accepting, ending.lead(&mut signals, &health, notice, &open, handover))?;
         ending::join(&mut signals, || callers.join()).await
     };
     tokio::select! {
@@ -317,8 +340,11 @@ async fn live(
 
 fn telemetry(
     config: &Config,
-    (page, budget): (Option<TcpListener>, Budget),
-    (decider, metrics, status): (Arc<Decider>, PrometheusHandle, ConfigStatus),
+    page: Option<TcpListener>,
+    budget: Budget,
+    decider: Arc<Decider>,
+    metrics: PrometheusHandle,
+    status: ConfigStatus,
     draining: Draining,
 ) -> std::io::Result<Telemetry> {
     let parts = telemetry::Parts { decider, metrics, status, budget, draining };

@@ -65,7 +65,9 @@ impl Open {
         callers: &Callers,
         operators: &Operators,
         page: Option<Arc<Acceptor>>,
-        (api, native, allowed): (Arc<Api>, Native, Allowed),
+        api: Arc<Api>,
+        native: Native,
+        allowed: Allowed,
     ) -> Self {
         Self {
             allowed,
@@ -89,7 +91,9 @@ impl Open {
     /// Accepts connections of callers until the drain, on each listener that there is.
     pub(super) async fn accept(
         &self,
-        (decide, http, edge): (Option<Listener>, Option<Listener>, Vec<Listener>),
+        decide: Option<Listener>,
+        http: Option<Listener>,
+        edge: Vec<Listener>,
         draining: Draining,
     ) -> anyhow::Result<()> {
         let acceptors = self.decide.iter().chain(&self.http).chain(&self.edge);

@@ -24,7 +24,7 @@ use tollgate_listen::budget::Budget;
 use tollgate_listen::tls::{Door, Protocol};
 use tollgate_registry::{Alone, Registry};
 use tollgate_runtime::connections::Evicts;
-use tollgate_runtime::cores::{Cores, Options};
+use tollgate_runtime::cores::{BoxServe, Cores, Options};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Listener;
 use tollgate_service::http::{Answer, Body, Handle, Http1Bounds, ServeHttp, answer};
@@ -89,7 +89,7 @@ impl Porch {
         let start = |door| {
             let (handler, bounds) = (handler.clone(), Http1Bounds::default());
             let serve = ServeHttp { handler, bounds, budget, door, draining: closing.watch() };
-            Cores::start(OPTIONS, move |_| serve.clone())
+            Cores::start(OPTIONS, move |_| BoxServe::new(serve.clone()))
         };
         let cores = [start(door)?, start(Door::clear())?];
         let [tcp, unix] = cores.each_ref().map(Cores::acceptor);
@@ -125,17 +125,19 @@ impl Porch {
 /// Becomes a member of the node's cluster, if it has one; probes and operators are answered meanwhile.
 pub(super) fn join(
     config: &Config,
-    (member, recover_from): (Option<&str>, Option<PathBuf>),
+    member: Option<&str>,
+    recover_from: Option<PathBuf>,
     early: Early<'_>,
     budget: Budget,
-    (clock, registry): (&Arc<dyn Clock>, &Arc<Registry>),
+    clock: &Arc<dyn Clock>,
+    registry: &Arc<Registry>,
 ) -> anyhow::Result<Option<Joined>> {
     if config.cluster.is_none() {
         return Ok(None);
     }
     let progress = Progress::default();
     let porch = Porch::open(early, config, budget, clock, &progress)?;
-    let joined = Joined::join(config, member, recover_from, (clock, registry), progress);
+    let joined = Joined::join(config, member, recover_from, clock, registry, progress);
     porch.close();
     joined
 }
@@ -145,13 +147,14 @@ pub(super) fn keep_alone(
     config: &Config,
     early: Early<'_>,
     budget: Budget,
-    (clock, registry): (&Arc<dyn Clock>, &Arc<Registry>),
+    clock: &Arc<dyn Clock>,
+    registry: &Arc<Registry>,
 ) -> anyhow::Result<Alone> {
     let folder = config.node.data.clone();
     let has_some = folder.as_ref().is_some_and(|folder| folder.exists());
     let porch = || Porch::open(early, config, budget, clock, &Progress::default());
     let porch = has_some.then(porch).transpose()?;
-    let alone = Alone::start((folder, config.feature_level_max), registry, clock);
+    let alone = Alone::start(folder, config.feature_level_max, registry, clock);
     let alone = alone.context("node.data_dir");
     porch.into_iter().for_each(Porch::close);
     alone

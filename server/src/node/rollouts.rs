@@ -42,7 +42,7 @@ impl InRollouts {
                 Judge::new(registry, decider, attached, &name).run().await;
             }
             Self::Edge(secret, token) => {
-                Attach::new(decider, tollgate_proxy::host_name(), (secret, token)).run().await;
+                Attach::new(decider, tollgate_proxy::host_name(), secret, token).run().await;
             }
         }
     }

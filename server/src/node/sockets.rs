@@ -50,7 +50,8 @@ impl Sockets {
     /// do; the error names the one that cannot be.
     pub(super) fn of_node(
         config: &Config,
-        (admin, admin_socket): (TcpListener, Option<AdminSocket>),
+        admin: TcpListener,
+        admin_socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
         let listeners = &config.listeners;
         let decide = match (&listeners.decide_socket, listeners.decide) {

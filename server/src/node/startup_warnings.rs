@@ -7,7 +7,7 @@ use super::Greeting;
 
 /// Logs what this process leaves open. Whoever tries the demo is warned of the operators' listener
 /// alone.
-pub(super) fn log(config: &Config, (origin, role): (&Origin, Role), greeting: &Greeting) {
+pub(super) fn log(config: &Config, origin: &Origin, role: Role, greeting: &Greeting) {
     let at = &config.listeners;
     if let Some(warning) = at.warning() {
         tracing::warn!(event = "admin_without_tls", "{warning}");

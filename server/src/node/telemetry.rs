@@ -14,7 +14,7 @@ use tollgate_listen::budget::Budget;
 use tollgate_listen::tls::Door;
 use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::Evicts;
-use tollgate_runtime::cores::{Acceptor, Cores, Options};
+use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options};
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
@@ -86,7 +86,7 @@ impl Telemetry {
                 let evicts = Evicts::Any;
                 let options =
                     Options { name: LISTENER, count: 1, connections_max, evicts, drain_max };
-                let cores = Cores::start(options, move |_| serve.clone())?;
+                let cores = Cores::start(options, move |_| BoxServe::new(serve.clone()))?;
                 let address = listener.local_addr()?;
                 tracing::info!(event = "listening", listener = LISTENER, %address);
                 Some(Page { listener, address, cores })

@@ -30,10 +30,12 @@ pub(super) struct Ticking<'a> {
 impl<'a> Ticking<'a> {
     pub(super) const fn new(
         decider: &'a Decider,
-        (cluster, registry): (Option<&'a ReplicatedLedger>, &'a Registry),
+        cluster: Option<&'a ReplicatedLedger>,
+        registry: &'a Registry,
         open: &'a Open,
         health: &'a Health,
-        (state, role): (&'a State, Role),
+        state: &'a State,
+        role: Role,
     ) -> Self {
         Self { decider, cluster, registry, open, health, state, role }
     }

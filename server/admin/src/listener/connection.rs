@@ -17,7 +17,7 @@ use tollgate_listen::source;
 use tollgate_listen::tls::Door;
 use tollgate_registry::access::Shown;
 use tollgate_runtime::connections::Connection;
-use tollgate_runtime::cores::Serve;
+use tollgate_runtime::cores::{BoxServe, Serve};
 use tollgate_runtime::drain::Draining;
 use tollgate_runtime::patience::Patient;
 use tollgate_runtime::stream::{Peer, Stream};
@@ -149,4 +149,12 @@ fn builder(http1: Http1Bounds, http2: Http2Bounds, budget: Budget) -> auto::Buil
         .keep_alive_interval(http2.ping_after)
         .keep_alive_timeout(http2.ping_timeout);
     builder
+}
+
+impl ServeAdmin {
+    /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
+    #[inline(never)]
+    pub fn boxed(self) -> BoxServe {
+        BoxServe::new(self)
+    }
 }

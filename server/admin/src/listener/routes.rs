@@ -58,7 +58,7 @@ impl Admin {
             };
             let (who, verb) = (caller.who.clone(), crate::find_rpc(request.uri().path()));
             let answer = grpc::call(&self.api, request, caller, standing).await;
-            return self.log_denied(answer, (&who, verb), standing);
+            return self.log_denied(answer, &who, verb, standing);
         }
         let answer = if request.headers().len() > room.bounds.headers_max {
             let message = format!("more than {} header fields", room.bounds.headers_max);
@@ -78,7 +78,7 @@ impl Admin {
                     let (method, path) = (request.method().as_str(), request.uri().path());
                     let verb = crate::find(method, path).ok().map(|found| found.verb);
                     let answer = self.operate(request, &caller, standing, room).await;
-                    self.log_denied(answer, (&caller.who, verb), standing)
+                    self.log_denied(answer, &caller.who, verb, standing)
                 }
                 Err(refused) => refuse(&refused),
             };
@@ -107,7 +107,8 @@ impl Admin {
     fn log_denied<B>(
         &self,
         answer: Response<B>,
-        (who, verb): (&Who, Option<&Verb>),
+        who: &Who,
+        verb: Option<&Verb>,
         standing: &Standing,
     ) -> Response<B> {
         let of_grpc = answer.headers().get("grpc-status").map(HeaderValue::as_bytes);

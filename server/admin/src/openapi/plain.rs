@@ -25,10 +25,19 @@ pub(super) const PLAIN: [Row; 7] = [
 
 /// Its operations.
 pub(super) fn all() -> Vec<Operation> {
-    PLAIN.into_iter().map(one).collect()
+    PLAIN
+        .into_iter()
+        .map(|(path, id, tags, summary, unwell)| one(path, id, tags, summary, unwell))
+        .collect()
 }
 
-fn one((path, id, tags, summary, unwell): Row) -> Operation {
+fn one(
+    path: &str,
+    id: &'static str,
+    tags: &'static [&'static str],
+    summary: &str,
+    unwell: Option<u16>,
+) -> Operation {
     let (kind, schema) = match path {
         PATH => ("text/yaml", "object"),
         _ => ("text/plain", "string"),

@@ -118,7 +118,8 @@ fn decode_rest<T: DeserializeOwned>(
 /// The first thing that is wrong.
 pub(crate) fn decode_node<T: DeserializeOwned>(
     document: &Document,
-    (place, node): (Place, &Node),
+    place: Place,
+    node: &Node,
     trail: &Trail<'_>,
 ) -> Result<T, Issue> {
     let left_out = LeftOut::default();

@@ -61,8 +61,10 @@ fn addresses<F: Fn(&str) -> Option<String>>(values: &mut Values<F>, config: &mut
     let decide = at.decide.filter(|_| at.decide_socket.is_none());
     let all = [("GRPC_PORT", decide), ("PORT", at.http), ("DEBUG_PORT", Some(at.admin))];
     let served: Vec<_> = all.into_iter().filter_map(|(name, it)| Some((name, it?))).collect();
-    for (index, later) in served.iter().enumerate() {
-        served[..index].iter().for_each(|earlier| refuse_overlap(values, *later, *earlier));
+    for (index, &(name, address)) in served.iter().enumerate() {
+        for &(other, taken) in &served[..index] {
+            refuse_overlap(values, name, address, other, taken);
+        }
     }
 }
 
@@ -78,8 +80,10 @@ fn allow_from<F: Fn(&str) -> Option<String>>(values: &mut Values<F>) -> Vec<IpNe
 
 fn refuse_overlap<F: Fn(&str) -> Option<String>>(
     values: &mut Values<F>,
-    (name, address): (&str, SocketAddr),
-    (other, taken): (&str, SocketAddr),
+    name: &str,
+    address: SocketAddr,
+    other: &str,
+    taken: SocketAddr,
 ) {
     if overlap(address, taken) {
         let message = format!("{address} is taken by {other}, which has {taken}");

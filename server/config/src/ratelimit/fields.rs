@@ -70,10 +70,10 @@ impl File<'_> {
         trail: &Trail<'_>,
         name: &str,
     ) -> Result<Option<T>, Told> {
-        let Some(given) = node.given(name) else {
+        let Some((place, value)) = node.given(name) else {
             return Ok(None);
         };
-        decode_node(self.document, given, &trail.key(name)).map(Some).map_err(|issue| {
+        decode_node(self.document, place, value, &trail.key(name)).map(Some).map_err(|issue| {
             self.findings.issues.push_unless_placed(issue);
             Told
         })

@@ -57,7 +57,7 @@ pub(super) fn add(
     file.domain(&domain, is_known && !options.merge_domains);
     let mut draft = domains.take(&domain).filter(|_| options.merge_domains).unwrap_or_default();
     file.options(root, &mut draft);
-    file.descriptors(&mut draft.rules, &domain, None, (root, &Trail::Root));
+    file.descriptors(&mut draft.rules, &domain, None, root, &Trail::Root);
     domains.put(&domain, draft);
 }
 
@@ -110,7 +110,8 @@ impl File<'_> {
         rules: &mut Rules,
         path: &str,
         way: Option<&Way<'_>>,
-        (parent, trail): (&Node, &Trail<'_>),
+        parent: &Node,
+        trail: &Trail<'_>,
     ) {
         let Some((place, list)) = parent.entry("descriptors") else {
             return;
@@ -122,7 +123,7 @@ impl File<'_> {
         for (index, element) in elements.iter().enumerate() {
             // An element that is no mapping was told with the keys.
             if matches!(element.kind, Kind::Mapping(_)) {
-                self.descriptor(rules, path, way, (element, &trail.index(index)));
+                self.descriptor(rules, path, way, element, &trail.index(index));
             }
         }
     }
@@ -132,7 +133,8 @@ impl File<'_> {
         rules: &mut Rules,
         parent: &str,
         above: Option<&Way<'_>>,
-        (node, trail): (&Node, &Trail<'_>),
+        node: &Node,
+        trail: &Trail<'_>,
     ) {
         self.note_misplaced(node, trail, DESCRIPTOR_KEYS);
         let key = self.text(node, trail, "key");
@@ -169,10 +171,10 @@ impl File<'_> {
         if self.findings.contradictions.is_some()
             && let Some(known) = rules.node_mut(&text)
         {
-            self.merge(known, rule, (node, trail));
-            return self.descriptors(&mut known.rules, &path, Some(&way), (node, trail));
+            self.merge(known, rule, node, trail);
+            return self.descriptors(&mut known.rules, &path, Some(&way), node, trail);
         }
-        self.descriptors(&mut rule.rules, &path, Some(&way), (node, trail));
+        self.descriptors(&mut rule.rules, &path, Some(&way), node, trail);
         // A duplicate was told already.
         let _ = rules.add(rule);
     }
@@ -180,7 +182,7 @@ impl File<'_> {
     /// Gives a descriptor the limit of a second one of the same text, `rule`. If it has another one
     /// already, that one stays, unless only the second is enforced: a limit on trial must not take
     /// the place of another.
-    fn merge(&mut self, known: &mut Rule, rule: Rule, (node, trail): (&Node, &Trail<'_>)) {
+    fn merge(&mut self, known: &mut Rule, rule: Rule, node: &Node, trail: &Trail<'_>) {
         let is_other = |_: &&Limit| rule.limits != known.limits;
         let Some(limit) = rule.limits.first().filter(is_other) else { return };
         let path = Arc::clone(&limit.path);

@@ -1,6 +1,7 @@
 //! The section `cluster` as it is written.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -15,10 +16,10 @@ pub(crate) const GROUPS: Range = range(1, GROUPS_MAX as u64);
 pub(crate) const FEATURE_LEVEL: Range = range(0, LEVEL_MAX as u64);
 /// Bytes of the peers' secret.
 pub(crate) const SECRET_BYTES: Range = range(SECRET_BYTES_MIN as u64, SECRET_BYTES_MAX as u64);
-pub(crate) const HEARTBEAT: (Duration, Duration) =
-    (Duration::from_millis(10), Duration::from_secs(5));
-pub(crate) const ELECTION: (Duration, Duration) =
-    (Duration::from_millis(50), Duration::from_secs(60));
+pub(crate) const HEARTBEAT: RangeInclusive<Duration> =
+    Duration::from_millis(10)..=Duration::from_secs(5);
+pub(crate) const ELECTION: RangeInclusive<Duration> =
+    Duration::from_millis(50)..=Duration::from_secs(60);
 
 /// The nodes that count as one. All of them read the same file; each is told its own name by
 /// `--node`. Default: none, the node counts alone.

@@ -1,6 +1,7 @@
 //! One answer from several services, and changes to bodies, as they are written: parts of `routes`.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -12,8 +13,8 @@ use super::{Range, RawEdits, range};
 use crate::quantity::{Length, Size};
 
 pub(crate) const CHANGED_BYTES: Range = range(1, 16 << 20);
-pub(crate) const COMPOSE_TIMEOUT: (Duration, Duration) =
-    (Duration::from_millis(1), Duration::from_secs(10 * 60));
+pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
+    Duration::from_millis(1)..=Duration::from_secs(10 * 60);
 
 /// One answer that is put together from those of several services. The client's request is decided and charged once.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]

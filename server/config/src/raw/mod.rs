@@ -16,6 +16,7 @@ mod traffic;
 mod upstream;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -93,7 +94,7 @@ pub(super) const CONNECTION_AGE_MAX: Duration = Duration::from_secs(365 * 24 * 6
 pub(super) const LEDGER_BYTES: Range = range(1 << 20, 1 << 40);
 pub(super) const RESERVATIONS: Range = range(0, 10_000_000);
 pub(super) const ANONYMOUS_PERCENT: Range = range(1, 100);
-pub(super) const ANONYMOUS_HOLD: (Duration, Duration) = (HOLD_MIN, HOLD_MAX);
+pub(super) const ANONYMOUS_HOLD: RangeInclusive<Duration> = HOLD_MIN..=HOLD_MAX;
 
 /// Configuration of a Tollgate node. Every key is optional: an empty file is a working node without
 /// limits. Unknown keys are errors.

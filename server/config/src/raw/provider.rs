@@ -1,5 +1,6 @@
 //! Who vouches for clients, as it is written: `providers` and `requirements`.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -12,10 +13,10 @@ use crate::quantity::Length;
 pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
 pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 pub(crate) const STALE_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-pub(crate) const REFRESH: (Duration, Duration) =
-    (Duration::from_secs(10), Duration::from_secs(24 * 60 * 60));
-pub(crate) const TIMEOUT: (Duration, Duration) =
-    (Duration::from_millis(100), Duration::from_secs(30));
+pub(crate) const REFRESH: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_secs(24 * 60 * 60);
+pub(crate) const TIMEOUT: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(30);
 pub(crate) const PROVIDERS_MAX: usize = 64;
 pub(crate) const LISTED: Range = range(0, 64);
 

@@ -1,5 +1,6 @@
 //! Breakers, splits and rollouts, as they are written: parts of `upstreams` and `routes`, and the section `rollouts`.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -12,12 +13,12 @@ pub(crate) const FAILURES: Range = range(0, 10_000);
 pub(crate) const REQUESTS_MIN: Range = range(1, 1_000_000_000);
 pub(crate) const REQUESTS_MAX: Range = range(0, 1_000_000);
 pub(crate) const WEIGHTS: Range = range(0, 1_000_000);
-pub(crate) const OPEN_MAX: (Duration, Duration) =
-    (Duration::from_millis(10), Duration::from_secs(24 * 60 * 60));
-pub(crate) const WINDOW: (Duration, Duration) =
-    (Duration::from_millis(100), Duration::from_secs(10 * 60));
-pub(crate) const INTERVAL: (Duration, Duration) =
-    (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
+pub(crate) const OPEN_MAX: RangeInclusive<Duration> =
+    Duration::from_millis(10)..=Duration::from_secs(24 * 60 * 60);
+pub(crate) const WINDOW: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(10 * 60);
+pub(crate) const INTERVAL: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);
 pub(crate) const VERSIONS_MAX: usize = 16;
 pub(crate) const ROLLOUTS_MAX: usize = 100;
 pub(crate) const STEPS_MAX: usize = 50;

@@ -33,7 +33,8 @@ impl Validator<'_> {
         trail: &Trail<'_>,
         raw: &RawRoute,
         matches: Option<&Match>,
-        known: (&Services, &Rollouts),
+        services: &Services,
+        rollouts: &Rollouts,
     ) -> Route {
         let (upstream, compose) = (raw.upstream.is_some(), raw.compose.is_some());
         let is_set = [upstream, compose, raw.redirect.is_some(), raw.answer.is_some()];
@@ -42,13 +43,19 @@ impl Validator<'_> {
             self.issues.push(self.document.issue(trail, message));
         }
         let action = if let Some(upstream) = &raw.upstream {
-            let forward = (&*raw.id, upstream);
-            let forward = self.forward(&trail.key("upstream"), forward, matches, known);
+            let forward = self.forward(
+                &trail.key("upstream"),
+                &raw.id,
+                upstream,
+                matches,
+                services,
+                rollouts,
+            );
             let changed = forward.map(|forward| self.changed(trail, raw, matches, forward));
             changed.map_or(Action::None, Action::Forward)
         } else if let Some(compose) = &raw.compose {
-            let compose = (&*raw.id, compose);
-            let compose = self.compose(&trail.key("compose"), compose, matches, known);
+            let compose =
+                self.compose(&trail.key("compose"), &raw.id, compose, matches, services, rollouts);
             compose.map_or(Action::None, |compose| Action::Compose(Box::new(compose)))
         } else if let Some(redirect) = &raw.redirect {
             Action::Redirect(self.redirect(&trail.key("redirect"), redirect, matches))
@@ -90,9 +97,11 @@ impl Validator<'_> {
     fn forward(
         &mut self,
         trail: &Trail<'_>,
-        (route, raw): (&str, &RawForward),
+        route: &str,
+        raw: &RawForward,
         matches: Option<&Match>,
-        (services, rollouts): (&Services, &Rollouts),
+        services: &Services,
+        rollouts: &Rollouts,
     ) -> Option<Forward> {
         let bytes = self.size(&trail.key("body_bytes_max"), raw.body_bytes_max, BODY_BYTES);
         let target = self.target(&trail.key("path"), &raw.path, matches);
@@ -111,8 +120,8 @@ impl Validator<'_> {
         let only = if rollouts.of_route.contains_key(route) { "" } else { &raw.service };
         let fallback = raw.fallback.as_ref();
         let fallback =
-            fallback.and_then(|one| self.fallback(&trail.key("fallback"), (one, only), services));
-        let (service, versions) = self.versions(trail, (route, raw), services, rollouts)?;
+            fallback.and_then(|one| self.fallback(&trail.key("fallback"), one, only, services));
+        let (service, versions) = self.versions(trail, route, raw, services, rollouts)?;
         let breakers = breakers(route, &service, versions.as_ref(), breaker);
         Some(Forward {
             service,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
@@ -211,8 +212,9 @@ impl Validator<'_> {
         &mut self,
         trail: &Trail<'_>,
         Length(length): Length,
-        (least, most): (Duration, Duration),
+        range: RangeInclusive<Duration>,
     ) -> Duration {
+        let (least, most) = range.into_inner();
         if length < least || length > most {
             let [least, most, length] = [least, most, length].map(|one| Length(one).to_string());
             let message = format!("expected {least} to {most}, found {length}");

@@ -20,13 +20,26 @@ use crate::report::excerpt;
 
 const NAME_BYTES_MAX: usize = 64;
 
+/// What a leg takes from its route and from the rest of the file.
+#[derive(Clone, Copy)]
+struct LegContext<'a> {
+    route: &'a str,
+    /// The legs before it, whose responses it may refer to.
+    names: &'a [Arc<str>],
+    timeout: Duration,
+    services: &'a Services,
+    rollouts: &'a Rollouts,
+}
+
 impl Validator<'_> {
     pub(super) fn compose(
         &mut self,
         trail: &Trail<'_>,
-        (route, raw): (&str, &RawCompose),
+        route: &str,
+        raw: &RawCompose,
         matches: Option<&Match>,
-        known: (&Services, &Rollouts),
+        services: &Services,
+        rollouts: &Rollouts,
     ) -> Option<Composition> {
         let timeout = self.between(&trail.key("timeout"), raw.timeout, COMPOSE_TIMEOUT);
         let errors = match &*raw.errors {
@@ -50,8 +63,8 @@ impl Validator<'_> {
                 let message = "another leg has this name";
                 self.issues.push(self.document.issue(&trail.key("name"), message));
             }
-            let route = (route, &*names, timeout);
-            legs.extend(matches.and_then(|matches| self.leg(&trail, leg, route, matches, known)));
+            let context = LegContext { route, names: &names, timeout, services, rollouts };
+            legs.extend(matches.and_then(|matches| self.leg(&trail, leg, matches, context)));
             names.push(leg.name.as_str().into());
         }
         for (index, leg) in legs.iter().enumerate() {
@@ -70,12 +83,12 @@ impl Validator<'_> {
         &mut self,
         trail: &Trail<'_>,
         raw: &RawLeg,
-        (route, names, timeout): (&str, &[Arc<str>], Duration),
         matches: &Match,
-        known: (&Services, &Rollouts),
+        context: LegContext<'_>,
     ) -> Option<Leg> {
+        let LegContext { route, names, timeout, services, rollouts } = context;
         let Length(own) = raw.timeout;
-        self.length(&trail.key("timeout"), raw.timeout, COMPOSE_TIMEOUT.1);
+        self.length(&trail.key("timeout"), raw.timeout, *COMPOSE_TIMEOUT.end());
         let timeout = if own.is_zero() { timeout } else { own.min(timeout) };
         let target = LegTarget::parse(&raw.path, &matches.path, names);
         let target = target.map_err(|wrong| {
@@ -93,7 +106,7 @@ impl Validator<'_> {
         let response =
             self.body_edits(&trail.key("response_body"), &raw.response_body, &matches.path);
         let statuses = self.statuses(&trail.key("response_status"), &raw.response_status);
-        let forward = self.leg_forward(trail, (route, raw), timeout, known)?;
+        let forward = self.leg_forward(trail, route, raw, timeout, services, rollouts)?;
         Some(Leg {
             name: raw.name.as_str().into(),
             forward,
@@ -125,9 +138,11 @@ impl Validator<'_> {
     fn leg_forward(
         &mut self,
         trail: &Trail<'_>,
-        (route, raw): (&str, &RawLeg),
+        route: &str,
+        raw: &RawLeg,
         timeout: Duration,
-        (services, rollouts): (&Services, &Rollouts),
+        services: &Services,
+        rollouts: &Rollouts,
     ) -> Option<Forward> {
         let host = self.host(&trail.key("host"), &raw.host);
         let breaker = raw.breaker.as_ref();

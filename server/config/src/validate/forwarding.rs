@@ -37,8 +37,8 @@ impl Validator<'_> {
         let mut made = HashMap::new();
         for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
             let matches = known.get(&*route.id).copied();
-            let known = (&services, &rollouts);
-            let route = self.route(&section.index(index), route, matches, known);
+
+            let route = self.route(&section.index(index), route, matches, &services, &rollouts);
             made.insert(Arc::clone(&route.id), route);
         }
         let all = routes.iter().map(|(matches, rule)| {

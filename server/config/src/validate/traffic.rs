@@ -94,7 +94,8 @@ impl Validator<'_> {
     pub(super) fn fallback(
         &mut self,
         trail: &Trail<'_>,
-        (raw, only): (&RawFallback, &str),
+        raw: &RawFallback,
+        only: &str,
         services: &Services,
     ) -> Option<Fallback> {
         match (&*raw.service, &raw.answer) {
@@ -120,7 +121,8 @@ impl Validator<'_> {
     pub(super) fn versions(
         &mut self,
         trail: &Trail<'_>,
-        (route, raw): (&str, &RawForward),
+        route: &str,
+        raw: &RawForward,
         services: &Services,
         rollouts: &Rollouts,
     ) -> Option<(Arc<Service>, Option<Versions>)> {

@@ -97,7 +97,7 @@ impl Validator<'_> {
         for (place, value) in &raw.set {
             let section = trail.key("set");
             let at = section.key(place);
-            let value = self.json(&at, value, (path, Scope::Body));
+            let value = self.json(&at, value, path, Scope::Body);
             set.extend(self.pointer(&at, place).zip(value));
         }
         let edits = Edits {
@@ -131,7 +131,8 @@ impl Validator<'_> {
         &mut self,
         trail: &Trail<'_>,
         value: &Value,
-        (path, scope): (&PathPattern, Scope<'_>),
+        path: &PathPattern,
+        scope: Scope<'_>,
     ) -> Option<JsonTemplate> {
         match JsonTemplate::parse(value, path, scope) {
             Ok(made) => {
@@ -208,7 +209,7 @@ impl Validator<'_> {
         raw: &RawErrorFormat,
         path: &PathPattern,
     ) -> Option<ErrorFormat> {
-        let body = self.json(&trail.key("body"), &raw.body, (path, Scope::Error));
+        let body = self.json(&trail.key("body"), &raw.body, path, Scope::Error);
         let kind = match &*raw.content_type {
             "" if raw.body == RawErrorFormat::default().body => "application/problem+json",
             "" => "application/json",

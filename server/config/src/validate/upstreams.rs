@@ -38,7 +38,7 @@ impl Validator<'_> {
         let service = |(name, upstream): (&String, &RawUpstream)| {
             let trail = section.key(name);
             self.is_a_name(&trail, name);
-            (name.clone(), Arc::new(self.service(&trail, (name, upstream), base_dir)))
+            (name.clone(), Arc::new(self.service(&trail, name, upstream, base_dir)))
         };
         raw.iter().map(service).collect()
     }
@@ -46,7 +46,8 @@ impl Validator<'_> {
     fn service(
         &mut self,
         trail: &Trail<'_>,
-        (name, raw): (&str, &RawUpstream),
+        name: &str,
+        raw: &RawUpstream,
         base_dir: &Path,
     ) -> Service {
         let endpoints = self.endpoints(&trail.key("endpoints"), &raw.endpoints);

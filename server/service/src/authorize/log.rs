@@ -87,10 +87,12 @@ impl Log {
     /// Logs a decision, if it is one of those that are.
     pub(super) fn tell(
         &self,
-        (wanted, now): (DecisionLog, Wall),
+        wanted: DecisionLog,
+        now: Wall,
         id: DecisionId,
         asked: &Asked<'_>,
-        (verdict, headers): (&Verdict<'_>, &Headers),
+        verdict: &Verdict<'_>,
+        headers: &Headers,
     ) {
         let is_shadowed =
             verdict.shadow.is_some_and(|judgement: Judgement| !judgement.is_allowed());
@@ -176,7 +178,7 @@ mod tests {
         let verdict = unjudged(Denied::new(Kind::Unauthenticated, "unknown_key"));
         let deny = |second: u64| {
             let now = Wall::from_nanos(second * NANOS_PER_SECOND);
-            log.tell((DecisionLog::Denied, now), log.id(), &asked, (&verdict, &Vec::new()));
+            log.tell(DecisionLog::Denied, now, log.id(), &asked, &verdict, &Vec::new());
         };
         let ((), lines) = logged(|| {
             (0..60).for_each(|_| deny(1));

@@ -184,7 +184,7 @@ impl Authorize {
         let (answer, late) = {
             let active = self.decider.active();
             let judging = self.judging(&active, asked);
-            self.judged((&active, judging), asked, deadline, then).await
+            self.judged(&active, judging, asked, deadline, then).await
         };
         given(answer, late).await
     }
@@ -196,13 +196,14 @@ impl Authorize {
         asked: &Asked<'_>,
         then: impl FnOnce(Answered<'_>) -> R,
     ) -> R {
-        let (answer, late) = self.judged((active, Judging::Newest), asked, None, then).await;
+        let (answer, late) = self.judged(active, Judging::Newest, asked, None, then).await;
         given(answer, late).await
     }
 
     async fn judged<R>(
         &self,
-        (active, judging): (&Active, Judging),
+        active: &Active,
+        judging: Judging,
         asked: &Asked<'_>,
         deadline: Option<Monotonic>,
         then: impl FnOnce(Answered<'_>) -> R,
@@ -219,10 +220,10 @@ impl Authorize {
                 limits.after(self.sends.judge(asked, verdict)).await
             }
         };
-        let late = self.slow(&active.authorization, (asked, deadline), &mut verdict, &mut headers);
+        let late = self.slow(&active.authorization, asked, deadline, &mut verdict, &mut headers);
         let id = self.log.id();
         self.counted.count(&verdict);
-        self.log.tell((active.authorization.log, now), id, asked, (&verdict, &headers));
+        self.log.tell(active.authorization.log, now, id, asked, &verdict, &headers);
         (then(Answered { verdict, headers, id }), late)
     }
 
@@ -231,7 +232,8 @@ impl Authorize {
     fn slow(
         &self,
         authorization: &Authorization,
-        (asked, deadline): (&Asked<'_>, Option<Monotonic>),
+        asked: &Asked<'_>,
+        deadline: Option<Monotonic>,
         verdict: &mut Verdict<'_>,
         headers: &mut Headers,
     ) -> Option<Late> {

@@ -3,6 +3,7 @@
 //! A charge locks one shard for one step of the core and awaits nothing inside. Locks do not
 //! poison: a panic in a charge costs that call.
 
+use crossbeam_utils::CachePadded;
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::key::{HoldKey, Key, ReservationId};
@@ -26,13 +27,8 @@ const SWEEP_TURN: u16 = 30;
 /// Counters in the memory of one node.
 #[derive(Debug)]
 pub struct LocalLedger {
-    shards: Box<[Padded]>,
+    shards: Box<[CachePadded<Mutex<Shard>>]>,
 }
-
-/// A shard on cache lines of its own.
-#[derive(Debug)]
-#[repr(align(128))]
-struct Padded(Mutex<Shard>);
 
 impl LocalLedger {
     /// An empty ledger that holds at most `bounds`, divided evenly over its shards, and begins now:
@@ -45,7 +41,7 @@ impl LocalLedger {
             keys_max: bounds.keys_max.div_ceil(count),
             bytes_max: bounds.bytes_max.div_ceil(count),
         };
-        let shard = |_| Padded(Mutex::new(Shard::beginning_at(now, each)));
+        let shard = |_| CachePadded::new(Mutex::new(Shard::beginning_at(now, each)));
         Self { shards: (0..count).map(shard).collect() }
     }
 
@@ -145,7 +141,7 @@ impl LocalLedger {
 
     /// Shows every slot to `visit`, one shard at a time, in a fixed order of shards.
     pub fn visit(&self, mut visit: impl FnMut(&Slot<'_>)) {
-        for Padded(shard) in &self.shards {
+        for shard in &self.shards {
             shard.lock().slots().for_each(|slot| visit(&slot));
         }
     }
@@ -156,7 +152,7 @@ impl LocalLedger {
     }
 
     fn shard(&self, key: Key) -> Option<&Mutex<Shard>> {
-        self.shards.get(self.index(key)).map(|Padded(shard)| shard)
+        self.shards.get(self.index(key)).map(|shard| &**shard)
     }
 
     /// Locks the shards of all keys, in the order of their numbers, so that two requests never wait
@@ -165,13 +161,13 @@ impl LocalLedger {
         let mut wanted: Vec<_> = keys.map(|key| self.index(key)).collect();
         wanted.sort_unstable();
         wanted.dedup();
-        let lock = |at| self.shards.get(at).map(|Padded(shard)| (at, shard.lock()));
+        let lock = |at: usize| self.shards.get(at).map(|shard| (at, shard.lock()));
         Locked { ledger: self, shards: wanted.into_iter().filter_map(lock).collect() }
     }
 
     /// Frees ended buckets in a part of every shard, so that an idle ledger empties too.
     pub fn sweep(&self, now: Now) {
-        for Padded(shard) in &self.shards {
+        for shard in &self.shards {
             let mut shard = shard.lock();
             let steps = shard.places().div_ceil(SWEEP_TURN);
             shard.sweep(steps, now);
@@ -181,7 +177,7 @@ impl LocalLedger {
     /// What it holds now.
     pub fn totals(&self) -> Totals {
         let mut totals = Totals::default();
-        for Padded(shard) in &self.shards {
+        for shard in &self.shards {
             let shard = shard.lock();
             totals.keys += shard.keys();
             totals.bytes += shard.bytes();

@@ -98,10 +98,9 @@ impl Decider {
         }
         let ends_after = hold_for.clamp(HOLD_MIN, HOLD_MAX);
         let held = match &self.ledger {
-            Ledger::Local(ledger) => self.hold(ledger, (&plan, request), active, ends_after)?,
+            Ledger::Local(ledger) => self.hold(ledger, &plan, request, active, ends_after)?,
             Ledger::Replicated(ledger) => {
-                let asked = (&plan, request);
-                Box::pin(self.hold_there(ledger, asked, active, ends_after, terms)).await?
+                Box::pin(self.hold_there(ledger, &plan, request, active, ends_after, terms)).await?
             }
         };
         let (Charged { outcomes, decision, now, is_repeated }, id) = held;
@@ -115,7 +114,8 @@ impl Decider {
     fn hold<'a>(
         &self,
         ledger: &LocalLedger,
-        (plan, request): (&Plan<'a>, &Request<'a>),
+        plan: &Plan<'a>,
+        request: &Request<'a>,
         active: &Active,
         ends_after: Duration,
     ) -> Result<(Charged<'a>, Option<ReservationId>), Unreserved> {
@@ -142,7 +142,8 @@ impl Decider {
     async fn hold_there<'a>(
         &self,
         ledger: &Arc<dyn Replicated>,
-        (plan, request): (&Plan<'a>, &Request<'a>),
+        plan: &Plan<'a>,
+        request: &Request<'a>,
         active: &Active,
         hold_for: Duration,
         terms: Terms,

@@ -71,7 +71,8 @@ impl Attach {
     pub fn new(
         decider: Arc<Decider>,
         name: Arc<str>,
-        (secret, token): (Option<PeerSecret>, Option<HeaderValue>),
+        secret: Option<PeerSecret>,
+        token: Option<HeaderValue>,
     ) -> Self {
         let mut instance = [0; 8];
         // Without random bytes, the zero of one edge is that of others: their figures stand in for each other.
@@ -140,7 +141,7 @@ impl Attach {
         let table = self.table();
         let Some(records) = &self.records else { return Vec::new() };
         self.follower.follow(&table, records);
-        seen(&self.name, (&table, records), self.decider.clock().monotonic())
+        seen(&self.name, &table, records, self.decider.clock().monotonic())
     }
 
     /// One stream; gives why it ended.

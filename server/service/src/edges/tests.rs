@@ -89,7 +89,7 @@ rollouts: {{orders-2: {{routes: [orders], from: shop, to: next}}}}",
         testing::load(&decider, &sources, &file);
         let secret = secret.map(|secret| PeerSecret::new(secret.as_bytes()));
         let token = token.map(|token| HeaderValue::from_str(&format!("Bearer {token}")).unwrap());
-        let attach = Attach::new(Arc::clone(&decider), "pod-1".into(), (secret, token));
+        let attach = Attach::new(Arc::clone(&decider), "pod-1".into(), secret, token);
         let mut tasks = JoinSet::new();
         tasks.spawn(attach.run());
         (decider, tasks)
@@ -98,7 +98,7 @@ rollouts: {{orders-2: {{routes: [orders], from: shop, to: next}}}}",
     async fn change(&self, decider: &Decider, wanted: Wanted) {
         let rollouts = Arc::clone(&decider.active().authorization.rollouts);
         let now = SystemClock::start().wall();
-        wanted.make(&self.registry, &rollouts, ("orders-2", "test"), now).await.unwrap();
+        wanted.make(&self.registry, &rollouts, "orders-2", "test", now).await.unwrap();
     }
 }
 

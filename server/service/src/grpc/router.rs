@@ -11,6 +11,7 @@ use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
+use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::Draining;
 use tollgate_telemetry::statistics::{Measured, Stopwatch};
 use tonic::body::Body;
@@ -22,7 +23,7 @@ use tower::Service;
 use super::arriving::Arriving;
 use super::denying::{AUTHORIZATION, or_denied};
 use super::watch::UntilDrained;
-use super::{ExtAuthz, RateLimit, deadline};
+use super::{ExtAuthz, RateLimit, ServeGrpc, deadline};
 use crate::edges;
 use crate::native::{self, Deadline, Native};
 
@@ -192,6 +193,14 @@ impl Future for Answering {
             measured.answered();
         }
         Poll::Ready(answer)
+    }
+}
+
+impl ServeGrpc<Router> {
+    /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
+    #[inline(never)]
+    pub fn boxed(self) -> BoxServe {
+        BoxServe::new(self)
     }
 }
 

@@ -13,13 +13,14 @@ use tollgate_listen::source;
 use tollgate_listen::state::State;
 use tollgate_proto::json;
 use tollgate_proto::rls::rate_limit_response::Code;
+use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::guard::guarded_future;
 use tollgate_telemetry::statistics::Stopwatch;
 
 use super::NativeHttp;
 use super::answer::{self, Answer};
-use super::connection::{Body, BodyError, Handle};
+use super::connection::{Body, BodyError, Handle, ServeHttp};
 use crate::authorize::{Form, OverHttp};
 use crate::error::CallError;
 use crate::grpc::RateLimit;
@@ -146,4 +147,12 @@ impl DecideHttp {
 
 fn refuse(error: &CallError) -> Answer {
     answer::error(error.http_status(), error.reason(), &error.to_string())
+}
+
+impl ServeHttp<DecideHttp> {
+    /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
+    #[inline(never)]
+    pub fn boxed(self) -> BoxServe {
+        BoxServe::new(self)
+    }
 }

@@ -57,7 +57,8 @@ impl Asked {
     }
 
     /// What the step is answered; a reservation's name is its place.
-    fn step(&mut self, (verb, user, hits, key, pause): Step) -> String {
+    fn step(&mut self, step: Step) -> String {
+        let (verb, user, hits, key, pause) = step;
         self.clock.advance(Duration::from_millis(pause.into()));
         let subject = subject_of(user);
         // No key, or one of a few.

@@ -147,7 +147,7 @@ impl Native {
         // A second try waits less long, and is the same request.
         let same = || CheckRequest { timeout: None, ..message.clone() };
         let execute = |terms| self.charged(message, call, terms);
-        self.once((&message.idempotency_key, "check"), call, same, execute).await
+        self.once(&message.idempotency_key, "check", call, same, execute).await
     }
 
     async fn charged(

@@ -44,7 +44,7 @@ impl Native {
         let hold_for = v1::hold_for(message.hold_for.as_ref())?;
         let execute = |terms| self.held(message, hold_for, call, terms);
         let same = || message.clone();
-        self.once((&message.idempotency_key, "reserve"), call, same, execute).await
+        self.once(&message.idempotency_key, "reserve", call, same, execute).await
     }
 
     async fn held(
@@ -102,7 +102,7 @@ impl Native {
             Ok(CommitResponse { charged, uncharged, statuses })
         };
         let same = || message.clone();
-        self.once((&message.idempotency_key, "commit"), call, same, execute).await
+        self.once(&message.idempotency_key, "commit", call, same, execute).await
     }
 
     /// `CancelRequest`.
@@ -126,7 +126,7 @@ impl Native {
             Ok(CancelResponse { statuses: v1::statuses(&settled.statuses(), None) })
         };
         let same = || message.clone();
-        self.once((&message.idempotency_key, "cancel"), call, same, execute).await
+        self.once(&message.idempotency_key, "cancel", call, same, execute).await
     }
 
     /// `RefundRequest`.
@@ -147,7 +147,7 @@ impl Native {
         self.expect_inline(message.subject.as_ref(), call)?;
         let execute = |terms| self.given_back(message, &caller, call, terms);
         let same = || message.clone();
-        self.once((&message.idempotency_key, "refund"), call, same, execute).await
+        self.once(&message.idempotency_key, "refund", call, same, execute).await
     }
 
     async fn given_back(
@@ -168,7 +168,7 @@ impl Native {
                 let operations = &refunded.checked.plan.operations;
                 for (operation, outcome) in operations.iter().zip(&refunded.outcomes) {
                     let hits: [&dyn Display; 2] = [&outcome.before, &outcome.after];
-                    audit_counter(audit::write, (caller, Action::Refund), operation, hits);
+                    audit_counter(audit::write, caller, Action::Refund, operation, hits);
                 }
             }
             Ok(v1::response(&refunded.checked.decision, subject))
@@ -217,13 +217,14 @@ impl Native {
 /// Writes an audit event for every counter that a request may have changed.
 fn audit_unknown(caller: &Caller, action: Action, active: &Active, request: &Request<'_>) {
     for operation in &Plan::of(&active.limits, request).operations {
-        audit_counter(audit::write_unknown, (caller, action), operation, [&audit::UNKNOWN; 2]);
+        audit_counter(audit::write_unknown, caller, action, operation, [&audit::UNKNOWN; 2]);
     }
 }
 
 fn audit_counter(
     write: fn(&Audit<'_>),
-    (caller, action): (&Caller, Action),
+    caller: &Caller,
+    action: Action,
     operation: &Operation<'_>,
     [before, after]: [&dyn Display; 2],
 ) {

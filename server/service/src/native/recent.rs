@@ -77,7 +77,8 @@ impl Native {
     /// whichever node is asked again; what it is told with is handed to `execute`.
     pub(super) async fn once<T, M, F>(
         &self,
-        (key, verb): (&str, &str),
+        key: &str,
+        verb: &str,
         call: Call<'_>,
         same: impl FnOnce() -> M,
         execute: impl FnOnce(Terms) -> F,

@@ -98,14 +98,15 @@ impl Wanted {
         self,
         registry: &Registry,
         configured: &[tollgate_config::Rollout],
-        (name, reason): (&str, &str),
+        name: &str,
+        reason: &str,
         now: Wall,
     ) -> Result<Changed, ChangeError> {
         let of_file = configured.iter().find(|rollout| *rollout.name == *name);
         let known = registry.rollout(name);
         let Self::Change(change) = self else {
             let of_file = of_file.ok_or_else(|| ChangeError::Unknown(name.to_owned()))?;
-            return start((known, registry.rollouts_count()), of_file, reason, now);
+            return start(known, registry.rollouts_count(), of_file, reason, now);
         };
         let known = known.ok_or_else(|| match of_file {
             Some(_) if change == Change::Abort => ChangeError::NothingToAbort(name.to_owned()),
@@ -132,11 +133,12 @@ impl Wanted {
         self,
         registry: &Registry,
         configured: &[tollgate_config::Rollout],
-        (name, reason): (&str, &str),
+        name: &str,
+        reason: &str,
         now: Wall,
     ) -> Result<Changed, ChangeError> {
         for _ in 0..TRIES {
-            let changed = self.preview(registry, configured, (name, reason), now)?;
+            let changed = self.preview(registry, configured, name, reason, now)?;
             let is_done = changed.0.as_ref() == Some(&changed.1);
             if is_done || registry.write_rollout(&changed.1).await? {
                 if self == Self::Start {
@@ -167,7 +169,8 @@ async fn forget(registry: &Registry, configured: &[tollgate_config::Rollout]) {
 }
 
 fn start(
-    (known, count): (Option<Recorded>, usize),
+    known: Option<Recorded>,
+    count: usize,
     of_file: &tollgate_config::Rollout,
     reason: &str,
     now: Wall,
@@ -190,19 +193,25 @@ fn start(
     let clock = now.as_nanos() / (NANOS_PER_SECOND / 1_000);
     let epoch = known.as_ref().map_or(0, |known| known.state.epoch.saturating_add(1)).max(clock);
     let state = Rollout::started(plan, epoch);
-    let services = (Arc::clone(from), Arc::clone(to));
     let next = match &known {
         // In the place of the record that is there.
         Some(known) => Recorded {
             plan: plan.clone(),
-            from: services.0,
-            to: services.1,
+            from: Arc::clone(from),
+            to: Arc::clone(to),
             started: now,
             ..known.with(state, reason.to_owned(), now)
         },
         None => Recorded {
             reason: reason.to_owned(),
-            ..Recorded::new(Arc::clone(name), (state, plan.clone()), services, now)
+            ..Recorded::new(
+                Arc::clone(name),
+                state,
+                plan.clone(),
+                Arc::clone(from),
+                Arc::clone(to),
+                now,
+            )
         },
     };
     Ok((known, next))

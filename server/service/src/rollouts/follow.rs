@@ -65,7 +65,8 @@ fn follow(table: &Table, records: &[Recorded]) {
 /// What this edge saw of rollouts that are under way. Meant to be called once a second.
 pub(crate) fn seen(
     edge: &Arc<str>,
-    (table, records): (&Table, &[Recorded]),
+    table: &Table,
+    records: &[Recorded],
     now: Monotonic,
 ) -> Vec<Seen> {
     let known = table.rollouts.iter().filter_map(|one| Some((one, record_of(one, records)?)));

@@ -102,7 +102,7 @@ impl Judge {
             return REPORT.1;
         };
         let now = self.decider.clock().monotonic();
-        let mut seen = seen(&self.node, (&table(&self.decider), &under_way), now);
+        let mut seen = seen(&self.node, &table(&self.decider), &under_way, now);
         seen.extend(self.attached.seen());
         self.report(&under_way, &seen).await;
         for rollout in &under_way {

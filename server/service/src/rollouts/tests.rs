@@ -46,7 +46,7 @@ impl World {
 
     fn make(&self, wanted: Wanted) -> Result<Recorded, ChangeError> {
         let configured = Arc::clone(&self.decider.active().authorization.rollouts);
-        let made = wanted.make(&self.registry, &configured, (NAME, "test"), self.clock.wall());
+        let made = wanted.make(&self.registry, &configured, NAME, "test", self.clock.wall());
         made.done().map(|(_, after)| after)
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crossbeam_utils::CachePadded;
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 
@@ -14,11 +15,10 @@ use super::histogram::{Histogram, Times};
 /// The calls of one API, over all cores.
 #[derive(Debug, Default)]
 pub struct Calls {
-    cores: Mutex<Vec<Arc<Core>>>,
+    cores: Mutex<Vec<Arc<CachePadded<Core>>>>,
 }
 
 #[derive(Debug, Default)]
-#[repr(align(128))]
 struct Core {
     times: Histogram,
     late: AtomicU64,
@@ -39,14 +39,14 @@ pub(crate) struct CallTotals {
 impl Calls {
     /// What measures the calls of one more core. To be made once a core, not once a call.
     pub fn stopwatch(&self, clock: Arc<dyn Clock>) -> Stopwatch {
-        let core = Arc::new(Core::default());
+        let core = Arc::new(CachePadded::new(Core::default()));
         self.cores.lock().push(Arc::clone(&core));
         Stopwatch(Arc::new(Inner { core, clock }))
     }
 
     /// What counts, for one more core, times that are measured elsewhere.
     pub fn timed(&self) -> Timed {
-        let core = Arc::new(Core::default());
+        let core = Arc::new(CachePadded::new(Core::default()));
         self.cores.lock().push(Arc::clone(&core));
         Timed(core)
     }
@@ -64,7 +64,7 @@ impl Calls {
 }
 
 /// Counts times of one core.
-pub struct Timed(Arc<Core>);
+pub struct Timed(Arc<CachePadded<Core>>);
 
 impl Timed {
     /// Counts the time of one answer.
@@ -78,7 +78,7 @@ impl Timed {
 pub struct Stopwatch(Arc<Inner>);
 
 struct Inner {
-    core: Arc<Core>,
+    core: Arc<CachePadded<Core>>,
     clock: Arc<dyn Clock>,
 }
 

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use metrics_exporter_prometheus::formatting::{write_help_line, write_type_line};
+
 /// A page that is being written.
 #[derive(Debug, Default)]
 pub(crate) struct Page(String);
@@ -9,7 +11,8 @@ pub(crate) struct Page(String);
 impl Page {
     /// Begins a metric; its samples follow.
     pub(crate) fn family(&mut self, name: &str, kind: &str, help: &str) {
-        self.0.push_str(&format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
+        write_help_line(&mut self.0, name, None, None, help);
+        write_type_line(&mut self.0, name, None, None, kind);
     }
 
     /// One sample. The names are constants; values are anything.
@@ -34,6 +37,8 @@ impl Page {
     }
 
     /// The format's three escapes; everything else may stand in a label as it is.
+    ///
+    /// The exporter's own escaping writes one backslash and two alike, which would merge two series.
     fn escaped(&mut self, value: &str) {
         for c in value.chars() {
             match c {

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crossbeam_utils::CachePadded;
 use tollgate_core::tally::Tally;
 
 /// Hits of one limit since the process started, on cache lines of their own: cores that count for
 /// different limits do not wait for each other.
 #[derive(Debug, Default)]
-#[repr(align(64))]
 pub struct Figures {
     total: AtomicU64,
     within: AtomicU64,
@@ -27,7 +27,7 @@ pub struct LimitFigures {
     /// The levels of its name, which may hold dots themselves.
     pub(crate) levels: Box<[String]>,
     /// What was counted.
-    pub figures: Figures,
+    pub figures: CachePadded<Figures>,
 }
 
 impl Figures {

@@ -144,7 +144,7 @@ fn fresh(domain: &str, name: &str, levels: Vec<String>) -> LimitFigures {
         domain: domain.into(),
         name: name.into(),
         levels: levels.into(),
-        figures: Figures::default(),
+        figures: Figures::default().into(),
     }
 }
 

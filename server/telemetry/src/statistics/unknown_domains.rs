@@ -1,9 +1,10 @@
 //! Domains that were asked for and are not configured: mostly a spelling that an operator wants to
 //! see, so they are shown by name, but only so many of them.
 
-use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
-use parking_lot::Mutex;
+use dashmap::{DashMap, Entry};
 use tollgate_core::descriptor::INLINE_DOMAIN;
 
 use super::names::OTHER;
@@ -14,7 +15,9 @@ const DOMAINS_MAX: usize = 100;
 /// How often descriptors named a domain that is not configured.
 #[derive(Debug, Default)]
 pub struct UnknownDomains {
-    counts: Mutex<HashMap<Box<str>, u64>>,
+    counts: DashMap<Box<str>, AtomicU64>,
+    /// Domains that have a count of their own. `DashMap::len` would lock every shard.
+    named: AtomicUsize,
 }
 
 impl UnknownDomains {
@@ -23,21 +26,37 @@ impl UnknownDomains {
         if domain == INLINE_DOMAIN {
             return;
         }
-        let mut counts = self.counts.lock();
-        let is_full = counts.len() >= DOMAINS_MAX;
-        let domain = if is_full && !counts.contains_key(domain) { OTHER } else { domain };
-        match counts.get_mut(domain) {
-            Some(count) => *count = count.saturating_add(descriptors),
-            None => {
-                counts.insert(domain.into(), descriptors);
-            }
+        if self.add(domain, descriptors) {
+            return;
         }
+        let name = if self.admit(domain) { domain } else { OTHER };
+        if !self.add(name, descriptors) {
+            self.counts.entry(name.into()).or_default().fetch_add(descriptors, Relaxed);
+        }
+    }
+
+    /// Adds to an existing count under a shared lock; false if the domain has none.
+    fn add(&self, domain: &str, descriptors: u64) -> bool {
+        self.counts.get(domain).map(|count| count.fetch_add(descriptors, Relaxed)).is_some()
+    }
+
+    /// Gives the domain a count of its own, unless `DOMAINS_MAX` others have one.
+    fn admit(&self, domain: &str) -> bool {
+        if self.named.load(Relaxed) >= DOMAINS_MAX {
+            return false;
+        }
+        let Entry::Vacant(entry) = self.counts.entry(domain.into()) else { return true };
+        let is_admitted = self.named.fetch_add(1, Relaxed) < DOMAINS_MAX;
+        if is_admitted {
+            entry.insert(AtomicU64::new(0));
+        }
+        is_admitted
     }
 
     /// All of them, by name.
     pub(crate) fn all(&self) -> Vec<(Box<str>, u64)> {
-        let counts = self.counts.lock();
-        let mut all: Vec<_> = counts.iter().map(|(name, count)| (name.clone(), *count)).collect();
+        let mut all: Vec<_> =
+            self.counts.iter().map(|count| (count.key().clone(), count.load(Relaxed))).collect();
         all.sort();
         all
     }

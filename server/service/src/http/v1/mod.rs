@@ -96,7 +96,7 @@ impl NativeHttp {
         let answer = match body {
             Ok(body) => {
                 let origin = head.extensions.get().copied();
-                Json(&self.native).told(*verb, (&head.headers, origin), &body).await
+                Json(&self.native).told(*verb, &head.headers, origin, &body).await
             }
             Err(BodyError::NoRoom(no_room)) => refuse(&no_room.into()),
             Err(error) => refuse(&Failure::Unreadable { message: error.to_string(), field: None }),
@@ -114,12 +114,18 @@ impl Json<'_> {
     /// Answers a POST of `body` to `path`; absent where there is no such path.
     pub async fn post(&self, path: &str, headers: &HeaderMap, body: &[u8]) -> Option<Answer> {
         let (_, verb) = PATHS.iter().find(|(known, _)| *known == path)?;
-        Some(self.told(*verb, (headers, None), body).await)
+        Some(self.told(*verb, headers, None, body).await)
     }
 
     /// Answers a whole body; a panic costs this call only.
-    async fn told(self, verb: Verb, head: (&HeaderMap, Option<Origin>), body: &[u8]) -> Answer {
-        let answer = self.answer(verb, head, body);
+    async fn told(
+        self,
+        verb: Verb,
+        headers: &HeaderMap,
+        origin: Option<Origin>,
+        body: &[u8],
+    ) -> Answer {
+        let answer = self.answer(verb, headers, origin, body);
         let told = answer.map(|told| told.unwrap_or_else(|failure| refuse(&failure)));
         guarded_future(told, || refuse(&Failure::Internal)).await
     }
@@ -127,7 +133,8 @@ impl Json<'_> {
     async fn answer(
         &self,
         verb: Verb,
-        (headers, origin): (&HeaderMap, Option<Origin>),
+        headers: &HeaderMap,
+        origin: Option<Origin>,
         body: &[u8],
     ) -> Result<Answer, Failure> {
         let native = self.0;

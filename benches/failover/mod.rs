@@ -18,8 +18,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tollgate_benches::machine::Machine;
 use tollgate_tests::cluster::Cluster;
 
-use crate::gap::{Event, Gaps};
-use crate::rejoin::Rejoined;
+use self::gap::{Event, Gaps};
+use self::rejoin::Rejoined;
 
 /// A run that takes longer has gone wrong.
 const TIME_MAX: Duration = Duration::from_secs(1_800);
@@ -32,7 +32,7 @@ const SECTIONS: &str = "ledger: {keys_max: 4000000, bytes_max: 1GiB}\n\
 /// Measures the time without decisions when a leader is killed, a group is handed on, and a follower is
 /// killed; and how long a node takes to be a member again, by the keys that the cluster has.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     /// How often each thing happens.
     #[arg(long, default_value = "20")]
     rounds: NonZeroU32,
@@ -56,12 +56,11 @@ struct Report {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
     // Whichever comes first, leaving here ends the nodes.
     let report = tokio::select! {
-        report = measure(&arguments) => report?,
+        report = measure(arguments) => report?,
         () = tokio::time::sleep(TIME_MAX) => bail!("not done after {TIME_MAX:?}"),
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
         _ = terminated.recv() => bail!("terminated"),

@@ -20,23 +20,19 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use mimalloc::MiMalloc;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::{extent, pair, run};
 
-use crate::cases::{Case, NAMES};
-use crate::report::Report;
-use crate::servers::Starter;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::cases::{Case, NAMES};
+use self::report::Report;
+use self::servers::Starter;
 
 /// Balance means nothing on fewer.
 const CORES_MIN: NonZeroUsize = NonZeroUsize::MIN.saturating_add(1);
 
 /// Measures rate-limit decisions of Tollgate beside those of a server that decides nothing.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     extent: extent::Options,
     #[command(flatten)]
@@ -60,13 +56,12 @@ struct Arguments {
 
 // One thread: the driver is one core's load, whatever the machine.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let time_max = Duration::from_secs(arguments.timeout.get());
     if arguments.pair.against.is_some() {
-        return run::run(paired::measure(&arguments), time_max, arguments.json).await;
+        return run::run(paired::measure(arguments), time_max, arguments.json).await;
     }
-    run::run(measure(&arguments), time_max, arguments.json).await
+    run::run(measure(arguments), time_max, arguments.json).await
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {

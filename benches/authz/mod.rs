@@ -19,26 +19,22 @@ use std::time::Duration;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use mimalloc::MiMalloc;
 use tokio::runtime::Handle;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::{extent, run};
 use tollgate_tests::issuer::Issuer;
 
-use crate::cases::{CASES, COUNTED, Case, sections};
-use crate::in_process::Judge;
-use crate::report::Report;
-use crate::servers::Starter;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::cases::{CASES, COUNTED, Case, sections};
+use self::in_process::Judge;
+use self::report::Report;
+use self::servers::Starter;
 
 /// Measures ext_authz decisions of Tollgate beside the answers of a server that decides nothing.
 ///
 /// `floor` answers leave and nothing else, `writer` what Tollgate answers: between them lies what it
 /// costs to write headers and metadata, and above them what it costs to decide.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     extent: extent::Options,
     /// Print one JSON object; the table goes to standard error.
@@ -63,10 +59,9 @@ struct Arguments {
 
 // One thread: the driver is one core's load, whatever the machine.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let time_max = Duration::from_secs(arguments.timeout.get());
-    run::run(measure(&arguments), time_max, arguments.json).await
+    run::run(measure(arguments), time_max, arguments.json).await
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {

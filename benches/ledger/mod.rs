@@ -12,16 +12,12 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail};
 use clap::{Parser, ValueEnum};
-use mimalloc::MiMalloc;
 
-use crate::report::Figures;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::report::Figures;
 
 /// Measures the local ledger: bytes and nanoseconds a key, and a flood against its bound.
 #[derive(Debug, Parser)]
-struct Args {
+pub(crate) struct Arguments {
     /// Keys of each case
     #[arg(long, default_value_t = 1_000_000)]
     keys: u32,
@@ -53,8 +49,7 @@ enum Case {
 const CASES: [Case; 5] =
     [Case::FixedWindow, Case::TokenBucket, Case::SlidingWindow, Case::Dashmap, Case::Flood];
 
-fn main() -> anyhow::Result<()> {
-    let args = Args::parse();
+pub(crate) fn run(args: &Arguments) -> anyhow::Result<()> {
     if let Some(case) = args.case {
         let figures = match case {
             Case::Dashmap => peer::run(args.keys)?,
@@ -64,18 +59,18 @@ fn main() -> anyhow::Result<()> {
         println!("{}", serde_json::to_string(&figures)?);
         return Ok(());
     }
-    let all = CASES.map(|case| child(case, &args));
+    let all = CASES.map(|case| child(case, args));
     let all = all.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
     report::print(&all, args.json)
 }
 
 /// Runs one case in a process of its own.
-fn child(case: Case, args: &Args) -> anyhow::Result<Figures> {
+fn child(case: Case, args: &Arguments) -> anyhow::Result<Figures> {
     let name = case.to_possible_value().map(|value| value.get_name().to_owned());
     let name = name.context("every case has a name")?;
     eprintln!("{name} …");
     let output = Command::new(std::env::current_exe()?)
-        .args(["--case", &name])
+        .args(["ledger", "--case", &name])
         .args(["--keys", &args.keys.to_string(), "--flood", &args.flood.to_string()])
         .output()?;
     if !output.status.success() {

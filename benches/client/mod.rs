@@ -15,25 +15,21 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use mimalloc::MiMalloc;
 use tollgate_benches::clock::Stopwatch;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::node;
 use tollgate_benches::process::ServerProcess;
 use tollgate_benches::usage::cpu_time;
 
-use crate::cases::{Case, Load};
-use crate::report::{Reading, Report};
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::cases::{Case, Load};
+use self::report::{Reading, Report};
 
 /// Keys that the checks are spread over.
 pub(crate) const KEYS: u64 = 1_000;
 
 /// Measures decisions through the client crate: calls, batches of 100, and a stream.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     /// Readings of each case.
     #[arg(long, default_value = "7")]
     rounds: NonZeroU32,
@@ -55,10 +51,9 @@ struct Arguments {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let report = tokio::select! {
-        report = measure(&arguments) => report?,
+        report = measure(arguments) => report?,
         _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
     };
     if arguments.json {

@@ -22,23 +22,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use mimalloc::MiMalloc;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::{pair, run};
 
-use crate::load::Load;
-use crate::report::{Found, Report, Row};
-use crate::servers::Fleet;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::load::Load;
+use self::report::{Found, Report, Row};
+use self::servers::Fleet;
 
 /// Connections of a proxy beside those that are asked for: kept ones to the upstream, and those about to end.
 const OPEN_BESIDE: usize = 128;
 
 /// Measures the edge beside nginx, HAProxy, Envoy, Traefik and Caddy, as far as they are there.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     pair: pair::Options,
     /// Tollgate; default: the one built beside this program.
@@ -72,8 +68,7 @@ struct Arguments {
 
 // One thread: the driver is one core's load, whatever the machine.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     if let Some(address) = arguments.origin {
         return origin::serve(address).await;
     }
@@ -82,9 +77,9 @@ async fn main() -> anyhow::Result<()> {
     }
     let time_max = Duration::from_secs(arguments.timeout.get());
     if arguments.pair.against.is_some() {
-        return run::run(paired::measure(&arguments), time_max, arguments.json).await;
+        return run::run(paired::measure(arguments), time_max, arguments.json).await;
     }
-    run::run(measure(&arguments), time_max, arguments.json).await
+    run::run(measure(arguments), time_max, arguments.json).await
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {

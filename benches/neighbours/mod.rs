@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Parser;
-use mimalloc::MiMalloc;
 use tokio::signal::unix::{SignalKind, signal};
 use tollgate_benches::machine::Machine;
 use tollgate_benches::usage::cpu_time;
@@ -25,11 +24,8 @@ use tollgate_tests::process::Process;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::cores::Places;
-use crate::report::{Reading, Report, Shares};
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::cores::Places;
+use self::report::{Reading, Report, Shares};
 
 /// A run that takes so much longer than its readings has gone wrong.
 const MORE_TIME_MAX: Duration = Duration::from_secs(120);
@@ -44,7 +40,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures what a steady caller waits at a node, alone and beside a greedy one.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     /// Seconds of each of the two readings.
     #[arg(long, default_value = "60", value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
@@ -60,8 +56,7 @@ struct Arguments {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
     if let Some(listeners) = &arguments.greedy {
         return be_greedy(listeners).await;
@@ -69,7 +64,7 @@ async fn main() -> anyhow::Result<()> {
     let time_max = Duration::from_secs(2 * arguments.seconds) + MORE_TIME_MAX;
     // Whichever comes first, leaving here ends the node and the greedy caller.
     let report = tokio::select! {
-        report = measure(&arguments) => report?,
+        report = measure(arguments) => report?,
         () = tokio::time::sleep(time_max) => bail!("not done after {time_max:?}"),
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
         _ = terminated.recv() => bail!("terminated"),
@@ -93,14 +88,13 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let mut node = node.sections(greedy::SECTION).start().await?;
     let places = Places::take(node.process().pid());
     let time = Duration::from_secs(arguments.seconds);
-    let pace = (arguments.rate, time);
     // Connections, buckets and caches are there before anything counts.
-    honest::ask(&node, (arguments.rate, Duration::from_secs(1))).await?;
+    honest::ask(&node, arguments.rate, Duration::from_secs(1)).await?;
     eprintln!("alone, {time:?}");
-    let alone = reading(&mut node, None, pace).await?;
+    let alone = reading(&mut node, None, arguments.rate, time).await?;
     let mut greedy = begin_greedy(&node).await?;
     eprintln!("beside a greedy caller, {time:?}");
-    let beside = reading(&mut node, Some(greedy.pid()), pace).await?;
+    let beside = reading(&mut node, Some(greedy.pid()), arguments.rate, time).await?;
     ensure!(greedy.exited()?.is_none(), "the greedy caller ended\n{}", greedy.story());
     let answers = greedy.stdout().last(1).concat();
     Ok(Report { machine, places, alone, beside, greedy: answers })
@@ -109,7 +103,8 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
 async fn reading(
     node: &mut Tollgate,
     greedy: Option<u32>,
-    pace: (u64, Duration),
+    rate: u64,
+    time: Duration,
 ) -> anyhow::Result<Reading> {
     let pid = node.process().pid();
     let used = || -> anyhow::Result<[Duration; 3]> {
@@ -117,7 +112,7 @@ async fn reading(
         Ok([cpu_time(pid)?, cpu_time(std::process::id())?, greedy])
     };
     let before = used()?;
-    let outcome = honest::ask(node, pace).await?;
+    let outcome = honest::ask(node, rate, time).await?;
     let cpu = Shares::of(before, used()?, outcome.took);
     Ok(Reading::new(&outcome, cpu))
 }
@@ -128,7 +123,7 @@ async fn begin_greedy(node: &Tollgate) -> anyhow::Result<Process> {
     let listeners = [node.decide_addr(), node.http_addr(), node.admin_addr(), node.edge_addr()?];
     let mut command = Command::new("nice");
     // From wherever this process is, to the last place.
-    command.args(["-n", "39"]).arg(built).arg("--greedy");
+    command.args(["-n", "39"]).arg(built).args(["neighbours", "--greedy"]);
     command.args(listeners.map(|listener| listener.to_string()));
     let greedy = Process::start("the greedy caller", &mut command)?;
     // It has begun when it has been answered.

@@ -25,7 +25,7 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Measures the CPU time and the memory of starts with many API keys.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     /// Keys that the node has; may be repeated. Default: 0, 1000000.
     #[arg(long = "keys")]
     keys: Vec<u64>,
@@ -53,10 +53,9 @@ struct Start {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let machine = Machine::read();
-    let keys = if arguments.keys.is_empty() { vec![0, 1_000_000] } else { arguments.keys };
+    let keys = if arguments.keys.is_empty() { vec![0, 1_000_000] } else { arguments.keys.clone() };
     let mut starts = Vec::new();
     for keys in keys {
         eprintln!("a node with {keys} keys");
@@ -84,16 +83,17 @@ async fn measure(keys: u64) -> anyhow::Result<[Start; 2]> {
     let running_bytes = usage::resident_bytes(node.process().pid())?;
     node.stop().await?;
     node.start_again().await?;
-    let in_order = started(&mut node, (keys, "SIGTERM"), running_bytes)?;
+    let in_order = started(&mut node, keys, "SIGTERM", running_bytes)?;
     let running_bytes = usage::resident_bytes(node.process().pid())?;
     node.kill()?;
     node.start_again().await?;
-    Ok([in_order, started(&mut node, (keys, "SIGKILL"), running_bytes)?])
+    Ok([in_order, started(&mut node, keys, "SIGKILL", running_bytes)?])
 }
 
 fn started(
     node: &mut Tollgate,
-    (keys, after): (u64, &'static str),
+    keys: u64,
+    after: &'static str,
     running_bytes: u64,
 ) -> anyhow::Result<Start> {
     let pid = node.process().pid();

@@ -22,17 +22,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use mimalloc::MiMalloc;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::run;
 
-use crate::cases::CASES;
-use crate::nodes::Nodes;
-use crate::report::{FloodRow, Report, Row};
-use crate::rounds::{ASKED, Bench};
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+use self::cases::CASES;
+use self::nodes::Nodes;
+use self::report::{FloodRow, Report, Row};
+use self::rounds::{ASKED, Bench};
 
 /// Below, a reading is shorter than an election; above, a slow spell fits into one.
 const READING_TIME: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(60);
@@ -48,7 +44,7 @@ const READING_TIME: RangeInclusive<Duration> = Duration::from_millis(50)..=Durat
 /// charged; of 100 000 clients, or (`hot`) always the same one. `flood` asks for a client that is over
 /// its limit and counts what its denials write into the logs.
 #[derive(Debug, Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     /// Readings of each case and way.
     #[arg(long, default_value = "5")]
     rounds: NonZeroU32,
@@ -74,10 +70,9 @@ struct Arguments {
 
 // One thread: the driver is one core's load, whatever the machine.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let time_max = Duration::from_secs(arguments.timeout.get());
-    run::run(measure(&arguments), time_max, arguments.json).await
+    run::run(measure(arguments), time_max, arguments.json).await
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
