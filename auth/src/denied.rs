@@ -103,14 +103,14 @@ impl Kind {
     /// A sentence for people.
     pub const fn message(self) -> &'static str {
         match self {
-            Self::Invalid => "the request is not clear: its path, or what it shows of its sender",
+            Self::Invalid => "the request's path or credentials are ambiguous",
             Self::Reserved => "the request brings a header that only the proxy may set",
             Self::Unauthenticated => "a valid credential is needed",
             Self::Forbidden => "this is not allowed",
             Self::Scope => "the credential was not given for this",
             Self::NoRoute => "there is nothing here",
             Self::Limited => "too many requests",
-            Self::Unavailable => "nobody can say now whether this may go on",
+            Self::Unavailable => "authorization is unavailable",
             Self::Internal => "internal error",
         }
     }

@@ -37,14 +37,14 @@ pub enum Error {
         executed: Executed,
     },
     /// As many calls are in flight as may be; nothing was sent.
-    #[error("{in_flight_max} calls are in flight, and no more may be")]
+    #[error("{in_flight_max} calls are in flight, which is the maximum")]
     Overloaded {
         /// The bound that was met.
         in_flight_max: usize,
     },
     /// An answer that is none: without a verdict, with one that does not exist, or for something
     /// else than was asked. Never read as allowed.
-    #[error("an answer that is none: {what}")]
+    #[error("invalid response: {what}")]
     BadAnswer {
         /// What is wrong with it.
         what: &'static str,

@@ -161,7 +161,7 @@ pub struct Reservations<T> {
 
 /// As many reservations are open as may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("as many reservations are open as may be")]
+#[error("too many open reservations")]
 pub struct Full;
 
 impl<T> Reservations<T> {

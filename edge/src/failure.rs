@@ -71,7 +71,7 @@ impl Failure {
 impl From<Refused> for Failure {
     fn from(Refused { status, reason }: Refused) -> Self {
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
-        Self::new(status, reason, "the request is not as HTTP has it, or beyond a bound")
+        Self::new(status, reason, "the request is not valid HTTP, or exceeds a bound")
     }
 }
 

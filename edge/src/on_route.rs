@@ -157,14 +157,14 @@ impl From<Failed> for Failure {
         let (status, word, message) = match failed {
             Failed::Open(retry_after) => {
                 let seconds = retry_after.as_nanos().div_ceil(1_000_000_000).max(1);
-                let message = "the service has failed too often lately, and is left alone";
+                let message = "the circuit breaker is open: the service failed too often";
                 return Self {
                     retry_after: Some(u64::try_from(seconds).unwrap_or(u64::MAX)),
                     ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "breaker_open", message)
                 };
             }
             Failed::Busy => {
-                let message = "as many requests of the service are under way as may be";
+                let message = "too many requests to the service are in flight";
                 return Self {
                     retry_after: Some(1),
                     ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
@@ -189,7 +189,7 @@ impl From<Failed> for Failure {
             Failed::Slow => return Refused::SLOW.into(),
             Failed::TooLong => return TOO_LONG,
             Failed::Unread => {
-                (StatusCode::BAD_REQUEST, "body", "the body did not come as HTTP has it")
+                (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
             }
         };
         Self::new(status, word, message)

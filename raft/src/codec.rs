@@ -24,7 +24,7 @@ const MEMBERSHIP_MAX: usize = 2 * MEMBERS_MAX;
 
 /// A message of a peer makes no sense.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a peer's message makes no sense: {0}")]
+#[error("invalid message from a peer: {0}")]
 pub(crate) struct Malformed(pub(crate) &'static str);
 
 pub(crate) fn log_id(id: &LogId) -> message::LogId {
@@ -104,5 +104,5 @@ fn read_membership(
         (member.id, Member { name: member.name, address: member.address })
     };
     let nodes: BTreeMap<_, _> = membership.members.into_iter().map(node).collect();
-    Membership::new(configs.collect(), nodes).map_err(|_| Malformed("a membership of nobody"))
+    Membership::new(configs.collect(), nodes).map_err(|_| Malformed("an empty membership"))
 }

@@ -40,7 +40,7 @@ pub enum NotProposed {
     #[error("another node leads")]
     NotLeader(Option<NodeId>),
     /// It may be in the log, now or later.
-    #[error("nobody knows whether it is in the log")]
+    #[error("it is unknown whether it is in the log")]
     Unknown,
 }
 

@@ -120,7 +120,7 @@ async fn a_token_ends_by_itself() -> anyhow::Result<()> {
         other => Probe::Never(format!("{other:?}")),
     })
     .await?;
-    ensure!(whoami(&node, token).await?.text().contains("has ended"));
+    ensure!(whoami(&node, token).await?.text().contains("has expired"));
     let listed = command(&node, &["admin", "token", "list"])?;
     ensure!(listed["tokens"][0]["is_expired"] == true, "{listed}");
     Ok(())

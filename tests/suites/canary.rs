@@ -147,7 +147,7 @@ async fn a_broken_version_is_gone_in_seconds() -> anyhow::Result<()> {
     let shown = || node.run_json(&["canary", "status"]);
     let ended = until("the end", shown, |one| one["phase"] == "rolled_back").await?;
     let reason = ended["reason"].as_str().context("no reason")?;
-    ensure!(reason.starts_with("an edge gave it up"), "{ended}");
+    ensure!(reason.starts_with("an edge rolled it back"), "{ended}");
     // What alerts go by.
     let verdict = "tollgate_rollout_verdicts_total{rollout=\"orders-2\",verdict=\"roll_back\"} 1";
     wait::until("its verdict", BOUND, async || match node.admin_get("/metrics").await {

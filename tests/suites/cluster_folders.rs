@@ -90,7 +90,7 @@ async fn nodes_with_counters_in_memory_go_on_from_one_cluster_s_folders_and_neve
         let now = cluster.nodes()[0].status()?;
         ensure!(now["cluster"] != first.as_str(), "nobody has its counters");
         for node in cluster.nodes() {
-            let found = events(node.process(), "legacy_found");
+            let found = events(node.process(), "inherited_state_found");
             ensure!(found.len() == 1 && found[0]["origin"] == first.as_str(), "{found:?}");
         }
     }

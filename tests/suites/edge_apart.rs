@@ -303,7 +303,7 @@ async fn another_user_is_given_no_sockets() -> anyhow::Result<()> {
         // It is there a moment after the edge is ready.
         let _ = fs::set_permissions(&socket, Permissions::from_mode(0o666));
         let asked = curl().arg("--unix-socket").arg(&socket).arg("http://edge").output();
-        match launched::events(&edge.process, "handover_refused").is_empty() {
+        match launched::events(&edge.process, "hot_restart_refused").is_empty() {
             true => Probe::NotYet(format!("{asked:?}")),
             false => Probe::Holds(()),
         }

@@ -115,11 +115,11 @@ impl Refused {
                 "`client_id`, `azp`, `cid` and `appid` are missing, and `clients` wants one of them"
             }
             Self::Long => "it has more than 16 KiB",
-            Self::Form => "it is no signed token: that has three parts with dots between them",
+            Self::Form => "it is not a JWT: expected three parts separated by dots",
             Self::Encrypted => "it is encrypted; only signed tokens are read",
             Self::Encoding => "a part of it is not base64url",
             Self::Json => "a part of it is no JSON object",
-            Self::Repeated => "a member stands twice in one object",
+            Self::Repeated => "a member appears twice in one object",
             Self::Deep => "its objects are nested too deeply",
             Self::Large => "it has too many members",
             Self::Algorithm => "`alg` is none of `algorithms`",
@@ -132,10 +132,10 @@ impl Refused {
             Self::ForClient => {
                 "`aud` is the client itself, as in ID tokens: `audiences` can name it"
             }
-            Self::Expired => "`exp` is over, also with the `leeway`",
+            Self::Expired => "`exp` has passed, even with the `leeway`",
             Self::Early => "`nbf` or `iat` is in the future by more than the `leeway`",
             Self::Lifetime => "from `iat` to `exp` it is longer than `max_lifetime`",
-            Self::Revoked => "it was taken back: `tollgate revocations list`",
+            Self::Revoked => "it was revoked: `tollgate revocations list`",
             Self::Key => "the provider's key set has no key for its `kid` and `alg`",
             Self::Signature => "no key of the provider has signed it",
         };

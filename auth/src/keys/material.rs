@@ -15,7 +15,7 @@ use crate::Algorithm;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Unusable {
     /// A member is missing, has the wrong type, length or encoding, or the point is not on its curve.
-    #[error("`{0}` is missing or makes no sense")]
+    #[error("`{0}` is missing or invalid")]
     Malformed(&'static str),
     /// A `kty` that no algorithm here uses.
     #[error("its type (`kty`) is not RSA, EC, OKP or oct")]

@@ -65,7 +65,7 @@ pub(super) enum Wrong {
     #[error("the expression cannot be read: the parser gave up")]
     Parser,
     #[error(
-        "more than {NODES_MAX} names, values and operators; many values are better told by a claim or by the context"
+        "more than {NODES_MAX} names, values and operators; many values are better put in a claim or in the context"
     )]
     Large,
     #[error("nested deeper than {DEPTH_MAX} levels")]
@@ -90,7 +90,7 @@ pub(super) enum Wrong {
     Map,
     #[error("types cannot be made here")]
     Struct,
-    #[error("the pattern of `matches` must be a text that stands in the expression")]
+    #[error("the pattern of `matches` must be a string literal")]
     Pattern,
     #[error("the pattern of `matches` is wrong: {0}")]
     Regex(String),

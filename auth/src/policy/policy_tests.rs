@@ -152,7 +152,7 @@ fn what_is_wrong_is_told_with_its_place_and_what_would_be_right() {
         ("claims.sub.lower() == 'a'", "column 17:", "startsWith"),
         ("contains('a', 'b')", "column 9:", "no function `contains`"),
         ("type(claims.sub) == string", "column 5:", "no function `type`"),
-        ("claims.a.matches(claims.b)", "column 24:", "must be a text"),
+        ("claims.a.matches(claims.b)", "column 24:", "must be a string literal"),
         ("claims.a.matches('(')", "column 18:", "unclosed group"),
         ("claims.a.map(a, a + a).size() == 1", "column 13:", "`exists`, `all` and `filter`"),
         ("claims.a.exists(route, route == 'a')", "column 16:", "needs another"),

@@ -47,7 +47,8 @@ pub enum BadHeader {
     Prefix(String),
     /// Where a value would come from.
     #[error(
-        "`{0}` is nothing to tell: there are identity.user, identity.email, identity.roles, identity.client, identity.tier, identity.provider, and claims.NAME"
+        "`{0}` is not a known value: there are identity.user, identity.email, identity.roles, \
+         identity.client, identity.tier, identity.provider, and claims.NAME"
     )]
     Source(String),
     /// An upstream could not tell them apart.

@@ -38,7 +38,7 @@ pub(super) fn undecided(error: &Error) -> Response<Bytes> {
             (StatusCode::CONFLICT, false, message)
         }
         Some(Reason::AddressFull) => {
-            let message = "as much is held for this address as may be";
+            let message = "too many hits are held for this address";
             (StatusCode::TOO_MANY_REQUESTS, true, message)
         }
         _ => {

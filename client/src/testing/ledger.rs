@@ -33,7 +33,7 @@ const REMEMBERED: idempotency::Bounds =
 const SECRET: KeySecret = KeySecret::new([0; 16]);
 
 const NO_RESERVATION: &str =
-    "there is no open reservation of this name: it ended, or was committed or cancelled";
+    "there is no open reservation of this name: it expired, or was committed or cancelled";
 
 const MODES: Modes = Modes { shadow: false, quota: false };
 

@@ -180,7 +180,7 @@ pub enum NotDone {
     #[error("the ledger is full")]
     Full,
     /// As many reservations are open as may be.
-    #[error("as many reservations are open as may be")]
+    #[error("too many open reservations")]
     ReservationsFull,
     /// There is no open reservation of this name.
     #[error("there is no open reservation of this name")]
@@ -198,10 +198,10 @@ pub enum NotDone {
     #[error("the answer is not remembered any more")]
     AnswerForgotten,
     /// The command cannot be read, or contradicts itself.
-    #[error("the command makes no sense")]
+    #[error("the command is invalid")]
     Malformed,
     /// The answers to the calls before it in its batch leave no room for its own. Asked again, it
     /// has the room of another batch.
-    #[error("its batch has too long answers")]
+    #[error("the responses of its batch are too long")]
     AnswersFull,
 }

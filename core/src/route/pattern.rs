@@ -49,12 +49,12 @@ impl fmt::Display for BadPattern {
                  `:id` for a segment of any text, and encode brackets that are meant (`{` is `%7B`)"
             }
             Self::Name => {
-                "behind `:` stands a name of letters, digits and `_`, and each name only once"
+                "`:` is followed by a name of letters, digits and `_`, and each name only once"
             }
             Self::Kind => "a segment is `:name`, `:name(int)`, `:name(uuid)` or `:name(slug)`",
             Self::Star => "`*` can only be the last segment: all that is below",
             Self::TooLong => "a path has at most 64 segments",
-            Self::Expression => "behind `~` stands a regular expression for the whole path",
+            Self::Expression => "`~` is followed by a regular expression for the whole path",
         })
     }
 }

@@ -72,7 +72,7 @@ impl AddAssign for Stats {
 
 /// The shard is full and nothing in reach may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ledger is full and nothing in reach may be evicted")]
+#[error("the ledger is full and no scanned key may be evicted")]
 pub struct Refused;
 
 /// A bucket in the store, to be looked at.

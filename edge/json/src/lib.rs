@@ -55,7 +55,7 @@ pub enum BadJson {
     #[error("it is no JSON: {0}")]
     Syntax(String),
     /// It has objects or lists in each other to more than [`DEPTH_MAX`].
-    #[error("objects and lists stand in each other to more than {DEPTH_MAX}")]
+    #[error("objects and lists are nested deeper than {DEPTH_MAX}")]
     Deep,
 }
 

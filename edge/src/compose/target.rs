@@ -38,8 +38,7 @@ pub(crate) enum NoTarget {
 impl NoTarget {
     /// What that is for a client, and for the log; nothing, if it is no failure.
     pub(super) fn failure(self) -> Option<(Failure, String)> {
-        let message =
-            "there is nothing to ask a service for: a value that belongs there is missing";
+        let message = "the upstream request cannot be built: a value is missing";
         let missing = Failure::new(StatusCode::BAD_GATEWAY, "missing_value", message);
         Some(match self {
             Self::Nothing => return None,

@@ -110,7 +110,7 @@ impl Unchanged {
                 "the route takes bodies that are compressed with gzip, deflate or not at all",
             ),
             Self::Unread(Unread::Broken | Unread::Late) => {
-                (StatusCode::BAD_REQUEST, "body", "the body did not come as HTTP has it")
+                (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
             }
         };
         Failure::new(status, word, message)
@@ -150,7 +150,7 @@ impl Unchanged {
 }
 
 fn full() -> Failure {
-    let message = "too much is held for other requests at the moment";
+    let message = "too much is buffered for other requests at the moment";
     Failure {
         retry_after: Some(1),
         ..Failure::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)

@@ -144,7 +144,7 @@ impl EdgeRollout {
                 rollout = &*self.name,
                 requests_of_step = stats.canary.requests,
                 errors_of_step = stats.canary.errors,
-                "half of the new version's latest answers are errors: this edge sends it nothing more"
+                "half of the new version's latest responses are errors: this edge sends it nothing more"
             );
         }
         epoch > 0 && live.braked.load(Relaxed) == epoch

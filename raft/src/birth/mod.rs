@@ -105,7 +105,9 @@ pub(crate) fn judge(own: &Own, heard: &BTreeMap<String, Answer>) -> Verdict {
     if let Some(other) = heard.values().find(|answer| answer.names != names) {
         let told: Vec<_> = other.names.iter().map(String::as_str).collect();
         let (name, told) = (&other.name, told.join(", "));
-        return Verdict::Refused(format!("{name} was told of other nodes than this one: {told}"));
+        return Verdict::Refused(format!(
+            "{name} is configured with other members than this node: {told}"
+        ));
     }
     if let Some((founder, ..)) = ours.first() {
         // The others are founded, and this node hears of it in a moment.

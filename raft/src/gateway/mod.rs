@@ -76,13 +76,13 @@ pub struct Answered {
 pub enum Unavailable {
     /// As many calls wait as may, or this one waited as long as any may and never had its turn.
     /// Nothing was executed.
-    #[error("as many calls wait as may")]
+    #[error("too many calls are queued")]
     Overloaded,
     /// Nobody leads who could be reached in time. Nothing was executed.
-    #[error("nobody leads who could be reached in time")]
+    #[error("no leader could be reached in time")]
     NoLeader,
     /// Its caller's time was over before it was sent. Nothing was executed.
-    #[error("its time was over before it was sent")]
+    #[error("its deadline passed before it was sent")]
     NotExecuted,
     /// No answer came in time. It may have been executed.
     #[error("no answer came in time")]

@@ -84,7 +84,7 @@ pub(super) fn read_vote_request(
 ) -> Result<VoteRequest<Types>, Malformed> {
     let vote = read_vote(request.vote)?;
     if vote.committed || *vote.leader_id.node_id() != from {
-        return Err(Malformed("a vote for somebody else"));
+        return Err(Malformed("a vote for another node"));
     }
     let mut read = VoteRequest::new(vote, request.last.map(read_log_id));
     read.leadership_transfer = request.is_transfer;

@@ -141,7 +141,7 @@ pub(super) fn bounded(
                         tracing::warn!(
                             event = "peer_connection_refused",
                             number,
-                            "there are {CONNECTIONS_MAX} connections of peers, as many as may be"
+                            "there are {CONNECTIONS_MAX} peer connections, which is the maximum"
                         );
                     }
                     None
@@ -172,7 +172,7 @@ impl Accepted {
             tracing::info!(
                 event = "peer_stranger_closed",
                 number,
-                "a connection to cluster.listen did not show cluster.secret in time"
+                "a connection to cluster.listen did not present cluster.secret in time"
             );
         }
         over.map(|()| io::Error::from(io::ErrorKind::TimedOut))

@@ -12,8 +12,8 @@ use crate::types::NodeId;
 const ROUNDS_LOGGED: u32 = 10;
 
 /// Why a call is refused whose sender the cluster does not have.
-pub(crate) const NOT_A_MEMBER: &str = "the cluster does not have the start of the node that asks: \
-     it was removed, or another one has its place";
+pub(crate) const NOT_A_MEMBER: &str = "the calling node's incarnation is not in the cluster: it was \
+    removed or replaced";
 
 /// What was refused, by whom and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

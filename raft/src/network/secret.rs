@@ -89,8 +89,8 @@ impl Strangers {
             tracing::warn!(
                 event = "peer_secret_refused",
                 name,
-                "{who} wants to speak with this node and shows another cluster.secret: if it belongs to \
-                 this cluster, give all nodes the same one"
+                "{who} connects to this node with another cluster.secret: if it belongs to this \
+                 cluster, give all nodes the same one"
             );
         }
     }

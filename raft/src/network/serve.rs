@@ -170,7 +170,7 @@ impl Service {
     async fn first<T>(requests: &mut Streaming<T>) -> Result<T, Status> {
         let first = tokio::time::timeout(CALL_TIMEOUT, requests.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("nothing came"))?;
-        first?.ok_or_else(|| Malformed("a stream of nothing").into())
+        first?.ok_or_else(|| Malformed("an empty stream").into())
     }
 
     /// Ends with the node.
@@ -283,7 +283,7 @@ impl peer_server::Peer for Service {
             installed.map_err(|fatal| Status::unavailable(fatal.to_string()))
         };
         let installed = tokio::select! {
-            () = self.ended.cancelled() => return Err(Status::unavailable("the node ends")),
+            () = self.ended.cancelled() => return Err(Status::unavailable("the node is shutting down")),
             installed = tokio::time::timeout(SNAPSHOT_TIMEOUT, received) => installed,
         };
         let installed = installed.map_err(|_| Status::deadline_exceeded("too slow"))??;
@@ -319,7 +319,7 @@ impl peer_server::Peer for Service {
     ) -> Result<Response<message::FoundResponse>, Status> {
         let found = self.host.found(request.into_inner());
         let found = tokio::time::timeout(CALL_TIMEOUT, found).await;
-        found.map(Response::new).map_err(|_| Status::deadline_exceeded("not founded in time"))
+        found.map(Response::new).map_err(|_| Status::deadline_exceeded("bootstrap timed out"))
     }
 
     async fn join(
@@ -353,7 +353,7 @@ async fn beat(group: &Group, from: NodeId, kind: Option<Asked>) -> Result<Told, 
             let response = group.raft().append_entries(request).await;
             let response = response.map_err(|fatal| ended(&fatal))?;
             if response.is_conflict() && previous.is_none() {
-                return Err(Malformed("a conflict with nothing").into());
+                return Err(Malformed("a conflict without a log id").into());
             }
             Told::Append(convert::appended(&response.into_stream_result(previous, last)))
         }

@@ -34,7 +34,7 @@ impl Host for Nobody {
     }
 
     fn is_for_us(&self, route: &message::Route) -> Result<(), Status> {
-        if route.to == 2 { Ok(()) } else { Err(not_for_us("another start of this node")) }
+        if route.to == 2 { Ok(()) } else { Err(not_for_us("another incarnation of this node")) }
     }
 
     fn is_member(&self, _group: Option<u32>, id: u64) -> bool {
@@ -220,7 +220,7 @@ fn entries_that_openraft_would_not_expect_are_refused() {
     let of_nobody = message::Membership::default();
     let mut membership = entry(3, 8);
     membership.payload = Some(message::entry::Payload::Membership(of_nobody));
-    assert!(!read(append(vec![membership])), "a membership of nobody");
+    assert!(!read(append(vec![membership])), "an empty membership");
 }
 
 #[test]

@@ -67,7 +67,7 @@ impl Change {
                 Err(format!("{name} is invited already: start it"))
             }
             Self::Invite(name) if spec.inviting(name).is_none() => {
-                Err(format!("{name} cannot be a name, or there are as many members as may be"))
+                Err(format!("{name} cannot be a name, or the cluster is full"))
             }
             Self::Remove(name) if spec.named(name).is_none() && !spec.invited().contains(name) => {
                 Err(unknown(name))

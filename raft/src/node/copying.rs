@@ -59,7 +59,7 @@ impl Resident {
         }
         let at = from.display();
         let identity = Identity::read(from).map_err(|error| format!("{at}: {error}"))?;
-        let identity = identity.ok_or_else(|| format!("{at} has no copy of a cluster"))?;
+        let identity = identity.ok_or_else(|| format!("{at} has no backup of a cluster"))?;
         let id = self.state.lock().id;
         let mut cluster = [0; 16];
         (self.random)(&mut cluster).map_err(|error| error.to_string())?;

@@ -117,7 +117,7 @@ impl Files {
             let why = match identity.durability {
                 Durability::Memory => "its counters were in memory",
                 Durability::Os | Durability::Disk => {
-                    "the machine ended before everything was on the disk"
+                    "the machine went down before everything was synced to disk"
                 }
             };
             return Ok(Left::Nothing(Some(why.into())));

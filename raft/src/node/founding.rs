@@ -226,7 +226,7 @@ async fn found(
         }
         tokio::time::sleep(ASK_PERIOD).await;
     }
-    Err(format!("{unheard} did not answer when the cluster was founded"))
+    Err(format!("{unheard} did not answer when the cluster was bootstrapped"))
 }
 
 fn new_spec(
@@ -270,7 +270,7 @@ pub(super) fn tell(resident: &Resident, phase: Phase) {
             event = "cluster_joining",
             %cluster,
             told_by,
-            "node {name} waits for a majority of this cluster to take it in"
+            "node {name} waits for a majority of this cluster to admit it"
         ),
         Phase::Resuming { missing } if missing.is_empty() => {}
         Phase::Resuming { missing } => {

@@ -17,7 +17,7 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn hand_over(groups: &[Arc<Group>], factory: &Factory) {
     let handed = join_all(groups.iter().map(|group| one(group, factory)));
     if tokio::time::timeout(HAND_OVER_TIMEOUT, handed).await.is_err() {
-        tracing::warn!(event = "groups_not_handed_over");
+        tracing::warn!(event = "leadership_not_transferred");
     }
 }
 

@@ -93,11 +93,11 @@ impl Resident {
         let legacy = if is_aside { aside } else { here }.map(Arc::new);
         if let Some(Legacy { position, meta }) = legacy.as_deref() {
             tracing::info!(
-                event = "legacy_found",
+                event = "inherited_state_found",
                 origin = %position.origin,
                 last = %position.last,
                 records = meta.records().len(),
-                "this node has what an earlier cluster kept"
+                "this node has state from an earlier cluster"
             );
         }
         let is_aside = is_aside && legacy.is_some();
@@ -114,7 +114,7 @@ impl Resident {
             Err(error @ NotOpened { why: Why::Io(_) | Why::InUse, .. }) => Err(error.to_string()),
             // As good as a lost disk: a majority has what was acknowledged.
             Err(error) => {
-                tracing::error!(event = "legacy_unreadable", %error);
+                tracing::error!(event = "inherited_state_unreadable", %error);
                 Ok(None)
             }
         }

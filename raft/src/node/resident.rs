@@ -131,7 +131,7 @@ impl Resident {
             let mut next = next.map_err(|not_opened| not_opened.to_string())?;
             if let Some(legacy) = legacy.as_ref().filter(|_| group == META_GROUP) {
                 let begun = legacy.begin(&spec, &mut next, id).await;
-                begun.map_err(|error| format!("group 0 was not begun: {error}"))?;
+                begun.map_err(|error| format!("group 0 was not started: {error}"))?;
             }
             opened.push(next);
         }
@@ -198,10 +198,10 @@ impl Resident {
             return Err(not_for_us("another cluster"));
         }
         if route.to != running.id {
-            return Err(not_for_us("another start of this node"));
+            return Err(not_for_us("another incarnation of this node"));
         }
         if !running.is_open() {
-            return Err(not_for_us("it does not know yet whether it is still this start"));
+            return Err(not_for_us("it does not know yet whether it is still this incarnation"));
         }
         Ok(running)
     }
@@ -215,17 +215,17 @@ impl Resident {
             return Err(format!("this node does not know feature level {}", spec.level()));
         }
         if spec.member(request.from).is_none() {
-            return Err("the founder is not among the members".into());
+            return Err("the bootstrapper is not among the members".into());
         }
         if spec.member(own.id).is_none_or(|member| member.name != own.name) {
-            return Err("this start is not among the members".into());
+            return Err("this incarnation is not among the members".into());
         }
         let names = spec.members().iter().map(|founder| &founder.member.name);
         let are_all = names.eq(own.peers.keys());
         #[cfg(test)]
         let are_all = are_all || planted::is(Planted::TwoFoundings);
         if !are_all {
-            return Err("the members are not the nodes that this one was told of".into());
+            return Err("the members differ from those configured on this node".into());
         }
         Ok((spec, request.after.and_then(Position::from_message).map(|after| after.last)))
     }
@@ -313,7 +313,7 @@ impl Host for Reached {
         let resident = Arc::clone(&self.0);
         Box::pin(async move {
             if resident.is_before(&request) {
-                let refused = "this node has more than the founder".into();
+                let refused = "this node has more state than the bootstrapper".into();
                 return message::FoundResponse { refused, is_outdated: true };
             }
             let became = match resident.accept(request) {

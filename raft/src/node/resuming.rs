@@ -67,12 +67,12 @@ impl Resident {
         let Whole { identity, spec, opened } = match whole {
             Ok(whole) => whole,
             Err(why) if files.durability_of(GroupId::MAX) == Durability::Memory => {
-                tracing::info!(event = "data_not_gone_on_with", why);
+                tracing::info!(event = "data_not_resumed", why);
                 return Ok(None);
             }
             Err(why) => {
                 tracing::warn!(
-                    event = "data_not_gone_on_with",
+                    event = "data_not_resumed",
                     why,
                     "this is a new node, which gets its counters from the others"
                 );
@@ -117,7 +117,7 @@ impl Resident {
                 opened.push(next);
                 let known = known.filter(|known| known.member(identity.node).is_some());
                 let Some(known) = known else {
-                    return Ok(Err("it was no member yet when it ended".into()));
+                    return Ok(Err("it was not yet a member when it stopped".into()));
                 };
                 if known.level() > self.options.level() {
                     return Err(format!(

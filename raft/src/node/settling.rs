@@ -57,7 +57,7 @@ pub(super) async fn settled(resident: &Arc<Resident>, running: &Running, is_foun
     }
     // Whoever is alone by design has never heard of a cluster.
     if resident.options.peers.len() > 1 {
-        tracing::info!(event = "cluster_founded", cluster = %running.cluster);
+        tracing::info!(event = "cluster_bootstrapped", cluster = %running.cluster);
     }
     resident.phase.send_replace(Phase::Member);
     true
@@ -140,6 +140,6 @@ pub(super) async fn begin_groups(running: &Running) {
 
 async fn initialize(running: &Running, group: &Group) {
     if let Err(error) = group.initialize(running.founders()).await {
-        tracing::error!(event = "group_not_begun", group = group.id(), %error);
+        tracing::error!(event = "group_not_started", group = group.id(), %error);
     }
 }

@@ -31,13 +31,13 @@ pub enum NotWritten {
         revision: u64,
     },
     /// A key, a value or all of them together are beyond their bounds, or a key stands twice.
-    #[error("a key, a value or all of them together are too long, or a key stands twice")]
+    #[error("a key, a value or all of them together are too long, or a key appears twice")]
     TooLong,
     /// Not all members know of records yet.
     #[error("not all nodes of the cluster know of records yet: upgrade them")]
     TooOldLevel,
     /// There is no room for more records.
-    #[error("there is no room for more records")]
+    #[error("the record store is full")]
     Full,
     /// This node is no member of its cluster any more.
     #[error("this node is no member of its cluster any more: `tollgate status` says what helps")]

@@ -26,7 +26,7 @@ pub enum BadSnapshot {
     #[error("a frame of {0} bytes")]
     Length(usize),
     /// A frame is not what was sent.
-    #[error("a frame's sum is {found:08x}, not {told:08x}")]
+    #[error("a frame's checksum is {found:08x}, not {told:08x}")]
     Sum {
         /// Of what came.
         found: u32,

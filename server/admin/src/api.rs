@@ -331,7 +331,7 @@ impl Api {
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
     fn no_counter(&self, key: Key, text: &str) -> Refused {
         let message = match self.decider.ledger().held(key, self.decider.now()) {
-            0 => format!("no counter {text}: it may have ended or been reset"),
+            0 => format!("no counter {text}: it may have expired or been reset"),
             held => format!(
                 "nothing is counted in {text}, but reservations hold {held} hits of it: `tollgate \
                  reservations list --key {text}` shows them, and `release` frees them"

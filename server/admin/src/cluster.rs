@@ -119,7 +119,7 @@ async fn snapshot(
     dry_run: bool,
 ) -> Result<ClusterChanged, Refused> {
     if !matches!(who, Who::Socket { .. }) {
-        let message = "a node writes files only for whoever may use its admin socket";
+        let message = "a node writes files only for callers on its admin socket";
         return Err(Refused::forbidden(message.to_owned()));
     }
     if !folder.is_absolute() {

@@ -191,7 +191,7 @@ impl Api {
         let rows = rows(&self.decider, &ids);
         let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
         if let Some(gone) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
-            let message = format!("no reservation {gone} is open: it ended, or was settled");
+            let message = format!("no reservation {gone} is open: it expired, or was settled");
             return Err(Refused::not_found("unknown_reservation", message));
         }
         Ok(rows)

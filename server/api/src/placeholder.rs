@@ -114,8 +114,8 @@ impl<'a> Placeholder<'a> {
 impl std::fmt::Display for Placeholder<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.shown {
-            Some(shown) => write!(f, "has the placeholder `{shown}`, which nobody has replaced"),
-            None => f.write_str("has a placeholder that nobody has replaced"),
+            Some(shown) => write!(f, "has the placeholder `{shown}`, which was not replaced"),
+            None => f.write_str("has a placeholder that was not replaced"),
         }
     }
 }

@@ -68,7 +68,7 @@ fn ask(
     if read.is_ok() && line.trim() == word {
         return Ok(Step::Do);
     }
-    let what = "nothing was changed: that was another word";
+    let what = "nothing was changed: the confirmation did not match";
     Err(Failure::new(Cause::Cancelled, what, format!("{command} --dry-run")))
 }
 

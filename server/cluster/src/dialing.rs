@@ -25,8 +25,8 @@ use super::peers::LISTENER;
 /// be a frame of more than a mebibyte.
 const ALERT: u8 = 21;
 
-const ADVICE: &str = "`cluster.tls` stands in the configuration of all members or of none; each has \
-                      a certificate of the same authority, for the host of its address";
+const ADVICE: &str = "`cluster.tls` must be set on all members or on none; each has a certificate \
+    from the same CA, for the host of its address";
 
 /// Connects to peers, through TLS if they come through it, too.
 pub(super) struct Dialing {

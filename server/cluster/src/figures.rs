@@ -43,28 +43,28 @@ pub(super) fn describe() {
         "Elections that gave the group a leader, since this node's start."
     );
     describe_gauge!(TERM, "The group's term: attempts to elect a leader, failed ones included.");
-    describe_gauge!(COMMITTED, "The newest entry that a majority has, as this node knows it.");
-    describe_gauge!(APPLIED, "The newest entry that this node has counted.");
-    describe_gauge!(LAG, "Entries that a majority has and this node has not counted yet.");
+    describe_gauge!(COMMITTED, "The commit index, as this node knows it.");
+    describe_gauge!(APPLIED, "The newest entry that this node has applied.");
+    describe_gauge!(LAG, "Committed entries that this node has not applied yet.");
     describe_gauge!(LOG_BYTES, "Bytes of entries that this node keeps.");
-    describe_counter!(SNAPSHOTS, "Snapshots of the group that this node took over from a leader.");
+    describe_counter!(SNAPSHOTS, "Snapshots of the group that this node installed from a leader.");
     describe_gauge!(KEYS, "Keys of the group on this node.");
-    describe_gauge!(BYTES, "Bytes that they account for.");
+    describe_gauge!(BYTES, "Bytes that the group's keys account for.");
     describe_gauge!(SESSIONS, "Nodes whose last answers the group remembers.");
     describe_gauge!(WAITING, "Calls that wait on this node for a batch of the group.");
     describe_counter!(CALLS, "Calls that were put into batches; one over several groups in each.");
     describe_counter!(BATCHES, "Batches that this node made.");
-    describe_counter!(BATCH_BYTES, "Bytes of them.");
+    describe_counter!(BATCH_BYTES, "Bytes of the batches that this node made.");
     describe_counter!(QUEUE_TIME, "Time that calls waited for their batch.");
-    describe_counter!(COMMIT_TIME, "Time from a batch's making to its answers.");
-    describe_counter!(FORWARDED, "Batches that went to another node, which leads.");
-    describe_counter!(FORWARD_TIME, "Time until the other node answered them.");
+    describe_counter!(COMMIT_TIME, "Time from a batch's creation to its responses.");
+    describe_counter!(FORWARDED, "Batches forwarded to the leader on another node.");
+    describe_counter!(FORWARD_TIME, "Time until the leader responded to forwarded batches.");
     describe_counter!(RESENT, "Batches that were sent again because their leader was lost.");
     describe_counter!(ENTRIES, "Entries that this node proposed as a leader.");
     describe_counter!(DENIED, "Charges that this node denied from memory, without an entry.");
-    describe_counter!(TAKEN_BACK, "Charges given back because another group refused its part.");
+    describe_counter!(TAKEN_BACK, "Charges rolled back because another group refused its part.");
     describe_counter!(UNANSWERED, "Calls that the cluster did not answer, by reason.");
-    describe_counter!(REFUSED, "What this node and its peers refused each other, by reason.");
+    describe_counter!(REFUSED, "Refusals between this node and its peers, by reason.");
 }
 
 /// Brings the figures up to date.

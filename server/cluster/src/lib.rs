@@ -34,7 +34,7 @@ use self::thread::Thread;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotJoined {
     /// The nodes contradict each other, or the node's folder; people must repair it.
-    #[error("this node can be no member of its cluster: {0}")]
+    #[error("this node cannot be a member of its cluster: {0}")]
     Refused(String),
     /// It ended before it was a member.
     #[error("the cluster's thread ended")]

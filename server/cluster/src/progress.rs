@@ -71,13 +71,13 @@ pub(super) fn troubles(status: &ClusterStatus) -> Vec<String> {
 fn waits_for(status: &ClusterStatus) -> Option<String> {
     Some(match &status.phase {
         Phase::Waiting { missing } => {
-            format!("a cluster is born of all members: waiting for {}", missing.join(", "))
+            format!("bootstrap needs all members: waiting for {}", missing.join(", "))
         }
         Phase::Joining { cluster, left, .. } if left.is_empty() => {
-            format!("waiting for a majority of cluster {cluster} to take this node in")
+            format!("waiting for a majority of cluster {cluster} to admit this node")
         }
         Phase::Joining { cluster, left, .. } => format!(
-            "cluster {cluster} has lost its majority, and cannot take this node in. {} still has its \
+            "cluster {cluster} has lost its majority, and cannot admit this node. {} still has its \
              counters; to go on from them, there: {GO_ON}",
             left.join(", ")
         ),

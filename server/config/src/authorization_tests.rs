@@ -82,13 +82,13 @@ fn what_a_route_names_must_be_there() {
 #[test]
 fn two_routes_for_the_same_requests_are_refused() {
     let same = "routes: [{id: a, match: {path: '/a/:x'}, require: corp}, {id: b, match: {path: '/a/:y'}, require: none}]";
-    let message = "routes[1]: is never met: routes[0], `a`, takes all of its requests";
+    let message = "routes[1]: never matches: routes[0], `a`, takes all of its requests";
     assert_eq!(wrong(same), [message]);
     let twice = "routes: [{id: a, match: {path: /a}, require: none}, {id: b, match: {path: /a}, require: none}, \
                  {id: c, match: {path: /c}, require: none}, {id: d, match: {path: /a}, require: none}, \
                  {id: e, match: {path: /c}, require: none}]";
     let due = [(1, 0, 'a'), (3, 0, 'a'), (4, 2, 'c')].map(|(route, by, id)| {
-        format!("routes[{route}]: is never met: routes[{by}], `{id}`, takes all of its requests")
+        format!("routes[{route}]: never matches: routes[{by}], `{id}`, takes all of its requests")
     });
     assert_eq!(wrong(twice), due);
 }
@@ -102,7 +102,7 @@ fn a_policy_that_cannot_be_compiled_is_told_at_its_place() {
 #[test]
 fn requirements_that_never_end_are_refused() {
     for (text, message) in [
-        ("a: {any: [a]}", "requirements.a: comes to itself"),
+        ("a: {any: [a]}", "requirements.a: refers to itself"),
         ("a: {}", "requirements.a: expected either `any` or `all`, with at least one name"),
         (
             "a: {any: [corp], anonymous_tier: free}",
@@ -124,7 +124,7 @@ fn requirements_that_never_end_are_refused() {
     }
     let found = wrong(&format!("requirements:\n{text}"));
     assert!(
-        found.contains(&"requirements.r1: comes to more than 64 names".to_owned()),
+        found.contains(&"requirements.r1: expands to more than 64 names".to_owned()),
         "{found:?}"
     );
 }
@@ -176,7 +176,7 @@ fn clients_take_the_place_of_audiences() {
     assert_eq!(required("require: [exp]"), Ok("exp".to_owned()));
     assert_eq!(required("clients: []"), missing());
     assert_eq!(required("require: [aud]"), missing());
-    let empty = "providers.a.jwt.clients[1]: is empty: no token is given for nobody".to_owned();
+    let empty = "providers.a.jwt.clients[1]: is empty: no token would match".to_owned();
     assert_eq!(required("clients: [c, '']"), Err(vec![empty]));
 }
 

@@ -37,7 +37,7 @@ impl fmt::Display for Chosen {
         write!(
             f,
             "limit `{}` counts by `{}`, which clients choose: at {} one client can make as many \
-             counters as the ledger has room for",
+             counters as the ledger can hold",
             self.limit, self.key, self.place
         )
     }

@@ -135,7 +135,7 @@ routes:
         "4:41: routes[2].require: `nobody` is no provider",
         "5:64: routes[3].cors.origins[0]: expected text",
         "5:68: routes[3].cors.origins[1]: expected `https://HOST` or `*`",
-        "6:5: routes[4]: is never met: routes[3], `d`, takes all",
+        "6:5: routes[4]: never matches: routes[3], `d`, takes all",
     ]) {
         assert!(found.starts_with(due), "{found}\n{due}");
     }

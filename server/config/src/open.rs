@@ -49,8 +49,8 @@ impl Listeners {
             open.push((
                 name,
                 format!(
-                    "whoever reaches the {name} listener ({address}) can spend and block the quota of any client; \
-                     {remedy}"
+                    "anyone who reaches the {name} listener ({address}) can spend and block the \
+                     quota of any client; {remedy}"
                 ),
             ));
         }
@@ -69,8 +69,8 @@ pub fn nodes_without_tls(nodes: &Service) -> Option<String> {
     let endpoint = nodes.endpoints.iter().find(|endpoint| !is_of_this_machine(endpoint))?;
     nodes.tls.is_none().then(|| {
         format!(
-            "the edge asks nodes over the network ({endpoint}) without TLS: the credentials of its clients travel in \
-             the clear; name an upstream with `tls` in listeners.edge.decided_by"
+            "the edge calls nodes over the network ({endpoint}) without TLS: the credentials of its \
+             clients travel in the clear; name an upstream with `tls` in listeners.edge.decided_by"
         )
     })
 }

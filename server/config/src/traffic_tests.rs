@@ -43,7 +43,7 @@ fn a_route_says_what_is_wrong_with_its_services() {
         ),
         (
             "split: [{service: a, weight: 0}]",
-            ".split: all weights are 0: nobody would get a request",
+            ".split: all weights are 0: no service would get a request",
         ),
         (
             "split: [{service: a, weight: 1}, {service: a, weight: 1}]",

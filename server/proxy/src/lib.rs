@@ -98,7 +98,7 @@ impl Running {
         decide: impl Fn() -> D + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut secret = [0; 16];
-        getrandom::fill(&mut secret).context("no random bytes for the names of requests")?;
+        getrandom::fill(&mut secret).context("no random bytes for request ids")?;
         let log = manners.log.as_ref().map(AccessLog::open).transpose();
         let log = log.context("listeners.edge.access_log")?;
         let lines = log.as_ref().map(AccessLog::lines);

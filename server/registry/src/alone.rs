@@ -163,7 +163,9 @@ async fn settled(cluster: &Cluster) -> anyhow::Result<Phase> {
     loop {
         match tokio::time::timeout(SAY_EVERY, phases.wait_for(is_settled)).await {
             Ok(settled) => return Ok(settled?.clone()),
-            Err(_) => tracing::info!(event = "records_read", "the node's records are still read"),
+            Err(_) => {
+                tracing::info!(event = "records_read", "the node's records are still loading")
+            }
         }
     }
 }

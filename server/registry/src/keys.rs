@@ -81,7 +81,7 @@ pub enum KeyError {
     )]
     Rotating(String),
     /// Others change it at the same time, again and again.
-    #[error("somebody else changed it at the same time")]
+    #[error("it was changed concurrently")]
     Busy,
     /// Keys of others could be guessed by whoever has a copy of the records.
     #[error(

@@ -126,7 +126,7 @@ impl Registry {
             }
         };
         if tokio::time::timeout(COMPLETE_MAX, complete).await.is_err() {
-            tracing::warn!(event = "records_awaited", "API keys are refused until all are there");
+            tracing::warn!(event = "records_awaited", "API keys are refused until all are loaded");
         }
     }
 

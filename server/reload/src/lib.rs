@@ -131,7 +131,7 @@ impl Reload {
         if let Some(keeper) = self.keeper
             && let Err(error) = keeper.run().await
         {
-            tracing::error!(event = "reload_ended", %error, "what decides now stays");
+            tracing::error!(event = "reload_ended", %error, "the active configuration stays");
         }
         std::future::pending::<()>().await;
     }

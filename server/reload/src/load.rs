@@ -44,11 +44,11 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoEdge {
     /// It has no address.
-    #[error("listeners.edge.address is not set: nobody could connect")]
+    #[error("listeners.edge.address is not set: no client could connect")]
     NoAddress,
     /// It has nobody who decides.
     #[error(
-        "listeners.edge.decided_by is not set, and there are no members of a cluster that can be asked in the clear"
+        "listeners.edge.decided_by is not set, and there are no members of a cluster that can be called without TLS"
     )]
     NobodyDecides,
 }

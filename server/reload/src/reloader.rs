@@ -152,7 +152,7 @@ impl Reloader {
         self.unsettled = 0;
         if self.refused.take().is_some() {
             self.node.status.recover();
-            tracing::info!(event = "config_recovered", "the files hold what decides");
+            tracing::info!(event = "config_recovered", "the files match the active configuration");
         }
     }
 

@@ -85,7 +85,7 @@ impl Watch {
         };
         if failure.is_some() && failure != self.failure {
             let error = failure.as_deref().unwrap_or_default();
-            tracing::warn!(event = "config_watch_failed", error, "looking every 30 s instead");
+            tracing::warn!(event = "config_watch_failed", error, "polling every 30 s instead");
         }
         self.failure = failure;
         self.scope = scope;

@@ -32,7 +32,11 @@ impl EarlyEnd {
                 }
             });
             if let Some(asked) = asked {
-                tracing::info!(event = "ended_early", signal = asked.name(), "nobody was served");
+                tracing::info!(
+                    event = "early_shutdown",
+                    signal = asked.name(),
+                    "no request was served"
+                );
                 std::process::exit(0);
             }
         };

@@ -57,7 +57,7 @@ impl Ending {
             asked = signals.next() => asked,
             () = given => {
                 let connections = open.callers();
-                tracing::info!(event = "handed_over", connections, "finishing calls in flight");
+                tracing::info!(event = "hot_restart_done", connections, "finishing calls in flight");
                 self.given.start();
                 self.callers.start();
                 return Ok(());
@@ -72,7 +72,7 @@ impl Ending {
         }
         let notice = if is_hurried { Duration::ZERO } else { notice };
         let (signal, notice_ms) = (asked.name(), notice.as_millis());
-        tracing::info!(event = "draining", signal, notice_ms, "health checks are told");
+        tracing::info!(event = "draining", signal, notice_ms, "health checks report draining");
         self.told.start();
         health.stop().await;
         tokio::select! {

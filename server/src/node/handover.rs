@@ -91,13 +91,13 @@ impl Taken {
             Ok(stream) => stream,
             Err(error) => {
                 let path = path.display();
-                tracing::warn!(event = "nobody_to_take_over_from", %path, %error);
+                tracing::warn!(event = "hot_restart_no_predecessor", %path, %error);
                 return Ok(None);
             }
         };
         stream.set_read_timeout(Some(BOUND))?;
         let sockets = receive(&stream).with_context(|| format!("{}", path.display()))?;
-        tracing::info!(event = "taking_over");
+        tracing::info!(event = "hot_restart_started");
         let ([first, admin], others) = sockets;
         let edge = std::iter::once(first).chain(others).collect();
         Ok(Some(Self { from: stream, edge, admin: Socket(Some(admin)) }))
@@ -144,7 +144,7 @@ impl HandOver {
             Ok(()) => {}
             Err(error) => {
                 let advice = "no other edge can take over from this one";
-                tracing::warn!(event = "handover_unavailable", %error, "{advice}");
+                tracing::warn!(event = "hot_restart_unavailable", %error, "{advice}");
                 std::future::pending::<()>().await;
             }
         }
@@ -159,11 +159,11 @@ impl HandOver {
         loop {
             let (mut stream, _) = listener.accept().await?;
             if socket::admitted(&stream, owner).is_none() {
-                tracing::warn!(event = "handover_refused", reason = "another user");
+                tracing::warn!(event = "hot_restart_refused", reason = "another user");
                 continue;
             }
             if let Err(error) = send(&stream, &self.sockets) {
-                tracing::warn!(event = "handover_failed", %error);
+                tracing::warn!(event = "hot_restart_failed", %error);
                 continue;
             }
             giving.start();
@@ -171,7 +171,7 @@ impl HandOver {
             if let Ok(Ok(READY)) = word {
                 return Ok(());
             }
-            tracing::warn!(event = "handover_failed", "the other process has not come up");
+            tracing::warn!(event = "hot_restart_failed", "the other process has not come up");
         }
     }
 }
@@ -204,7 +204,7 @@ fn send_part(
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(OTHERS_MAX))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     if !control.push(SendAncillaryMessage::ScmRights(&sockets)) {
-        return Err(io::Error::other("no room for the sockets"));
+        return Err(io::Error::other("no buffer space for the sockets"));
     }
     let sent = sendmsg(stream, &[IoSlice::new(bytes)], &mut control, SendFlags::NOSIGNAL)?;
     // So few bytes go as a whole into an empty queue.
@@ -221,7 +221,7 @@ fn receive(stream: &UnixStream) -> io::Result<([TcpListener; SOCKETS], Vec<TcpLi
     let count = if length > HELLO.len() { usize::from(count[0]) } else { 0 };
     let others = if count > 0 { receive_part(stream, &mut [0])?.1 } else { Vec::new() };
     let all = first.map(|first| (first, others)).filter(|(_, others)| others.len() == count);
-    all.ok_or_else(|| io::Error::other("the edge that runs there hands over in another way"))
+    all.ok_or_else(|| io::Error::other("the running edge uses another hot restart protocol"))
 }
 
 /// Bytes of one message, and the sockets that came with them. A message this short comes as a whole.

@@ -19,14 +19,12 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::Access;
 use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::Evicts;
-use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
+use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options};
 use tollgate_runtime::drain::Draining;
 use tollgate_service::authorize::{Authorize, OverHttp};
 use tollgate_service::decide::Decider;
 use tollgate_service::edges::{self, Attached};
-use tollgate_service::grpc::{
-    ExtAuthz, Health, Http2Bounds, RateLimit, Router, ServeGrpc, Services, Stopwatches,
-};
+use tollgate_service::grpc::{ExtAuthz, Health, Http2Bounds, RateLimit, Router, ServeGrpc, Services, Stopwatches};
 use tollgate_service::http::{DecideHttp, Http1Bounds, NativeHttp, ServeHttp};
 use tollgate_service::native::{self, Native};
 use tollgate_telemetry::metrics;

@@ -116,7 +116,7 @@ impl Porch {
     pub(super) fn close(self) {
         self.closing.start();
         if !matches!(self.accepting.join(), Ok(Ok(()))) {
-            tracing::warn!(event = "porch_not_closed");
+            tracing::warn!(event = "startup_listener_not_closed");
         }
         self.cores.into_iter().for_each(Cores::join);
     }

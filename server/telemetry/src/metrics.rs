@@ -347,36 +347,39 @@ fn describe() {
     describe_counter!(ERRORS, "Requests that got no decision, by API and reason.");
     describe_counter!(
         UNAVAILABLE_ANSWERS,
-        "Answers given while the replicated ledger was out of reach, by what was answered."
+        "Responses given while the replicated ledger was unavailable, by answer."
     );
     describe_counter!(PANICS, "Calls that panicked and were answered INTERNAL.");
-    describe_counter!(STATSD_FLUSHES, "Flushes to statsd, by whether all of it was taken.");
-    describe_counter!(COLD_STARTS, "Starts at which the counters were empty.");
+    describe_counter!(STATSD_FLUSHES, "Flushes to statsd, by whether all data was accepted.");
+    describe_counter!(COLD_STARTS, "Process starts with empty counters.");
     describe_gauge!(KEYS, "Keys in the ledger.");
     describe_gauge!(BYTES, "Bytes that the ledger's keys account for.");
-    describe_counter!(EXPIRED, "Buckets freed after they had ended.");
-    describe_counter!(EVICTED, "Buckets given up while they still counted, by reason.");
+    describe_counter!(EXPIRED, "Buckets freed after they expired.");
+    describe_counter!(EVICTED, "Buckets evicted while still live, by reason.");
     describe_counter!(REFUSED, "Operations refused because the ledger was full.");
     describe_gauge!(RESERVATIONS, "Open reservations.");
     describe_counter!(
         RESERVATIONS_ENDED,
-        "Reservations that ended without commit or cancellation."
+        "Reservations that expired without commit or cancellation."
     );
     describe_counter!(NO_ROOM, "Calls refused before they were read.");
-    describe_counter!(CONFIG_LOADS, "Contents of the configuration, by what became of them.");
-    describe_gauge!(CONFIG_SUCCESS, "1 if the newest content of the configuration decides.");
-    describe_gauge!(CONFIG_LOADED_AT, "When the deciding configuration was taken over.");
+    describe_counter!(CONFIG_LOADS, "Configuration loads, by outcome.");
+    describe_gauge!(CONFIG_SUCCESS, "1 if the newest configuration is active.");
+    describe_gauge!(CONFIG_LOADED_AT, "When the active configuration was loaded.");
     describe_counter!(HANDSHAKE_FAILURES, "TLS handshakes that failed, by listener.");
-    describe_counter!(UNAUTHENTICATED, "Peers that showed no certificate where one is asked for.");
-    describe_counter!(TLS_RELOADS, "Contents of certificate files, by what became of them.");
-    describe_gauge!(TLS_SUCCESS, "1 if what stands in the certificate files is served.");
-    describe_gauge!(TLS_NOT_AFTER, "When the served certificate ends.");
-    describe_gauge!(CONFIG_HASH, "The leading bits of the deciding configuration's hash.");
+    describe_counter!(
+        UNAUTHENTICATED,
+        "Peers that presented no certificate where one is requested."
+    );
+    describe_counter!(TLS_RELOADS, "Certificate loads, by outcome.");
+    describe_gauge!(TLS_SUCCESS, "1 if the current certificate files are served.");
+    describe_gauge!(TLS_NOT_AFTER, "When the served certificate expires.");
+    describe_gauge!(CONFIG_HASH, "The leading bits of the active configuration's hash.");
     describe_gauge!(XDS_CONNECTED, "1 while there is a connection to the xDS server.");
-    describe_counter!(XDS_RESPONSES, "Responses of the xDS server, by what became of them.");
+    describe_counter!(XDS_RESPONSES, "Responses of the xDS server, by outcome.");
     describe_gauge!(XDS_REFUSED, "1 for a domain whose newest content was refused.");
-    describe_counter!(XDS_MISSING, "Domains that a server's first answer lacked.");
+    describe_counter!(XDS_MISSING, "Domains missing from a server's first response.");
     describe_counter!(AUTH_FAILURES, "Calls answered 401, by listener.");
-    describe_counter!(AUDIT_EVENTS, "Administrative writes, by what was done.");
+    describe_counter!(AUDIT_EVENTS, "Administrative writes, by action.");
     describe_gauge!(BUILD, "The running version; always 1.");
 }

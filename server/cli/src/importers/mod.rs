@@ -49,7 +49,7 @@ pub(crate) fn jwt_authn(file: &Path) -> Result<Imported, Report> {
     // What is printed is to be used: nothing else says so earlier that it can be.
     if let Err(report) = Config::parse("the result", &yaml, file.parent().unwrap_or(Path::new("")))
     {
-        notes.extend(report.issues().iter().map(|issue| format!("to be mended: {issue}")));
+        notes.extend(report.issues().iter().map(|issue| format!("to be fixed: {issue}")));
     }
     Ok(Imported { yaml, notes })
 }

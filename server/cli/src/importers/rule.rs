@@ -106,7 +106,7 @@ impl Requirements<'_> {
             let may_fail = one.get("allow_missing_or_failed").is_there();
             if may_fail {
                 let note = format!(
-                    "{name}: a token that is shown must be right here (allow_missing_or_failed)"
+                    "{name}: a token that is presented must be valid here (allow_missing_or_failed)"
                 );
                 self.notes.push(note);
             }

@@ -63,7 +63,7 @@ fn a_bootstrap_becomes_a_configuration_that_is_right() {
     {
         assert!(notes.contains(words), "{words}: {notes}");
     }
-    assert!(!notes.contains("to be mended"), "{notes}");
+    assert!(!notes.contains("to be fixed"), "{notes}");
 }
 
 #[test]

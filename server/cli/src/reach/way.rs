@@ -133,8 +133,8 @@ fn usage(what: &str, next: &'static str) -> Failure {
 fn carried(path: &Path, endpoint: &Endpoint) -> Result<Token, Failure> {
     if endpoint.is_exposed() {
         let what = format!(
-            "the token is not sent to {endpoint}: whoever is on the way would read it. Use https://, \
-             or ask on the node's own machine"
+            "the token is not sent to {endpoint}: it would travel in the clear. Use https://, or \
+             run this on the node's own machine"
         );
         return Err(usage(&what, next::AUTHORITIES));
     }
@@ -148,8 +148,7 @@ fn tls(
 ) -> Result<Arc<ClientConfig>, Failure> {
     if roots.is_none() {
         let what = format!(
-            "who may vouch for {endpoint}? Name the authorities with --ca-cert: those of the system \
-             are not asked"
+            "no CA to verify {endpoint}: name one with --ca-cert; the system's CAs are not used"
         );
         return Err(usage(&what, next::AUTHORITIES));
     }

@@ -229,7 +229,7 @@ impl<'de> MapAccess<'de> for Entries<'_> {
             return seed.deserialize(Blank).map_err(|_| DecodeError::missing(name));
         }
         let Some((key, value)) = self.current else {
-            return Err(DecodeError::custom("a value was asked for before its key"));
+            return Err(DecodeError::custom("a value was requested before its key"));
         };
         let trail = self.parent.trail.key(key.as_text().unwrap_or("?"));
         let place = value.place_under(key);

@@ -170,7 +170,7 @@ impl Validator<'_> {
         }
         let is_elsewhere = [&raw.scheme, &raw.host, &raw.path].iter().any(|text| !text.is_empty());
         if !is_elsewhere && raw.port == 0 {
-            let message = "leads to where it comes from: set `scheme`, `host`, `port` or `path`";
+            let message = "redirects to itself: set `scheme`, `host`, `port` or `path`";
             self.refuse_whole(trail, message);
         }
         Redirect {
@@ -257,7 +257,7 @@ impl Validator<'_> {
             }
             Some(name) if Edits::is_beyond(name) => {
                 format!(
-                    "`{name}` is said by whoever sends the message; for `host` there is `upstream.host`"
+                    "`{name}` is set by the sender of the message; for `host` there is `upstream.host`"
                 )
             }
             Some(_) => return name,

@@ -50,7 +50,7 @@ impl Validator<'_> {
         let body_bytes_max = bytes as u64;
         let section = trail.key("legs");
         if raw.legs.is_empty() {
-            self.refuse_whole(&section, "expected one at least: there is nobody to ask");
+            self.refuse_whole(&section, "expected at least one leg to call");
         }
         if !self.is_listed(&section, raw.legs.len(), LEGS_MAX) {
             return None;

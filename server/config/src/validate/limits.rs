@@ -34,7 +34,7 @@ impl Validator<'_> {
                 on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
             };
             if named::add(&mut rules, name, &limit.by, quota, says).is_err() {
-                let message = "another limit is met by the same descriptors";
+                let message = "another limit is matched by the same descriptors";
                 self.issues.push(self.document.issue(&trail, message));
             }
         }
@@ -69,7 +69,7 @@ impl Validator<'_> {
         if keys.len() >= entries_max && !self.is_wrong_below("bounds") {
             let message = format!(
                 "{} keys and the limit's name are more than the {entries_max} entries of \
-                 `bounds.entries_max`, so no request could meet this limit",
+                 `bounds.entries_max`, so no request could match this limit",
                 keys.len()
             );
             self.issues.push(self.document.issue(trail, message));

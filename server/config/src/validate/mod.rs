@@ -106,7 +106,7 @@ impl Validator<'_> {
         let (section, raw) = (Trail::Root.key("node"), &whole.node);
         let data = (!raw.data_dir.is_empty()).then(|| base_dir.join(&raw.data_dir));
         if data.is_some() && !whole.cluster.members.is_empty() {
-            let message = "is for a node that counts alone; members have `cluster.data_dir`";
+            let message = "is for a single node; members have `cluster.data_dir`";
             self.issues.push(self.document.issue(&section.key("data_dir"), message));
         }
         let workers = self.whole(&section.key("workers"), raw.workers, raw::WORKERS);

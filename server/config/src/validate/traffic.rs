@@ -156,7 +156,7 @@ impl Validator<'_> {
             division.push((service, u32::try_from(weight).unwrap_or(u32::MAX)));
         }
         if raw.split.iter().all(|version| version.weight == 0) {
-            self.refuse_whole(&section, "all weights are 0: nobody would get a request");
+            self.refuse_whole(&section, "all weights are 0: no service would get a request");
         }
         let (service, _) = division.first()?;
         let versions = Versions {

@@ -188,7 +188,7 @@ impl Validator<'_> {
     pub(super) fn upstream_timeout(&mut self, trail: &Trail<'_>, length: Length) -> Duration {
         let length = self.length(trail, length, TIMEOUT_MAX);
         if length.is_zero() {
-            self.issues.push(self.document.issue(trail, "nobody answers in no time"));
+            self.issues.push(self.document.issue(trail, "a timeout of 0 always expires"));
         }
         length
     }

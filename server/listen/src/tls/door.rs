@@ -11,8 +11,8 @@ use ::metrics::Counter;
 use arc_swap::ArcSwap;
 use rustls::{DEFAULT_VERSIONS, SupportedProtocolVersion, version};
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::TlsConnector;
 use tokio_rustls::server::TlsStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tollgate_core::time::Clock;
 use tollgate_runtime::seldom::Seldom;
 use tollgate_runtime::stream::{Peer, Stream};
@@ -157,7 +157,7 @@ impl Guard {
     async fn shake_hands(&self, stream: Stream, peer: Peer) -> Option<Wire> {
         let stream = Counted::new(stream, self.budget);
         let served = self.current.load_full();
-        let handshake = TlsAcceptor::from(Arc::clone(&served.config)).accept(stream);
+        let handshake = tokio_rustls::TlsAcceptor::from(Arc::clone(&served.config)).accept(stream);
         let failed = match tokio::time::timeout(self.handshake_max, handshake).await {
             Ok(Ok(mut stream)) => {
                 stream.get_mut().0.finish();

@@ -110,7 +110,7 @@ impl Renewal {
         let days_left = seconds_left / DAY_SECONDS;
         tracing::info!(event = "tls_loaded", listener, not_after, days_left);
         if seconds_left <= 0 {
-            let advice = "the served certificate has ended: peers that verify it refuse it";
+            let advice = "the served certificate has expired: peers that verify it refuse it";
             tracing::error!(event = "tls_expired", listener, not_after, days_left, "{advice}");
         }
     }

@@ -106,18 +106,18 @@ pub enum Rejected {
     #[error("the token is wrong or has been revoked")]
     Unknown,
     /// The token is right, but its time is over.
-    #[error("the token has ended; an admin makes another with `tollgate admin token create`")]
+    #[error("the token has expired; an admin makes another with `tollgate admin token create`")]
     Expired,
     /// The token is right, and may have been revoked on another member of the cluster.
     #[error(
-        "this node was removed from its cluster, or has not heard of the others for longer than \
-         `authorization.max_staleness`, so it cannot tell whether the token was revoked: ask another member, or use \
-         the admin socket on its machine"
+        "this node was removed from its cluster, or has had no contact with the others for longer \
+         than `authorization.max_staleness`, so it cannot tell whether the token was revoked: ask \
+         another member, or use the admin socket on its machine"
     )]
     Stale,
     /// The connection's certificate has ended, or nobody vouches for it any more.
     #[error(
-        "the certificate of this connection has ended, or its authority is trusted no longer; connect again with one that counts"
+        "the certificate of this connection has expired, or its CA is no longer trusted; reconnect with a valid one"
     )]
     Ended,
 }

@@ -115,7 +115,7 @@ impl TokensFile {
         }
         match fs::symlink_metadata(&self.path) {
             // Tokens that were kept elsewhere would be forgotten in silence.
-            Ok(_) => Err(io::Error::new(io::ErrorKind::NotFound, "it is a link to nothing")),
+            Ok(_) => Err(io::Error::new(io::ErrorKind::NotFound, "it is a dangling symlink")),
             Err(_) => Ok(self.path.clone()),
         }
     }
@@ -173,7 +173,7 @@ fn lock(path: &Path) -> io::Result<File> {
             Ok(()) | Err(TryLockError::Error(_)) => return Ok(file),
         }
     }
-    let message = format!("somebody else holds {} all the time", path.display());
+    let message = format!("another process keeps {} locked", path.display());
     Err(io::Error::new(io::ErrorKind::TimedOut, message))
 }
 

@@ -153,7 +153,7 @@ fn what_a_link_leads_to_is_replaced_and_the_link_stays() {
     symlink("kept/real.json", &file.path).unwrap();
     // A link to nothing would lose what a disk holds that is not there yet.
     let error = file.read().unwrap_err().to_string();
-    assert!(error.contains("a link to nothing"), "{error}");
+    assert!(error.contains("a dangling symlink"), "{error}");
     assert!(file.join(&known(&[record("a")]), 0).is_err());
     let real = TokensFile::new(kept.join("real.json"));
     real.join(&known(&[record("a")]), 0).unwrap();

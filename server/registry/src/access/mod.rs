@@ -112,7 +112,7 @@ impl Access {
             if let Ok(Err(error)) = synced
                 && let Some(number) = failed.count()
             {
-                tracing::error!(event = "tokens_not_kept", number, %error);
+                tracing::error!(event = "tokens_not_stored", number, %error);
             }
             // Where nobody leads, the next round tries it again.
             let _ = self.share_tokens().await;

@@ -63,14 +63,14 @@ pub enum ChangeError {
     #[error("{InvalidName}")]
     Name,
     /// It would end at once, or in a time that nobody means.
-    #[error("`expires_seconds` must be 1 to {}, or null for a token that never ends", LIFE_MAX.as_secs())]
+    #[error("`expires_seconds` must be 1 to {}, or null for a token that never expires", LIFE_MAX.as_secs())]
     Life,
     /// There are as many as may be.
-    #[error("there are {TOKENS_MAX} tokens already: revoke those that have ended")]
+    #[error("there are {TOKENS_MAX} tokens already: revoke those that have expired")]
     Full,
     /// There are as many revocations as may be, of tokens that never end.
     #[error(
-        "{TOKEN_SET_MAX} tokens are known, most of them revoked: those without an end are never \
+        "{TOKEN_SET_MAX} tokens are known, most of them revoked: those without an expiry are never \
          forgotten, and others 30 days after theirs"
     )]
     FullOfRevoked,

@@ -107,7 +107,7 @@ impl Client {
                 Some(()) = hangup.recv() => None,
             };
             let at = self.clock.wall();
-            self.status.disconnected(why.as_deref().unwrap_or("reconnecting, as asked"), at);
+            self.status.disconnected(why.as_deref().unwrap_or("reconnecting, as requested"), at);
             let wait = self.machine.ended(self.clock.monotonic(), fraction());
             let server = self.settings.target.to_string();
             let Some(error) = why else {
@@ -132,7 +132,7 @@ impl Client {
         }
         let retry_in_ms = wait.as_millis() as u64;
         let then = match self.decider.active().is_loaded() {
-            true => "what decides stays",
+            true => "the active limits stay",
             false => "no call is answered until limits have come",
         };
         tracing::warn!(event = "xds_disconnected", server, number, error, retry_in_ms, "{then}");
@@ -284,7 +284,7 @@ impl Client {
             Ok((next, built)) => self.judge(next, built),
             Err(error) => {
                 // A panic costs this content only.
-                tracing::error!(event = "xds_build_failed", %error, "what decides stays");
+                tracing::error!(event = "xds_build_failed", %error, "the active limits stay");
                 let detail = "internal error".to_owned();
                 Verdict::Refused { detail }
             }
@@ -350,7 +350,7 @@ impl Client {
         self.refusals.set(std::iter::empty());
         if self.status.snapshot().error.is_some() {
             self.status.recover();
-            tracing::info!(event = "config_recovered", "the server sent what decides");
+            tracing::info!(event = "config_recovered", "the server sent the active limits");
         }
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn tell(refused: &[(String, Report)], is_loaded: bool) {
     let then = if is_loaded {
         "what is refused changes nothing; the rest follows the server"
     } else {
-        "calls in domains without a right content are not answered"
+        "calls in domains without a valid configuration are not answered"
     };
     tracing::error!(event = "config_rejected", domains = refused.len(), "{then}");
 }

@@ -63,7 +63,8 @@ impl Authorize {
             return Judging::Earlier(earlier);
         }
         let is_refused = active.authorization.on_route_mismatch == OnRouteMismatch::Refuse;
-        let then = if is_refused { "refused" } else { "judged by the newest route of this name" };
+        let then =
+            if is_refused { "refused" } else { "evaluated by the newest route of this name" };
         let (edge, now) = (value(EDGE_KEY).unwrap_or_default(), self.decider.clock().wall());
         let mismatches = &self.decider.statistics().route_mismatches;
         if let Some(news) = mismatches.count(edge, route, now) {

@@ -153,7 +153,7 @@ impl Sources {
                     if let Some(key) = keys.first() {
                         tracing::warn!(
                             event = "tier_removed", %tier, key = %key.id, client = %key.client,
-                            "API keys have a tier that the configuration has no more"
+                            "API keys have a tier that is no longer configured"
                         );
                     }
                 }
@@ -196,7 +196,10 @@ impl Sources {
         sources.retain(|source| source.now().is_err());
         let all = join_all(sources.iter().map(|source| source.remote.tried()));
         if tokio::time::timeout(WAIT_MAX, all).await.is_err() {
-            tracing::warn!(event = "keys_awaited", "tokens are refused until their keys are there");
+            tracing::warn!(
+                event = "keys_awaited",
+                "tokens are refused until their keys are loaded"
+            );
         }
     }
 

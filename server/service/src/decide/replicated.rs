@@ -69,7 +69,7 @@ pub struct Answered {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAnswered {
     /// As many calls wait as may, or this one waited in vain for its turn. Nothing was executed.
-    #[error("as many calls wait as may")]
+    #[error("too many calls are queued")]
     Overloaded,
     /// There is no leader that can be reached. Nothing was executed.
     #[error("there is no leader")]

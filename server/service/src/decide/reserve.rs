@@ -43,12 +43,12 @@ pub struct Reserved<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreserved {
     /// As many are open as may be.
-    #[error("as many reservations are open as may be: raise ledger.reservations_max")]
+    #[error("too many open reservations: raise ledger.reservations_max")]
     Full,
     /// Callers without credentials at one address have as many open as they may.
     #[error(
-        "callers without credentials at this address have as many reservations open as they may: \
-         commit or cancel some, show a token, or raise ledger.anonymous_reservations_percent"
+        "callers without credentials at this address have too many open reservations: commit or \
+         cancel some, present a token, or raise ledger.anonymous_reservations_percent"
     )]
     OriginFull,
     /// See [`Unavailable`].

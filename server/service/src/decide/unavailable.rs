@@ -16,13 +16,13 @@ pub enum Unavailable {
     NotLoaded,
     /// As many calls wait for the replicated ledger as may, or this one waited in vain for its turn.
     /// Nothing was executed.
-    #[error("as many calls wait for the cluster as may")]
+    #[error("too many calls are waiting for the cluster")]
     Overloaded,
     /// Nobody leads the replicated ledger, or nobody that can be reached. Nothing was executed.
     #[error("the cluster has no leader")]
     NoLeader,
     /// The caller's time was over before the replicated ledger was asked. Nothing was executed.
-    #[error("the deadline was over before the cluster was asked")]
+    #[error("the deadline passed before the call was sent to the cluster")]
     NotSent,
     /// This node is no member of its cluster any more: whatever its limits want then, it decides nothing.
     /// Nothing was executed.
@@ -35,7 +35,7 @@ pub enum Unavailable {
     #[error("the idempotency key was used for another request in the last 10 seconds")]
     Conflict,
     /// No more idempotency keys can be remembered. Nothing was executed.
-    #[error("as many idempotency keys are remembered as may be")]
+    #[error("too many idempotency keys are stored")]
     OnceFull,
     /// The replicated ledger cannot read what it was asked, or did not answer that: a defect.
     #[error("internal error")]

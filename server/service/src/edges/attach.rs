@@ -176,7 +176,7 @@ impl Attach {
         let (mut incoming, mut message) =
             greeted.map_err(|_| Status::deadline_exceeded("no node has answered in time"))??;
         metrics::set_attached(true);
-        tracing::info!(event = "edge_attached", "a node says how rollouts stand");
+        tracing::info!(event = "edge_attached", "receiving rollout state from a node");
         self.reported = (Vec::new(), None);
         loop {
             match message.take() {
@@ -215,7 +215,7 @@ impl Attach {
     fn unknown(&self) -> Status {
         Status::unauthenticated(match self.token {
             Some(_) => "the token in listeners.edge.decided_by_token lacks the permission `edge`",
-            None => "nodes want to see a token: set listeners.edge.decided_by_token",
+            None => "nodes require a token: set listeners.edge.decided_by_token",
         })
     }
 

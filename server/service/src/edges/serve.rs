@@ -143,10 +143,10 @@ impl Parts {
     /// Whether a stream may go on.
     fn check(&self, shown: Option<&Shown>) -> Result<(), Status> {
         if self.registry.is_behind(BEHIND_MAX) {
-            return Err(Status::unavailable("this node hears nothing of its cluster"));
+            return Err(Status::unavailable("this node has no contact with its cluster"));
         }
         match shown.map(|shown| self.permits(shown)).transpose()? {
-            Some(false) => Err(Status::unauthenticated("the edge may not be here any more")),
+            Some(false) => Err(Status::unauthenticated("the edge is no longer authorized")),
             Some(true) | None => Ok(()),
         }
     }
@@ -159,7 +159,7 @@ impl Session {
             match &self.stage {
                 Stage::Greeting => {
                     let Some(FromEdge::Hello(hello)) = self.soon().await? else {
-                        return Err(Status::invalid_argument("an edge says first who it is"));
+                        return Err(Status::invalid_argument("an edge must identify itself first"));
                     };
                     let since = self.parts.clock.wall();
                     let (name, version) = (printable(&hello.name), printable(&hello.version));
@@ -199,8 +199,8 @@ impl Session {
     fn attach(&mut self, info: EdgeInfo) -> Result<(), Status> {
         let EdgeInfo { instance, name, version, .. } = info.clone();
         let place = self.parts.attached.add(info);
-        let place = place
-            .ok_or_else(|| Status::resource_exhausted("this node has as many edges as it may"))?;
+        let place =
+            place.ok_or_else(|| Status::resource_exhausted("this node has too many edges"))?;
         tracing::info!(event = "edge_attached", edge = name, version);
         let edge = format!("{instance:016x}").into();
         let now = self.parts.clock.monotonic();
@@ -213,7 +213,7 @@ impl Session {
 
     async fn soon(&mut self) -> Result<Option<FromEdge>, Status> {
         let message = timeout(GREETING_MAX, self.incoming.message()).await;
-        let message = message.map_err(|_| Status::deadline_exceeded("the edge says nothing"))?;
+        let message = message.map_err(|_| Status::deadline_exceeded("the edge sends nothing"))?;
         Ok(message?.and_then(|message| message.kind))
     }
 
@@ -226,7 +226,7 @@ impl Session {
         loop {
             let now = self.parts.clock.monotonic();
             if now.since(*heard) > SILENCE_MAX {
-                return Err(Status::deadline_exceeded("the edge says nothing"));
+                return Err(Status::deadline_exceeded("the edge sends nothing"));
             }
             if now.since(*checked) > CHECK {
                 *checked = now;

@@ -32,10 +32,10 @@ pub enum Failure {
         field: Option<String>,
     },
     /// There is no open reservation of this name.
-    #[error("there is no open reservation of this name: it ended, or was committed or cancelled")]
+    #[error("there is no open reservation of this name: it expired, or was committed or cancelled")]
     UnknownReservation,
     /// There is no counter of this key (administration only).
-    #[error("no counter {0}: it may have ended or been reset")]
+    #[error("no counter {0}: it may have expired or been reset")]
     NoCounter(String),
     /// An operator's call about keys or tokens is refused.
     #[error("{message}")]
@@ -57,16 +57,16 @@ pub enum Failure {
     #[error("the idempotency key was used for another request in the last 10 seconds")]
     IdempotencyConflict,
     /// No more keys can be remembered.
-    #[error("the node remembers as many idempotency keys as it may")]
+    #[error("the node stores too many idempotency keys")]
     IdempotencyFull,
     /// No more reservations can be made.
-    #[error("as many reservations are open as may be: raise ledger.reservations_max")]
+    #[error("too many open reservations: raise ledger.reservations_max")]
     ReservationsFull,
     /// Callers without credentials at one address can make no more reservations.
     #[error("{}", Unreserved::OriginFull)]
     OriginFull,
     /// The caller does not wait any more.
-    #[error("the deadline was over before it was decided")]
+    #[error("the deadline passed before it was decided")]
     DeadlineExceeded,
     /// No decision can be made now.
     #[error("{error}")]
@@ -80,7 +80,7 @@ pub enum Failure {
     #[error(transparent)]
     NoRoom(#[from] NoRoom),
     /// The stream ends, though not for anything that was asked.
-    #[error("the stream has ended: the node drains, or nothing was asked for too long")]
+    #[error("the stream has ended: the node is draining, or it was idle for too long")]
     StreamEnded,
     /// A panic.
     #[error("internal error")]

@@ -72,7 +72,7 @@ pub enum ChangeError {
     #[error(transparent)]
     NotNow(#[from] NotNow),
     /// Others change it at the same time, again and again.
-    #[error("somebody else changed it at the same time")]
+    #[error("it was changed concurrently")]
     Busy,
     /// It could not be written.
     #[error(transparent)]

@@ -145,8 +145,8 @@ impl Judge {
         if let Some(Seen { stats, .. }) = braked {
             let (requests, errors) = (stats.canary.requests, stats.canary.errors);
             let reason = format!(
-                "an edge gave it up, because half of its latest answers there were errors: {errors} of {requests} \
-                 since the step began"
+                "an edge rolled it back, because half of its latest answers there were errors: \
+                 {errors} of {requests} since the step began"
             );
             if let Ok(next) = state.change(plan, Change::Abort)
                 && self.write(rollout, next, reason).await

@@ -118,7 +118,7 @@ fn an_edge_that_brakes_ends_the_rollout() {
     world.interval([0, 0], true);
     let rollout = world.now();
     assert_eq!((rollout.state.phase, rollout.state.weight), (Phase::RolledBack, Weight::NONE));
-    assert!(rollout.reason.starts_with("an edge gave it up"), "{}", rollout.reason);
+    assert!(rollout.reason.starts_with("an edge rolled it back"), "{}", rollout.reason);
 }
 
 #[test]

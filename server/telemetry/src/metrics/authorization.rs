@@ -85,20 +85,20 @@ pub(super) fn describe() {
     );
     describe_counter!(
         WRONG_KEYS_SLOWED,
-        "Wrong API keys that were slowed, because their address had shown too many, by API."
+        "Invalid API keys that were delayed because their address sent too many, by API."
     );
-    describe_counter!(KEYS_FETCHES, "Times that a provider's keys were asked for, by result.");
-    describe_gauge!(KEYS_SUCCESS, "1 if the last time brought keys.");
+    describe_counter!(KEYS_FETCHES, "Fetches of a provider's keys, by result.");
+    describe_gauge!(KEYS_SUCCESS, "1 if the last fetch returned keys.");
     describe_gauge!(KEYS_USABLE, "Keys of a provider that tokens are checked with.");
     describe_gauge!(
         KEYS_LEFT_OUT,
         "Keys that a provider publishes and that are not used, by reason."
     );
-    describe_gauge!(API_KEYS, "API keys, those that do not count included.");
+    describe_gauge!(API_KEYS, "API keys, including inactive ones.");
     describe_gauge!(REVOCATIONS, "Revocations of tokens and users that operators made.");
     describe_gauge!(
         RECORDS_AGE,
-        "How long ago this node surely knew of every change of API keys and revocations."
+        "Time since API keys and revocations were last known to be current on this node."
     );
     describe_counter!(KEYS_LACKED, "Tokens that named a key which their provider did not have.");
 }

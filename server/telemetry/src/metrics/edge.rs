@@ -38,7 +38,10 @@ pub fn count_undecided() {
 pub(super) fn describe() {
     describe_counter!(REQUESTS, "Requests at the edge, by route and status.");
     describe_counter!(LEGS, "Requests of legs of composed routes, by route, leg and status.");
-    describe_counter!(RETRIES, "Times that the edge sent a request to a service again.");
-    describe_counter!(UNDECIDED, "Requests about which no node could be asked.");
-    describe_counter!(LOST_LINES, "Lines that the access log had no room for, or could not write.");
+    describe_counter!(RETRIES, "Requests to a service that the edge retried.");
+    describe_counter!(UNDECIDED, "Requests for which no node was available.");
+    describe_counter!(
+        LOST_LINES,
+        "Access log lines dropped because of a full buffer or a failed write."
+    );
 }

@@ -130,8 +130,8 @@ pub(super) fn describe() {
         "Servers of a service, by the state of their breaker; down: by checks."
     );
     describe_gauge!(BREAKER, "The breaker of a route: 0 closed, 1 half open, 2 open.");
-    describe_gauge!(WEIGHT, "What the new version of a rollout gets, as a part of one.");
-    describe_counter!(VERDICTS, "What was decided of new versions, by verdict.");
+    describe_gauge!(WEIGHT, "Share of requests for a rollout's new version, from 0 to 1.");
+    describe_counter!(VERDICTS, "Evaluations of new versions, by verdict.");
     describe_counter!(REQUESTS, "Requests that versions of a rollout got, by status.");
-    describe_gauge!(ATTACHED, "Whether this edge alone hears of a node how rollouts stand.");
+    describe_gauge!(ATTACHED, "Whether this standalone edge receives rollout state from a node.");
 }

@@ -27,20 +27,20 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
     ];
     let edge = ("edge", statistics.edge.totals());
     answers(page, &apis.iter().copied().chain([edge]).collect::<Vec<_>>());
-    page.family(
-        LEG_SECONDS,
-        "histogram",
-        "Time from a leg's beginning to its end, by route and leg.",
-    );
+    page.family(LEG_SECONDS, "histogram", "Duration of a leg, by route and leg.");
     for ((route, leg), totals) in statistics.legs.totals() {
         histogram(page, LEG_SECONDS, &[("route", &route), ("leg", &leg)], &totals);
     }
-    page.family(LATE, "counter", "Answers after the deadline that their caller had sent.");
+    page.family(LATE, "counter", "Responses sent after the caller's deadline.");
     // Callers of /json send none.
     for (api, totals) in apis.iter().filter(|(api, _)| *api != "json") {
         page.sample(LATE, &[("api", api)], totals.late);
     }
-    page.family(ABANDONED, "counter", "Calls that their caller ended before the answer, by API.");
+    page.family(
+        ABANDONED,
+        "counter",
+        "Calls that their caller cancelled before the response, by API.",
+    );
     for (api, totals) in &apis {
         page.sample(ABANDONED, &[("api", api)], totals.abandoned);
     }
@@ -48,8 +48,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
     for (domain, count) in statistics.unknown_domains.all() {
         page.sample(UNKNOWN_DOMAIN, &[("domain", &domain)], count);
     }
-    let help =
-        "Requests of an edge apart on a route of which it has a version that is not known here.";
+    let help = "Requests from a standalone edge whose version of the route is unknown here.";
     page.family(ROUTE_MISMATCHES, "counter", help);
     for one in statistics.route_mismatches.all() {
         let labels = [("edge", &*one.edge), ("route", &one.route)];
@@ -58,7 +57,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
 }
 
 fn limits(page: &mut Page, statistics: &Statistics) {
-    page.family(LIMIT_HITS, "counter", "Hits by domain, limit and what they met.");
+    page.family(LIMIT_HITS, "counter", "Hits by domain, limit and outcome.");
     for limit in statistics.limits.all() {
         let hits = limit.figures.read();
         let outcomes = [
@@ -78,7 +77,7 @@ fn limits(page: &mut Page, statistics: &Statistics) {
 }
 
 fn answers(page: &mut Page, apis: &[(&str, CallTotals)]) {
-    page.family(ANSWER_SECONDS, "histogram", "Time from a call's head to its answer, by API.");
+    page.family(ANSWER_SECONDS, "histogram", "Time from a call's headers to its response, by API.");
     for (api, totals) in apis {
         histogram(page, ANSWER_SECONDS, &[("api", api)], totals);
     }

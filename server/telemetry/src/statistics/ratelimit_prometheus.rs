@@ -64,7 +64,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: Loads, unit
     page.sample(TOTAL_REQUESTS, &[("grpc_method", METHOD)], times.count());
     response_time(page, &times, unit);
     for (name, help, count) in [
-        (CONFIG_LOAD_SUCCESS, "Configurations taken over.", loads.ok),
+        (CONFIG_LOAD_SUCCESS, "Configurations loaded.", loads.ok),
         (CONFIG_LOAD_ERROR, "Configurations refused.", loads.failed),
         (GLOBAL_SHADOW_MODE, "Requests that pass only in shadow mode.", statistics.shadowed()),
     ] {
@@ -96,7 +96,7 @@ fn limits(page: &mut Page, statistics: &Statistics) {
 }
 
 fn response_time(page: &mut Page, times: &Times, unit: TimeUnit) {
-    page.family(RESPONSE_TIME, "histogram", "Time from a call's head to its answer.");
+    page.family(RESPONSE_TIME, "histogram", "Time from a call's headers to its response.");
     let (thousandth, scale) = match unit {
         TimeUnit::Seconds => (Duration::from_millis(1), 1.0),
         TimeUnit::Milliseconds => (Duration::from_micros(1), 1_000.0),

@@ -119,7 +119,7 @@ impl Validator<'_> {
         // Whoever has another host has other keys, too.
         let host = text.split_once("://").map_or("", |(_, rest)| rest).split('/').next();
         let message = if text.is_empty() {
-            "a token of nobody in particular is nobody's: say who issues them"
+            "is empty: name the issuer of the tokens"
         } else if !issuer.has_tenants() && text.contains(['{', '}']) {
             "expected one name in braces, as `{tenantid}`, where its tenants differ"
         } else if issuer.has_tenants()
@@ -137,7 +137,7 @@ impl Validator<'_> {
     fn token_names(&mut self, trail: &Trail<'_>, raw: &[String], most: usize) -> Vec<Box<str>> {
         self.is_listed(trail, raw.len(), most);
         if let Some(index) = raw.iter().position(String::is_empty) {
-            let message = "is empty: no token is given for nobody";
+            let message = "is empty: no token would match";
             self.issues.push(self.document.issue(&trail.index(index), message));
         }
         let name = |text: &String| match is_guid(text) {
@@ -172,7 +172,7 @@ impl Validator<'_> {
 
     fn algorithms(&mut self, trail: &Trail<'_>, raw: &[String]) -> Vec<Algorithm> {
         if raw.is_empty() {
-            self.refuse_whole(trail, "is empty: no token would ever count");
+            self.refuse_whole(trail, "is empty: no token would be accepted");
         }
         let mut algorithms = Vec::new();
         for (index, name) in raw.iter().enumerate().take(LISTED_MAX) {
@@ -216,7 +216,7 @@ impl Validator<'_> {
 
     fn places(&mut self, trail: &Trail<'_>, raw: &[RawPlace]) -> Vec<Place> {
         if raw.is_empty() {
-            self.refuse_whole(trail, "is empty: nobody could show anything");
+            self.refuse_whole(trail, "is empty: no credential could be presented");
         }
         let mut places = Vec::new();
         for (index, RawPlace { header, scheme, cookie, query }) in raw.iter().enumerate() {

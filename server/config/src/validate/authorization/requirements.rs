@@ -56,7 +56,7 @@ impl Validator<'_> {
             let mut resolving = Resolving { raw, shown: &shown, above: Vec::new(), names: 0 };
             match resolving.resolve(name) {
                 Ok(requirement) if requirement.providers().len() > PROVIDERS_MAX => {
-                    let message = format!("comes to more than {PROVIDERS_MAX} providers");
+                    let message = format!("expands to more than {PROVIDERS_MAX} providers");
                     self.issues.push(self.document.issue(&section.key(name), message));
                 }
                 Ok(requirement) => drop(shown.insert(name.clone(), requirement)),
@@ -98,9 +98,9 @@ impl Validator<'_> {
         let trail = section.key(&wrong.of);
         let message = match &wrong.why {
             Why::Unknown => return,
-            Why::Circle => "comes to itself".to_owned(),
+            Why::Circle => "refers to itself".to_owned(),
             Why::Deep => format!("has more than {DEPTH_MAX} requirements inside each other"),
-            Why::Long => format!("comes to more than {NAMES_MAX} names"),
+            Why::Long => format!("expands to more than {NAMES_MAX} names"),
             Why::Form => "expected either `any` or `all`, with at least one name".to_owned(),
             Why::Tier => "`anonymous_tier` goes with `allow_missing`".to_owned(),
         };

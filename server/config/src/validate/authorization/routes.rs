@@ -96,7 +96,7 @@ impl Validator<'_> {
             let Err(Unreachable { route, by }) = Routes::new(matches.collect()) else { return };
             let (by, route) = (left[by].0, left.remove(route).0);
             let (id, by) = (&raw.routes[by].id, self.document.path(&section.index(by)));
-            let message = format!("is never met: {by}, `{id}`, takes all of its requests");
+            let message = format!("never matches: {by}, `{id}`, takes all of its requests");
             self.issues.push(self.document.issue(&section.index(route), message));
         }
     }
@@ -152,7 +152,7 @@ impl Validator<'_> {
                 }
                 None => {
                     let message = match is_name {
-                        true => "behind `~` stands a regular expression for the whole value",
+                        true => "`~` is followed by a regular expression for the whole value",
                         false => "expected the name of a header, without `_`",
                     };
                     self.issues.push(self.document.issue(&trail.key(name), message));
