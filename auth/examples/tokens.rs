@@ -1,7 +1,7 @@
-//! What it costs to judge a token: `cargo run --release -p tollgate-auth --example tokens`.
+//! Measures JWT verification: `cargo run --release -p tollgate-auth --example tokens`.
 //!
-//! The same token again and again: judged by the library that parses our keys, by this crate as if it
-//! were new each time, and by this crate as in a node, which remembers it.
+//! One token is verified repeatedly: by the library that parses our keys, by this crate without its
+//! cache, and with the cache as in a node.
 
 use std::error::Error;
 use std::hint::black_box;
@@ -14,13 +14,13 @@ use jsonwebtoken::{DecodingKey, EncodingKey, Validation};
 use rcgen::{KeyPair, RsaKeySize};
 use serde_json::{Value, json};
 use tollgate_auth::Algorithm;
-use tollgate_auth::jwt::{Judged, Listed, Provider, Settings, Token, TokenCache};
-use tollgate_auth::keys::{Fixed, KeySet, Trusted};
+use tollgate_auth::jwks::{KeyOrigin, KeySet, StaticKeys};
+use tollgate_auth::jwt::{RevocationList, Settings, Token, TokenCache, Verification, Verifier};
 use tollgate_core::time::{Clock as _, NANOS_PER_SECOND, Wall};
 use tollgate_runtime::clock::SystemClock;
 
-/// Judgements between two readings of the clock, and how often: the best counts.
-const EACH: u32 = 500;
+/// Verifications per round, and rounds; the best round counts.
+const ITERATIONS: u32 = 500;
 const ROUNDS: usize = 20;
 
 const ISSUER: &str = "https://idp.example";
@@ -51,36 +51,37 @@ fn measure(
     let header = jsonwebtoken::Header::new(theirs);
     let token = jsonwebtoken::encode(&header, &claims(now), key)?;
 
-    let (decoding, mut wanted) = (DecodingKey::from_jwk(&jwk)?, Validation::new(theirs));
-    wanted.set_issuer(&[ISSUER]);
-    wanted.set_audience(&["api"]);
+    let (decoding, mut validation) = (DecodingKey::from_jwk(&jwk)?, Validation::new(theirs));
+    validation.set_issuer(&[ISSUER]);
+    validation.set_audience(&["api"]);
     let library =
-        best(clock, || jsonwebtoken::decode::<Value>(&token, &decoding, &wanted).is_ok())?;
+        best(clock, || jsonwebtoken::decode::<Value>(&token, &decoding, &validation).is_ok())?;
 
     let set = json!({ "keys": [jwk] }).to_string();
-    let ours = [0, TokenCache::BYTES].map(|bytes| -> Result<Duration, Box<dyn Error>> {
+    let ours = [0, TokenCache::DEFAULT_BYTES].map(|bytes| -> Result<Duration, Box<dyn Error>> {
         let settings = Settings {
             issuer: ISSUER.into(),
             audiences: vec!["api".into()],
             algorithms: vec![algorithm],
             ..Settings::default()
         };
-        let keys = Fixed::new(KeySet::parse(set.as_bytes(), Trusted::Here)?);
+        let keys = StaticKeys::new(KeySet::parse(set.as_bytes(), KeyOrigin::Local)?);
         let cache = TokenCache::new(bytes).into();
-        let provider = Provider::new(settings, Arc::new(keys), Arc::new(Listed::default()), cache);
+        let provider =
+            Verifier::new(settings, Arc::new(keys), Arc::new(RevocationList::default()), cache);
         best(clock, || {
             let token = Token::new(token.as_bytes());
-            let judged = token.map(|token| provider.verify(&token, now).now_or_never());
-            matches!(judged, Ok(Some(Judged::Verified(_))))
+            let result = token.map(|token| provider.verify(&token, now).now_or_never());
+            matches!(result, Ok(Some(Verification::Verified(_))))
         })
     });
-    let [new, remembered] = ours;
+    let [new, cached] = ours;
     let name = algorithm.name();
-    println!("{name:<8}{library:>9.2?}{:>16.2?}{:>13.2?}", new?, remembered?);
+    println!("{name:<8}{library:>9.2?}{:>16.2?}{:>13.2?}", new?, cached?);
     Ok(())
 }
 
-/// What an access token of a common provider says, about.
+/// The claims of a typical access token.
 fn claims(now: Wall) -> Value {
     let now = now.as_nanos() / NANOS_PER_SECOND;
     json!({
@@ -92,16 +93,16 @@ fn claims(now: Wall) -> Value {
     })
 }
 
-fn best(clock: SystemClock, judge: impl Fn() -> bool) -> Result<Duration, Box<dyn Error>> {
+fn best(clock: SystemClock, verify: impl Fn() -> bool) -> Result<Duration, Box<dyn Error>> {
     let mut best = Duration::MAX;
     for _ in 0..ROUNDS {
         let before = clock.monotonic();
-        for _ in 0..EACH {
-            if !black_box(judge()) {
+        for _ in 0..ITERATIONS {
+            if !black_box(verify()) {
                 return Err("a good token was refused".into());
             }
         }
-        best = best.min(clock.monotonic().since(before) / EACH);
+        best = best.min(clock.monotonic().since(before) / ITERATIONS);
     }
     Ok(best)
 }

@@ -1,6 +1,6 @@
-//! The signatures that tokens may have (RFC 7518 §3.1, RFC 8037, RFC 9864).
+//! JWT signature algorithms (RFC 7518 §3.1, RFC 8037, RFC 9864).
 
-/// How a token is signed. There is no "none", and none that this does not name is accepted.
+/// A JWT signature algorithm. Unlisted ones, including "none", are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Algorithm {
     /// HMAC with SHA-256: only with keys that are configured here, never with fetched ones.
@@ -46,8 +46,8 @@ impl Algorithm {
         Self::EdDsa,
     ];
 
-    /// The algorithm of a header's `alg`, to the letter.
-    pub fn of_name(name: &str) -> Option<Self> {
+    /// Parses a header's `alg`, which must match exactly.
+    pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "Ed25519" => Some(Self::EdDsa),
             _ => Self::ALL.into_iter().find(|algorithm| algorithm.name() == name),
@@ -72,7 +72,7 @@ impl Algorithm {
         }
     }
 
-    /// Whether whoever can check such a signature can also make one.
+    /// Whether the verification key can also sign.
     pub const fn is_symmetric(self) -> bool {
         matches!(self, Self::Hs256 | Self::Hs384 | Self::Hs512)
     }
@@ -83,13 +83,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_taken_to_the_letter() {
+    fn algorithm_names_must_match_exactly() {
         for algorithm in Algorithm::ALL {
-            assert_eq!(Algorithm::of_name(algorithm.name()), Some(algorithm));
+            assert_eq!(Algorithm::from_name(algorithm.name()), Some(algorithm));
         }
-        assert_eq!(Algorithm::of_name("Ed25519"), Some(Algorithm::EdDsa));
+        assert_eq!(Algorithm::from_name("Ed25519"), Some(Algorithm::EdDsa));
         for name in ["none", "None", "nOnE", "", "rs256", "RS256 ", "ES512", "ES256K", "Ed448"] {
-            assert_eq!(Algorithm::of_name(name), None, "{name}");
+            assert_eq!(Algorithm::from_name(name), None, "{name}");
         }
     }
 }

@@ -1,11 +1,11 @@
-//! An issuer as a configuration names it: one, or one for each of many tenants.
+//! A configured issuer, single-tenant or multi-tenant.
 
 use std::fmt;
 
 /// Bytes of a tenant's name: a GUID has 36.
 const TENANT_BYTES_MAX: usize = 256;
 
-/// What stands in `iss`, to the letter. With `{tenantid}` in it, or any other name in braces, it stands for
+/// The exact value of `iss`. With `{tenantid}` in it, or any other name in braces, it stands for
 /// the issuers of all tenants, as Microsoft Entra ID writes it:
 /// `https://login.microsoftonline.com/{tenantid}/v2.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// The issuer that is written so. Braces that hold no name mean themselves.
+    /// Parses an issuer. Braces without a name are literal.
     pub fn new(text: &str) -> Self {
         Self { text: text.into(), tenant: placeholder(text) }
     }
@@ -32,7 +32,7 @@ impl Issuer {
     }
 
     /// Whether an `iss` is this one, or that of a tenant.
-    pub fn is(&self, issuer: &str) -> bool {
+    pub fn matches(&self, issuer: &str) -> bool {
         if self.has_tenants() { self.tenant_of(issuer).is_some() } else { *self.text == *issuer }
     }
 
@@ -40,27 +40,27 @@ impl Issuer {
     pub fn tenant_of<'a>(&self, issuer: &'a str) -> Option<&'a str> {
         let (start, end) = self.tenant?;
         let tenant = issuer.strip_prefix(&self.text[..start])?.strip_suffix(&self.text[end..])?;
-        let is_of_it = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        let fits = (1..=TENANT_BYTES_MAX).contains(&tenant.len()) && tenant.bytes().all(is_of_it);
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        let fits = (1..=TENANT_BYTES_MAX).contains(&tenant.len()) && tenant.bytes().all(is_allowed);
         fits.then_some(tenant)
     }
 
     /// The `iss` of one tenant.
-    pub fn of_tenant(&self, tenant: &str) -> String {
+    pub fn for_tenant(&self, tenant: &str) -> String {
         match self.tenant {
             Some((start, end)) => [&self.text[..start], tenant, &self.text[end..]].concat(),
             None => self.text.to_string(),
         }
     }
 
-    /// Whether a document of the issuer `other` is about this one, too: it has the same name, or `other` stands
-    /// for all tenants, and this is one of them.
+    /// Whether a document of issuer `other` applies to this one: they are equal, or `other` is
+    /// multi-tenant and this is one of its tenants.
     pub fn is_covered_by(&self, other: &Self) -> bool {
         match (self.has_tenants(), other.has_tenants()) {
-            // Each may call its tenants by a name of its own.
-            (true, true) => self.of_tenant("") == other.of_tenant(""),
+            // The placeholder names may differ.
+            (true, true) => self.for_tenant("") == other.for_tenant(""),
             (true, false) => false,
-            (false, _) => other.is(&self.text),
+            (false, _) => other.matches(&self.text),
         }
     }
 }
@@ -77,7 +77,7 @@ impl fmt::Display for Issuer {
     }
 }
 
-/// The one name in braces, with them.
+/// The span of the single placeholder, including braces.
 fn placeholder(text: &str) -> Option<(usize, usize)> {
     let start = text.find('{')?;
     let end = start + text[start..].find('}')? + 1;
@@ -96,29 +96,29 @@ mod tests {
     const ENTRA: &str = "https://login.microsoftonline.com/{tenantid}/v2.0";
 
     #[test]
-    fn an_issuer_of_tenants_is_each_of_theirs() {
+    fn template_matches_each_tenant_issuer() {
         let issuer = Issuer::new(ENTRA);
-        let of = |tenant: &str| format!("https://login.microsoftonline.com/{tenant}/v2.0");
-        assert_eq!(issuer.tenant_of(&of("72f988bf-86f1")), Some("72f988bf-86f1"));
-        assert_eq!(issuer.of_tenant("common"), of("common"));
+        let iss = |tenant: &str| format!("https://login.microsoftonline.com/{tenant}/v2.0");
+        assert_eq!(issuer.tenant_of(&iss("72f988bf-86f1")), Some("72f988bf-86f1"));
+        assert_eq!(issuer.for_tenant("common"), iss("common"));
         for other in ["", "a/b", "a/../b", "{tenantid}", "a b", "a%2Fb", "é", &"a".repeat(257)] {
-            assert!(!issuer.is(&of(other)), "{other}");
+            assert!(!issuer.matches(&iss(other)), "{other}");
         }
-        assert!(!issuer.is("https://login.microsoftonline.com/a/v2.0/"));
-        assert!(!issuer.is("https://login.microsoftonline.com/v2.0"), "the ends overlap");
+        assert!(!issuer.matches("https://login.microsoftonline.com/a/v2.0/"));
+        assert!(!issuer.matches("https://login.microsoftonline.com/v2.0"), "the ends overlap");
     }
 
     #[test]
-    fn an_issuer_without_tenants_is_itself_alone() {
+    fn plain_issuer_matches_only_itself() {
         for text in ["https://idp.example", "https://idp.example/{}", "a{b}{c}", "a{b/c}", "{a"] {
             let issuer = Issuer::new(text);
-            assert!(!issuer.has_tenants() && issuer.is(text), "{text}");
-            assert!(!issuer.is(&format!("{text}/")) && issuer.tenant_of(text).is_none());
+            assert!(!issuer.has_tenants() && issuer.matches(text), "{text}");
+            assert!(!issuer.matches(&format!("{text}/")) && issuer.tenant_of(text).is_none());
         }
     }
 
     #[test]
-    fn an_issuer_covers_itself_and_its_tenants() {
+    fn issuer_covers_itself_and_tenants() {
         let covers = |other: &str, own: &str| Issuer::new(own).is_covered_by(&Issuer::new(other));
         assert!(covers(ENTRA, ENTRA));
         assert!(covers(ENTRA, "https://login.microsoftonline.com/{tenant}/v2.0"));
@@ -130,15 +130,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_tenant_is_found_where_it_was_put(tenant in "[A-Za-z0-9._-]{1,40}", text in ".{0,60}") {
+        fn tenant_round_trips_through_issuer(tenant in "[A-Za-z0-9._-]{1,40}", text in ".{0,60}") {
             let issuer = Issuer::new(ENTRA);
-            let of_tenant = issuer.of_tenant(&tenant);
-            prop_assert_eq!(issuer.tenant_of(&of_tenant), Some(&*tenant));
-            // Whatever is taken for a tenant makes the same issuer again.
+            let for_tenant = issuer.for_tenant(&tenant);
+            prop_assert_eq!(issuer.tenant_of(&for_tenant), Some(&*tenant));
+            // Any extracted tenant round-trips.
             let other = Issuer::new(&text);
             prop_assert!(other.is_covered_by(&other));
             if let Some(found) = issuer.tenant_of(&text) {
-                prop_assert_eq!(issuer.of_tenant(found), text);
+                prop_assert_eq!(issuer.for_tenant(found), text);
             }
         }
     }

@@ -1,52 +1,54 @@
-//! Who is this, and may they: what a request shows of itself becomes an identity, and an identity a
+//! Authentication and authorization: a request's credentials become an identity, and the identity a
 //! verdict.
 //!
-//! Nothing here speaks a protocol of proxies: adapters bring an [`Asked`] and write down what is
-//! answered. Time is an argument. Any doubt denies.
+//! This crate knows no proxy protocol: adapters supply an [`AuthRequest`] and encode the response.
+//! Time is an argument. Any doubt denies.
 
 mod algorithm;
 mod api_key;
-mod asked;
+mod authn_result;
 mod authorizer;
 mod certificate;
 mod cookies;
 mod credential;
-mod denied;
+mod denial;
 mod identity;
 mod issuer;
+pub mod jwks;
 pub mod jwt;
-pub mod keys;
 pub mod minted;
 mod policy;
+mod request;
 mod requirement;
-mod told;
-mod tried;
-mod unavailable;
 #[cfg(test)]
-mod vectors;
-mod voucher;
+mod test_vectors;
+mod trusted_proxy;
+mod unavailable;
+mod upstream_headers;
 
 pub use self::algorithm::Algorithm;
 pub use self::api_key::{
-    ApiKey, ApiKeySettings, ApiKeys, KeySecret, KeyStatus, KnownKey, KnownKeys, PEPPER_BYTES_MIN,
-    PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, Sealed, TEXT_BYTES_MAX,
+    ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus,
+    PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, SecretHash, TEXT_BYTES_MAX,
 };
-pub use self::asked::{Asked, Headers};
+pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    Allowed, Authorizer, By, Charged, Fact, NOTHING_SHOWN, Provider, ROUTE_KEY, Rule, Tier,
-    Verdict, Wants,
+    Authorized, Authorizer, LimitAttribute, NO_CREDENTIALS, Provider, ProviderKind, ROUTE_KEY,
+    RouteAccess, RouteLimit, Rule, Tier, Verdict,
 };
 pub use self::certificate::{
-    BadCertificates, CertificateSettings, CertificateSource, Certificates, Part, XfccElement,
+    CertificateSettings, CertificateSource, Certificates, NamePart, TrustedNameError, XfccElement,
     XfccKey,
 };
-pub use self::credential::{Place, Shown};
-pub use self::denied::{Denied, Kind};
-pub use self::identity::{Claims, Identity, Number};
+pub use self::credential::{Carrier, CredentialSource};
+pub use self::denial::{Denial, DenialKind};
+pub use self::identity::{Claims, Identity, QuotaOverride};
 pub use self::issuer::Issuer;
-pub use self::policy::{BadPolicy, Judgement, Policy, PolicyContext};
-pub use self::requirement::{Judged, Requirement};
-pub use self::told::{BadHeader, HeaderSource, Injection, Reserved, Telling, Told};
-pub use self::tried::{Invalid, Tried};
+pub use self::policy::{Policy, PolicyContext, PolicyError, PolicyResult};
+pub use self::request::{AuthRequest, Headers};
+pub use self::requirement::{AuthnOutcome, Requirement};
+pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;
-pub use self::voucher::{Voucher, is_in, network};
+pub use self::upstream_headers::{
+    HeaderError, HeaderMutations, HeaderPolicy, HeaderSource, Injection, ReservedHeaders,
+};

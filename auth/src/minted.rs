@@ -1,9 +1,9 @@
-//! Credentials that Tollgate itself makes: `PREFIX_ID_SECRETCHECK`.
+//! Credentials that Tollgate issues: `PREFIX_ID_SECRETCHECK`.
 //!
-//! The ID (10 digits) is public and names the credential; the secret is 256 random bits (43 digits); the
-//! check (6 digits) is the CRC-32 of all before it, so that a typing error and a truncated paste are
-//! told without looking anything up, and scanners for leaked secrets know one for certain. Digits are
-//! those of base 62. What is kept of a secret is for whoever keeps it to say.
+//! The ID (10 digits) is public and names the credential; the secret is 256 random bits (43
+//! digits); the check (6 digits) is the CRC-32 of all before it, so that a typing error and a
+//! truncated paste are detected without a lookup, and secret scanners can match reliably. Digits
+//! are those of base 62. The caller decides how to store the secret.
 
 /// Digits of an ID.
 pub const ID_DIGITS: usize = 10;
@@ -12,18 +12,18 @@ pub const ID_DIGITS: usize = 10;
 pub const PREFIX_BYTES_MAX: usize = 32;
 
 const SECRET_DIGITS: usize = 43;
-const CHECK_DIGITS: usize = 6;
+const CHECKSUM_DIGITS: usize = 6;
 const SECRET_BYTES: usize = 32;
 
 /// Bytes behind a prefix and its `_`.
-pub const REST_BYTES: usize = ID_DIGITS + 1 + SECRET_DIGITS + CHECK_DIGITS;
+pub const REST_BYTES: usize = ID_DIGITS + 1 + SECRET_DIGITS + CHECKSUM_DIGITS;
 
 const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/// A text that somebody made here, or one that looks to the letter as if.
+/// A well-formed credential; not necessarily one that was issued.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Minted<'a> {
-    /// Says to people and scanners what it is.
+pub struct MintedToken<'a> {
+    /// Identifies the credential type to people and scanners.
     pub prefix: &'a str,
     /// Its public name.
     pub id: &'a str,
@@ -31,47 +31,47 @@ pub struct Minted<'a> {
     pub secret: &'a str,
 }
 
-impl<'a> Minted<'a> {
-    /// The parts of a text; nothing, if nobody here can have made it.
-    pub fn read(text: &'a str) -> Option<Self> {
-        let (before, check) = text.split_at_checked(text.len().checked_sub(CHECK_DIGITS)?)?;
+impl<'a> MintedToken<'a> {
+    /// Splits a credential; `None` if the format or checksum is invalid.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (before, checksum) = text.split_at_checked(text.len().checked_sub(CHECKSUM_DIGITS)?)?;
         let (named, secret) = before.split_at_checked(before.len().checked_sub(SECRET_DIGITS)?)?;
         let (prefix, id) = named.strip_suffix('_')?.rsplit_once('_')?;
-        let is_right = is_prefix(prefix)
+        let is_valid = is_prefix(prefix)
             && is_id(id)
             && secret.bytes().all(|byte| byte.is_ascii_alphanumeric())
-            && check.as_bytes() == self::check(before.as_bytes());
-        is_right.then_some(Self { prefix, id, secret })
+            && checksum.as_bytes() == self::checksum(before.as_bytes());
+        is_valid.then_some(Self { prefix, id, secret })
     }
 }
 
 /// Without the secret.
-impl std::fmt::Debug for Minted<'_> {
+impl std::fmt::Debug for MintedToken<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}_{}, its secret hidden", self.prefix, self.id)
     }
 }
 
-/// A new text of random bits, which only its owner is to have.
+/// Generates a random credential.
 ///
 /// # Errors
 /// If the system has no random bytes.
 pub fn mint(prefix: &str) -> Result<String, getrandom::Error> {
-    mint_of(prefix, &new_id()?)
+    mint_with_id(prefix, &new_id()?)
 }
 
-/// A new text for an ID that there is already.
+/// Generates a new credential for an existing ID.
 ///
 /// # Errors
 /// If the system has no random bytes.
-pub fn mint_of(prefix: &str, id: &str) -> Result<String, getrandom::Error> {
+pub fn mint_with_id(prefix: &str, id: &str) -> Result<String, getrandom::Error> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes)?;
     let secret: [u8; SECRET_DIGITS] = base62(&mut bytes);
     let mut text = format!("{prefix}_{id}_");
     text.extend(secret.map(char::from));
-    let check = check(text.as_bytes());
-    text.extend(check.map(char::from));
+    let checksum = checksum(text.as_bytes());
+    text.extend(checksum.map(char::from));
     Ok(text)
 }
 
@@ -91,7 +91,8 @@ pub fn is_id(text: &str) -> bool {
     text.len() == ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
-/// Whether credentials may begin so: 1 to [`PREFIX_BYTES_MAX`] letters and digits, and `_` between them.
+/// Whether this is a valid prefix: 1 to [`PREFIX_BYTES_MAX`] letters and digits, and `_` between
+/// them.
 pub fn is_prefix(text: &str) -> bool {
     (1..=PREFIX_BYTES_MAX).contains(&text.len())
         && text
@@ -99,9 +100,9 @@ pub fn is_prefix(text: &str) -> bool {
             .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric()))
 }
 
-fn check(text: &[u8]) -> [u8; CHECK_DIGITS] {
+fn checksum(text: &[u8]) -> [u8; CHECKSUM_DIGITS] {
     let mut rest = crc32fast::hash(text) as usize;
-    let mut digits = [0; CHECK_DIGITS];
+    let mut digits = [0; CHECKSUM_DIGITS];
     for digit in digits.iter_mut().rev() {
         *digit = DIGITS[rest % DIGITS.len()];
         rest /= DIGITS.len();
@@ -109,8 +110,7 @@ fn check(text: &[u8]) -> [u8; CHECK_DIGITS] {
     digits
 }
 
-/// The last digits of a number whose bytes come most significant first. The number is used up: what is
-/// left of it stands in `number`.
+/// The low digits of a big-endian number. Leaves the quotient in `number`.
 fn base62<const COUNT: usize>(number: &mut [u8]) -> [u8; COUNT] {
     let base = DIGITS.len();
     let mut digits = [0; COUNT];
@@ -134,21 +134,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_made_is_read_back_and_shows_its_secret_nowhere() {
+    fn token_round_trips_and_redacts_secret() {
         for prefix in ["tollgate", "acme_live", "a"] {
             let text = mint(prefix).unwrap();
             assert_eq!(text.len(), prefix.len() + 1 + REST_BYTES);
-            let minted = Minted::read(&text).unwrap();
+            let minted = MintedToken::parse(&text).unwrap();
             assert_eq!(minted.prefix, prefix);
             assert!(is_id(minted.id) && !format!("{minted:?}").contains(minted.secret));
-            let again = mint_of(prefix, minted.id).unwrap();
-            let again = Minted::read(&again).unwrap();
+            let again = mint_with_id(prefix, minted.id).unwrap();
+            let again = MintedToken::parse(&again).unwrap();
             assert!(again.id == minted.id && again.secret != minted.secret);
         }
     }
 
     #[test]
-    fn every_change_of_one_character_is_refused() {
+    fn single_character_change_is_refused() {
         let text = mint("tollgate").unwrap();
         for at in 0..text.len() {
             for other in (0..=u8::MAX).filter(u8::is_ascii) {
@@ -156,29 +156,29 @@ mod tests {
                 if changed[at] != other {
                     changed[at] = other;
                     let changed = String::from_utf8(changed).unwrap();
-                    assert_eq!(Minted::read(&changed), None, "{other} at {at}");
+                    assert_eq!(MintedToken::parse(&changed), None, "{other} at {at}");
                 }
             }
         }
     }
 
     #[test]
-    fn swapped_neighbours_and_a_lost_or_doubled_character_are_refused() {
+    fn transpositions_and_length_typos_are_refused() {
         let text = mint("tollgate").unwrap();
         for at in 1..text.len() {
             let mut swapped = text.clone().into_bytes();
             swapped.swap(at - 1, at);
             let swapped = String::from_utf8(swapped).unwrap();
-            assert!(swapped == text || Minted::read(&swapped).is_none(), "swapped at {at}");
+            assert!(swapped == text || MintedToken::parse(&swapped).is_none(), "swapped at {at}");
             let (before, after) = text.split_at(at);
-            assert_eq!(Minted::read(&format!("{before}{}", &after[1..])), None);
-            assert_eq!(Minted::read(&format!("{before}{}{after}", &after[..1])), None);
+            assert_eq!(MintedToken::parse(&format!("{before}{}", &after[1..])), None);
+            assert_eq!(MintedToken::parse(&format!("{before}{}{after}", &after[..1])), None);
         }
     }
 
     #[test]
-    fn prefixes_are_words() {
-        for (prefix, is_one) in [
+    fn prefix_must_be_alphanumeric_words() {
+        for (prefix, is_valid) in [
             ("a", true),
             ("acme_live", true),
             ("", false),
@@ -188,7 +188,7 @@ mod tests {
             ("a-b", false),
             (&"a".repeat(PREFIX_BYTES_MAX + 1), false),
         ] {
-            assert_eq!(is_prefix(prefix), is_one, "{prefix}");
+            assert_eq!(is_prefix(prefix), is_valid, "{prefix}");
         }
     }
 
@@ -199,22 +199,22 @@ mod tests {
         }
         assert_eq!(&base62::<6>(&mut u32::MAX.to_be_bytes()), b"4gfFC3");
         // 256 bits fit into 43 digits: nothing of the number is left.
-        let mut most = [u8::MAX; SECRET_BYTES];
-        base62::<SECRET_DIGITS>(&mut most);
-        assert_eq!(most, [0; SECRET_BYTES]);
+        let mut max = [u8::MAX; SECRET_BYTES];
+        base62::<SECRET_DIGITS>(&mut max);
+        assert_eq!(max, [0; SECRET_BYTES]);
     }
 
     proptest! {
         #[test]
-        fn nothing_but_what_was_made_is_read(text in "[0-9A-Za-z_é]{0,100}") {
-            prop_assert_eq!(Minted::read(&text), None);
+        fn arbitrary_text_does_not_parse(text in "[0-9A-Za-z_é]{0,100}") {
+            prop_assert_eq!(MintedToken::parse(&text), None);
         }
 
         #[test]
-        fn nothing_in_the_form_of_a_credential_panics(
+        fn near_valid_text_never_panics(
             text in "tollgate_[0-9A-Za-z_é]{0,11}_[0-9A-Za-zé]{40,50}"
         ) {
-            prop_assert_eq!(Minted::read(&text), None);
+            prop_assert_eq!(MintedToken::parse(&text), None);
         }
     }
 }

@@ -1,6 +1,6 @@
-//! What a route wants to be shown: providers, put together.
+//! A route's authentication requirement: a combination of providers.
 //!
-//! Providers are tried first and judged here, so that the rules below are plain functions:
+//! Providers run first and their results are combined here, so the rules are pure functions:
 //!
 //! | | |
 //! |---|---|
@@ -8,33 +8,33 @@
 //! | `all` | everything; the worst answer of any counts |
 //! | allowed to be missing | only nothing at all becomes the anonymous identity; what was shown and does not count never does (CVE-2021-21378) |
 //!
-//! A client's certificate is shown by its connection, and not by the request: in `any` it counts only
-//! where the request shows nothing itself.
+//! A client certificate belongs to the connection: in `any` it counts only if the request carries
+//! no credential.
 
 use std::sync::Arc;
 
-use crate::{Identity, Invalid, Tried};
+use crate::{AuthnResult, CredentialError, Identity};
 
-/// What a route wants to be shown. Providers are named by their places in a list.
+/// The authentication that a route requires. Providers are referenced by index.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Requirement {
-    /// What this provider takes.
+    /// A credential that this provider accepts.
     Provider(usize),
     /// One of these.
     Any(Vec<Requirement>),
-    /// All of these. The first one says who it is; of user, email and client the others add what it does
-    /// not say.
+    /// All of these. The first supplies the identity; the others fill in a missing user, email and
+    /// client.
     All(Vec<Requirement>),
-    /// The same, or nothing at all: then it is this identity.
-    OrNothing(Box<Requirement>, Arc<Identity>),
+    /// The inner requirement, or this identity if no credential is presented.
+    Optional(Box<Requirement>, Arc<Identity>),
 }
 
-/// What a provider said, and whether its credential belongs to the connection.
+/// A provider's result, and whether its credential belongs to the connection.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Judged {
-    /// What it said.
-    pub tried: Tried,
-    /// The connection shows it, whatever the request is.
+pub struct AuthnOutcome {
+    /// The provider's result.
+    pub result: AuthnResult,
+    /// The credential comes from the connection, not the request.
     pub is_ambient: bool,
 }
 
@@ -54,84 +54,86 @@ impl Requirement {
             Self::Any(each) | Self::All(each) => {
                 each.iter().for_each(|one| one.add_providers(all));
             }
-            Self::OrNothing(one, _) => one.add_providers(all),
+            Self::Optional(one, _) => one.add_providers(all),
         }
     }
 
-    /// Judges what the providers said.
-    pub fn judge(&self, said: &dyn Fn(usize) -> Judged) -> Judged {
+    /// Combines the providers' results.
+    pub fn evaluate(&self, outcome_of: &dyn Fn(usize) -> AuthnOutcome) -> AuthnOutcome {
         match self {
-            Self::Provider(provider) => said(*provider),
-            Self::Any(each) => any(each.iter().map(|one| one.judge(said))),
-            Self::All(each) => all(each.iter().map(|one| one.judge(said))),
-            Self::OrNothing(one, nobody) => match one.judge(said) {
-                Judged { tried: Tried::Missing, is_ambient } => {
-                    Judged { tried: Tried::Known(Arc::clone(nobody)), is_ambient }
-                }
+            Self::Provider(provider) => outcome_of(*provider),
+            Self::Any(each) => any(each.iter().map(|one| one.evaluate(outcome_of))),
+            Self::All(each) => all(each.iter().map(|one| one.evaluate(outcome_of))),
+            Self::Optional(one, anonymous) => match one.evaluate(outcome_of) {
+                AuthnOutcome { result: AuthnResult::Missing, is_ambient } => AuthnOutcome {
+                    result: AuthnResult::Verified(Arc::clone(anonymous)),
+                    is_ambient,
+                },
                 other => other,
             },
         }
     }
 }
 
-fn any(each: impl Iterator<Item = Judged>) -> Judged {
-    let is_shown = |one: &Judged| one.tried != Tried::Missing;
-    let (ambient, shown): (Vec<_>, Vec<_>) = each.filter(is_shown).partition(|one| one.is_ambient);
-    if shown.len() > 1 {
-        let tried = Tried::Invalid(Invalid::Malformed("several_credentials"));
-        return Judged { tried, is_ambient: false };
+fn any(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
+    let is_present = |one: &AuthnOutcome| one.result != AuthnResult::Missing;
+    let (ambient, presented): (Vec<_>, Vec<_>) =
+        each.filter(is_present).partition(|one| one.is_ambient);
+    if presented.len() > 1 {
+        let result = AuthnResult::Invalid(CredentialError::Malformed("several_credentials"));
+        return AuthnOutcome { result, is_ambient: false };
     }
-    // Of connections' certificates the first one counts that does.
-    let is_known = |one: &Judged| matches!(one.tried, Tried::Known(_));
-    let known = ambient.iter().position(is_known).unwrap_or(0);
-    let best = shown.into_iter().next().or_else(|| ambient.into_iter().nth(known));
-    best.unwrap_or(Judged { tried: Tried::Missing, is_ambient: false })
+    // Among connection certificates, the first valid one wins.
+    let is_verified = |one: &AuthnOutcome| matches!(one.result, AuthnResult::Verified(_));
+    let verified = ambient.iter().position(is_verified).unwrap_or(0);
+    let best = presented.into_iter().next().or_else(|| ambient.into_iter().nth(verified));
+    best.unwrap_or(AuthnOutcome { result: AuthnResult::Missing, is_ambient: false })
 }
 
-fn all(each: impl Iterator<Item = Judged>) -> Judged {
+fn all(each: impl Iterator<Item = AuthnOutcome>) -> AuthnOutcome {
     let each: Vec<_> = each.collect();
     let is_ambient = each.iter().all(|one| one.is_ambient);
-    let worst = each.iter().max_by_key(|one| badness(&one.tried));
-    let tried = match worst.map(|worst| &worst.tried) {
-        None => Tried::Missing,
-        Some(Tried::Known(_)) => Tried::Known(together(&each)),
+    let worst = each.iter().max_by_key(|one| severity(&one.result));
+    let result = match worst.map(|worst| &worst.result) {
+        None => AuthnResult::Missing,
+        Some(AuthnResult::Verified(_)) => AuthnResult::Verified(merge_identities(&each)),
         Some(worst) => worst.clone(),
     };
-    Judged { tried, is_ambient }
+    AuthnOutcome { result, is_ambient }
 }
 
-const fn badness(tried: &Tried) -> u8 {
-    match tried {
-        Tried::Known(_) => 0,
-        Tried::Missing => 1,
-        Tried::Unavailable(_) => 2,
-        Tried::Invalid(_) => 3,
+const fn severity(result: &AuthnResult) -> u8 {
+    match result {
+        AuthnResult::Verified(_) => 0,
+        AuthnResult::Missing => 1,
+        AuthnResult::Unavailable(_) => 2,
+        AuthnResult::Invalid(_) => 3,
     }
 }
 
-fn together(each: &[Judged]) -> Arc<Identity> {
-    let mut known = each.iter().filter_map(|one| match &one.tried {
-        Tried::Known(identity) => Some(identity),
+fn merge_identities(each: &[AuthnOutcome]) -> Arc<Identity> {
+    let mut verified = each.iter().filter_map(|one| match &one.result {
+        AuthnResult::Verified(identity) => Some(identity),
         _ => None,
     });
-    let Some(first) = known.next() else { return Arc::default() };
-    let mut whole = Identity::clone(first);
-    for other in known {
+    let Some(first) = verified.next() else { return Arc::default() };
+    let mut merged = Identity::clone(first);
+    for other in verified {
         let fill = |own: &mut Option<Box<str>>, others: &Option<Box<str>>| {
             if own.is_none() {
                 own.clone_from(others);
             }
         };
-        fill(&mut whole.user, &other.user);
-        fill(&mut whole.email, &other.email);
-        // How much a client may comes with it.
-        if whole.client.is_none() && other.client.is_some() {
-            fill(&mut whole.tier, &other.tier);
-            whole.numbers.clone_from(&other.numbers);
+        fill(&mut merged.user, &other.user);
+        fill(&mut merged.email, &other.email);
+        // The tier and overrides follow the client.
+        if merged.client.is_none() && other.client.is_some() {
+            fill(&mut merged.tier, &other.tier);
+            merged.overrides.clone_from(&other.overrides);
         }
-        fill(&mut whole.client, &other.client);
+        fill(&mut merged.client, &other.client);
     }
-    Arc::new(whole)
+    Arc::new(merged)
 }
 
 #[cfg(test)]
@@ -141,80 +143,96 @@ mod tests {
     use super::*;
     use crate::Unavailable;
 
-    fn known(user: &str) -> Tried {
-        Tried::Known(Arc::new(Identity { user: Some(user.into()), ..Identity::default() }))
+    fn verified(user: &str) -> AuthnResult {
+        AuthnResult::Verified(Arc::new(Identity { user: Some(user.into()), ..Identity::default() }))
     }
 
-    const BAD: Tried = Tried::Invalid(Invalid::Refused("expired"));
-    const AWAY: Tried = Tried::Unavailable(Unavailable("no_keys"));
+    const INVALID: AuthnResult = AuthnResult::Invalid(CredentialError::Refused("expired"));
+    const UNAVAILABLE: AuthnResult = AuthnResult::Unavailable(Unavailable("no_keys"));
 
-    fn told(requirement: &Requirement, said: &[Tried]) -> Tried {
-        requirement.judge(&|at| Judged { tried: said[at].clone(), is_ambient: false }).tried
+    fn resolve(requirement: &Requirement, results: &[AuthnResult]) -> AuthnResult {
+        requirement
+            .evaluate(&|at| AuthnOutcome { result: results[at].clone(), is_ambient: false })
+            .result
     }
 
-    fn each(count: usize) -> Vec<Requirement> {
+    fn providers(count: usize) -> Vec<Requirement> {
         (0..count).map(Requirement::Provider).collect()
     }
 
-    fn or_nothing(requirement: Requirement) -> Requirement {
-        Requirement::OrNothing(Box::new(requirement), Arc::new(Identity::anonymous(None)))
+    fn optional(requirement: Requirement) -> Requirement {
+        Requirement::Optional(Box::new(requirement), Arc::new(Identity::anonymous(None)))
     }
 
     #[test]
-    fn any_takes_the_one_thing_that_was_shown() {
-        let either = Requirement::Any(each(2));
-        assert_eq!(told(&either, &[Tried::Missing, known("a")]), known("a"));
-        assert_eq!(told(&either, &[BAD, Tried::Missing]), BAD);
-        assert_eq!(told(&either, &[Tried::Missing, AWAY]), AWAY);
-        assert_eq!(told(&either, &[Tried::Missing, Tried::Missing]), Tried::Missing);
+    fn any_uses_the_presented_credential() {
+        let either = Requirement::Any(providers(2));
+        assert_eq!(resolve(&either, &[AuthnResult::Missing, verified("a")]), verified("a"));
+        assert_eq!(resolve(&either, &[INVALID, AuthnResult::Missing]), INVALID);
+        assert_eq!(resolve(&either, &[AuthnResult::Missing, UNAVAILABLE]), UNAVAILABLE);
+        assert_eq!(
+            resolve(&either, &[AuthnResult::Missing, AuthnResult::Missing]),
+            AuthnResult::Missing
+        );
     }
 
     /// A5.
     #[test]
-    fn two_credentials_of_different_kinds_are_refused() {
-        let either = Requirement::Any(each(2));
-        for said in [[known("a"), known("b")], [known("a"), BAD], [BAD, AWAY]] {
-            let several = Tried::Invalid(Invalid::Malformed("several_credentials"));
-            assert_eq!(told(&either, &said), several);
+    fn mixed_credential_kinds_are_refused() {
+        let either = Requirement::Any(providers(2));
+        for results in
+            [[verified("a"), verified("b")], [verified("a"), INVALID], [INVALID, UNAVAILABLE]]
+        {
+            let several = AuthnResult::Invalid(CredentialError::Malformed("several_credentials"));
+            assert_eq!(resolve(&either, &results), several);
         }
     }
 
     #[test]
-    fn all_wants_everything_and_the_first_says_who_it_is() {
-        let all = Requirement::All(each(2));
-        assert_eq!(told(&all, &[known("a"), Tried::Missing]), Tried::Missing);
-        assert_eq!(told(&all, &[AWAY, Tried::Missing]), AWAY);
-        assert_eq!(told(&all, &[AWAY, BAD]), BAD);
+    fn all_requires_and_merges_every_identity() {
+        let all = Requirement::All(providers(2));
+        assert_eq!(resolve(&all, &[verified("a"), AuthnResult::Missing]), AuthnResult::Missing);
+        assert_eq!(resolve(&all, &[UNAVAILABLE, AuthnResult::Missing]), UNAVAILABLE);
+        assert_eq!(resolve(&all, &[UNAVAILABLE, INVALID]), INVALID);
         let service = Identity {
             user: Some("other".into()),
             client: Some("billing".into()),
             tier: Some("gold".into()),
             ..Identity::default()
         };
-        let Tried::Known(whole) = told(&all, &[known("a"), Tried::Known(Arc::new(service))]) else {
+        let AuthnResult::Verified(merged) =
+            resolve(&all, &[verified("a"), AuthnResult::Verified(Arc::new(service))])
+        else {
             panic!("both are known");
         };
-        assert_eq!(whole.user.as_deref(), Some("a"));
+        assert_eq!(merged.user.as_deref(), Some("a"));
         assert_eq!(
-            (whole.client.as_deref(), whole.tier.as_deref()),
+            (merged.client.as_deref(), merged.tier.as_deref()),
             (Some("billing"), Some("gold"))
         );
     }
 
     #[test]
-    fn a_certificate_counts_only_where_the_request_shows_nothing() {
-        let either = Requirement::Any(each(2));
-        let judge = |token: Tried| {
-            let said = [known("service"), token];
-            either.judge(&|at| Judged { tried: said[at].clone(), is_ambient: at == 0 }).tried
+    fn request_credential_overrides_client_certificate() {
+        let either = Requirement::Any(providers(2));
+        let evaluate = |token: AuthnResult| {
+            let results = [verified("service"), token];
+            either
+                .evaluate(&|at| AuthnOutcome { result: results[at].clone(), is_ambient: at == 0 })
+                .result
         };
-        assert_eq!(judge(Tried::Missing), known("service"));
-        assert_eq!(judge(known("a")), known("a"));
-        assert_eq!(judge(BAD), BAD);
+        assert_eq!(evaluate(AuthnResult::Missing), verified("service"));
+        assert_eq!(evaluate(verified("a")), verified("a"));
+        assert_eq!(evaluate(INVALID), INVALID);
     }
 
-    fn any_tried() -> impl Strategy<Value = Tried> {
-        prop_oneof![Just(Tried::Missing), Just(BAD), Just(AWAY), Just(known("a"))]
+    fn any_result() -> impl Strategy<Value = AuthnResult> {
+        prop_oneof![
+            Just(AuthnResult::Missing),
+            Just(INVALID),
+            Just(UNAVAILABLE),
+            Just(verified("a"))
+        ]
     }
 
     fn any_requirement() -> impl Strategy<Value = Requirement> {
@@ -224,31 +242,31 @@ mod tests {
             prop_oneof![
                 each().prop_map(Requirement::Any),
                 each().prop_map(Requirement::All),
-                inner.clone().prop_map(or_nothing),
+                inner.clone().prop_map(optional),
             ]
         })
     }
 
     proptest! {
-        /// P3: what does not count never makes anybody anonymous.
+        /// P3: an invalid credential never becomes anonymous.
         #[test]
-        fn nobody_is_anonymous_who_showed_something(
+        fn presented_credential_is_never_anonymous(
             requirement in any_requirement(),
-            said in proptest::collection::vec(any_tried(), 4),
+            results in proptest::collection::vec(any_result(), 4),
         ) {
             let providers = requirement.providers();
-            let is_shown = providers.iter().all(|at| said[*at] != Tried::Missing);
-            if let Tried::Known(identity) = told(&requirement, &said) {
-                prop_assert!(!(is_shown && identity.is_anonymous));
+            let is_present = providers.iter().all(|at| results[*at] != AuthnResult::Missing);
+            if let AuthnResult::Verified(identity) = resolve(&requirement, &results) {
+                prop_assert!(!(is_present && identity.is_anonymous));
             }
         }
 
         #[test]
-        fn nobody_is_known_whom_no_provider_knows(
+        fn failed_providers_never_authenticate(
             requirement in any_requirement(),
-            said in proptest::collection::vec(prop_oneof![Just(BAD), Just(AWAY)], 4),
+            results in proptest::collection::vec(prop_oneof![Just(INVALID), Just(UNAVAILABLE)], 4),
         ) {
-            prop_assert!(!matches!(told(&requirement, &said), Tried::Known(_)));
+            prop_assert!(!matches!(resolve(&requirement, &results), AuthnResult::Verified(_)));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The cases: what a proxy asks, and what Tollgate must answer to it.
+//! The benchmark cases: a proxy's requests and their expected responses.
 
 use std::collections::HashMap;
 
@@ -18,9 +18,9 @@ use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 pub(crate) struct Case {
     /// Its name in the report.
     pub(crate) name: &'static str,
-    /// Where it goes, which is also on which route.
+    /// The request path, which selects the route.
     path: &'static str,
-    shows: Shows,
+    credential: Credential,
     /// What Tollgate must answer: a denial counts as over the limit.
     pub(crate) expected: Code,
     /// How often a decision allocates in process, as `allocations_test.rs` counts it.
@@ -29,13 +29,13 @@ pub(crate) struct Case {
     pub(crate) goal_nanos: Option<f64>,
 }
 
-/// What a client shows of itself.
+/// The credential that a client presents.
 #[derive(Clone, Copy, Debug)]
-enum Shows {
+enum Credential {
     Nothing,
     Token,
-    /// One that ended years ago.
-    OldToken,
+    /// A token that expired years ago.
+    ExpiredToken,
     /// An API key.
     Key,
 }
@@ -43,15 +43,16 @@ enum Shows {
 /// With an API key, its tier and three limits.
 const KEY_NANOS: Option<f64> = Some(5_000.0);
 
-/// With a token that is known, a policy and the limit of a tier.
+/// With a cached token, a policy and the limit of a tier.
 const PLAN_NANOS: Option<f64> = Some(10_000.0);
 
-/// Beside [`CASES`], in process alone: over the wire somebody would have to make a key first.
-pub(crate) const COUNTED: [Case; 2] = [
+/// Run in addition to [`CASES`], in process only: over the wire a key would have to be created
+/// first.
+pub(crate) const LIMITED_CASES: [Case; 2] = [
     Case {
         name: "key-limits",
         path: "/keyed/4711?expand=items",
-        shows: Shows::Key,
+        credential: Credential::Key,
         expected: Code::Ok,
         allocations: 70,
         goal_nanos: KEY_NANOS,
@@ -59,22 +60,22 @@ pub(crate) const COUNTED: [Case; 2] = [
     Case {
         name: "jwt-plan",
         path: "/planned/4711?expand=items",
-        shows: Shows::Token,
+        credential: Credential::Token,
         expected: Code::Ok,
         allocations: 76,
         goal_nanos: PLAN_NANOS,
     },
 ];
 
-/// With a token that is known, and a policy: what most requests are.
-const KNOWN_NANOS: Option<f64> = Some(6_000.0);
+/// With a cached token, and a policy: what most requests are.
+const CACHED_NANOS: Option<f64> = Some(6_000.0);
 
 /// In the order in which they run.
 pub(crate) const CASES: [Case; 4] = [
     Case {
         name: "public",
         path: "/public/logo.svg",
-        shows: Shows::Nothing,
+        credential: Credential::Nothing,
         expected: Code::Ok,
         allocations: 34,
         goal_nanos: None,
@@ -82,31 +83,31 @@ pub(crate) const CASES: [Case; 4] = [
     Case {
         name: "jwt-cached",
         path: "/orders/4711?expand=items",
-        shows: Shows::Token,
+        credential: Credential::Token,
         expected: Code::Ok,
         allocations: 47,
-        goal_nanos: KNOWN_NANOS,
+        goal_nanos: CACHED_NANOS,
     },
     Case {
         name: "jwt-policy",
         path: "/invoices/4711?expand=items",
-        shows: Shows::Token,
+        credential: Credential::Token,
         expected: Code::Ok,
         allocations: 52,
-        goal_nanos: KNOWN_NANOS,
+        goal_nanos: CACHED_NANOS,
     },
     Case {
         name: "denied",
         path: "/orders/4711?expand=items",
-        shows: Shows::OldToken,
+        credential: Credential::ExpiredToken,
         expected: Code::OverLimit,
         allocations: 60,
         goal_nanos: None,
     },
 ];
 
-/// The sections of a node's configuration by which the cases are decided. The client of the cases is no
-/// admin, so that both sides of the policy are looked at.
+/// The node configuration for the cases. The client is not an admin, so both sides of the policy
+/// are evaluated.
 pub(crate) fn sections(issuer: &Issuer) -> anyhow::Result<String> {
     let keys = issuer.keys()?;
     Ok(format!(
@@ -137,21 +138,21 @@ routes:
 }
 
 impl Case {
-    /// What a proxy asks.
+    /// Builds the proxy's request.
     pub(crate) fn request(&self, issuer: &Issuer, key: &str) -> anyhow::Result<CheckRequest> {
         let old = json!({"iat": 1_700_000_000, "exp": 1_700_000_600});
-        let token = match self.shows {
-            Shows::Nothing => None,
-            Shows::Token => Some(token(issuer, 0, &json!({}))?),
-            Shows::OldToken => Some(token(issuer, 0, &old)?),
-            Shows::Key => return Ok(request(self.path, Some(("x-api-key", key.to_owned())))),
+        let token = match self.credential {
+            Credential::Nothing => None,
+            Credential::Token => Some(token(issuer, 0, &json!({}))?),
+            Credential::ExpiredToken => Some(token(issuer, 0, &old)?),
+            Credential::Key => return Ok(request(self.path, Some(("x-api-key", key.to_owned())))),
         };
         Ok(request(self.path, token.as_deref().map(bearer)))
     }
 }
 
 /// Requests of as many clients, each with a token of its own.
-pub(crate) fn strangers(issuer: &Issuer, count: usize) -> anyhow::Result<Vec<CheckRequest>> {
+pub(crate) fn unique_requests(issuer: &Issuer, count: usize) -> anyhow::Result<Vec<CheckRequest>> {
     let one = |number| {
         let token = token(issuer, number, &json!({}))?;
         Ok(request("/orders/4711", Some(bearer(&token))))
@@ -176,8 +177,8 @@ fn bearer(token: &str) -> (&'static str, String) {
     ("authorization", format!("Bearer {token}"))
 }
 
-/// What Envoy tells of a request of HTTP/1.1 where its filter has no other settings than one extension.
-fn request(path: &str, shown: Option<(&'static str, String)>) -> CheckRequest {
+/// What Envoy sends for an HTTP/1.1 request when its filter sets only one context extension.
+fn request(path: &str, credential: Option<(&'static str, String)>) -> CheckRequest {
     let host = "api.example.com";
     let headers = [
         (":authority", host),
@@ -192,7 +193,8 @@ fn request(path: &str, shown: Option<(&'static str, String)>) -> CheckRequest {
         ("x-forwarded-proto", "https"),
         ("x-request-id", "0b1c1e2a-6f0e-4f5e-9a55-2f1d7c3b9a10"),
     ];
-    let headers = headers.map(|(name, value)| (name, value.to_owned())).into_iter().chain(shown);
+    let headers =
+        headers.map(|(name, value)| (name, value.to_owned())).into_iter().chain(credential);
     let http = HttpAttributes {
         id: "13359530607844510314".to_owned(),
         method: "GET".to_owned(),

@@ -1,14 +1,13 @@
-//! `bench-authz`: what it costs to find out whether a request may go on, as a multiple of a server that
-//! finds out nothing.
+//! `bench-authz`: the cost of an authorization, relative to a no-op server.
 //!
-//! All servers run as child processes on loopback, in one run, interleaved. It prints a table, or with
-//! `--json` one object on standard output and the table on standard error. It does not keep results and
-//! does not say whether they are good.
+//! All servers run as child processes on loopback, in one run, interleaved. It prints a table, or
+//! with `--json` one object on standard output and the table on standard error. It does not keep
+//! results and does not say whether they are good.
 
+mod api_keys;
 mod cases;
-mod cold;
+mod cold_jwt;
 mod in_process;
-mod keys;
 mod report;
 mod rounds;
 mod servers;
@@ -21,13 +20,13 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use tokio::runtime::Handle;
 use tollgate_benches::machine::Machine;
-use tollgate_benches::{extent, run};
+use tollgate_benches::{run, settings};
 use tollgate_tests::issuer::Issuer;
 
-use self::cases::{CASES, COUNTED, Case, sections};
-use self::in_process::Judge;
+use self::cases::{CASES, Case, LIMITED_CASES, sections};
+use self::in_process::AuthzFixture;
 use self::report::Report;
-use self::servers::Starter;
+use self::servers::Launcher;
 
 /// Measures ext_authz decisions of Tollgate beside the answers of a server that decides nothing.
 ///
@@ -36,7 +35,7 @@ use self::servers::Starter;
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    extent: extent::Options,
+    extent: settings::Options,
     /// Print one JSON object; the table goes to standard error.
     #[arg(long)]
     json: bool,
@@ -65,39 +64,46 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
-    let extent = arguments.extent.extent();
+    let extent = arguments.extent.settings();
     let issuer = Issuer::rsa("bench")?;
     let (floor, tollgate) = (arguments.floor_bin.as_deref(), arguments.server_bin.as_deref());
-    let starter = Starter::new(floor, tollgate, extent.workers, &sections(&issuer)?)?;
+    let launcher = Launcher::new(floor, tollgate, extent.workers, &sections(&issuer)?)?;
     let mut rows = Vec::new();
-    for case in CASES.iter().filter(|case| arguments.wants(case.name)) {
-        rows.extend(rounds::measure(case, &issuer, &starter, &extent).await?);
+    for case in CASES.iter().filter(|case| arguments.is_selected(case.name)) {
+        rows.extend(rounds::measure(case, &issuer, &launcher, &extent).await?);
     }
     // As in a node, whose counters are real ones.
     tollgate_telemetry::metrics::install();
-    let judge = Judge::new(&issuer, Handle::current())?;
-    let all = CASES.iter().filter(|_| arguments.wants(in_process::NAME));
-    let wants = |case: &&Case| arguments.wants(in_process::NAME) || arguments.wants(case.name);
-    let in_process = all.chain(COUNTED.iter().filter(wants));
-    let in_process = in_process.map(|case| in_process::measure(case, &judge, &issuer));
+    let service = AuthzFixture::new(&issuer, Handle::current())?;
+    let all = CASES.iter().filter(|_| arguments.is_selected(in_process::NAME));
+    let is_selected =
+        |case: &&Case| arguments.is_selected(in_process::NAME) || arguments.is_selected(case.name);
+    let in_process = all.chain(LIMITED_CASES.iter().filter(is_selected));
+    let in_process = in_process.map(|case| in_process::measure(case, &service, &issuer));
     let in_process = in_process.collect::<anyhow::Result<_>>()?;
-    let cold = arguments.wants(cold::NAME).then(|| cold::measure(&judge, &issuer)).transpose()?;
-    let keys = arguments.wants(keys::NAME).then(|| keys::measure(arguments.keys)).transpose()?;
+    let cold = arguments
+        .is_selected(cold_jwt::NAME)
+        .then(|| cold_jwt::measure(&service, &issuer))
+        .transpose()?;
+    let keys = arguments
+        .is_selected(api_keys::NAME)
+        .then(|| api_keys::measure(arguments.keys))
+        .transpose()?;
     Ok(Report { machine, extent, rows, in_process, cold, keys })
 }
 
 impl Arguments {
-    fn wants(&self, case: &str) -> bool {
-        self.cases.is_empty() || self.cases.iter().any(|wanted| wanted == case)
+    fn is_selected(&self, case: &str) -> bool {
+        self.cases.is_empty() || self.cases.iter().any(|selected| selected == case)
     }
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    CASES.iter().chain(&COUNTED).map(|case| case.name).chain([
+    CASES.iter().chain(&LIMITED_CASES).map(|case| case.name).chain([
         in_process::NAME,
-        cold::NAME,
-        keys::NAME,
+        cold_jwt::NAME,
+        api_keys::NAME,
     ])
 }

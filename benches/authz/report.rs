@@ -1,22 +1,21 @@
-//! The report: one object, and the table made from it. Goals stand beside the figures; whether they are
-//! met is for whoever reads.
+//! The report, as JSON and as a table. Goals are printed beside the results, but not evaluated.
 
 use std::fmt;
 
 use serde::Serialize;
 use tollgate_benches::drive::Shape;
-use tollgate_benches::extent::Extent;
 use tollgate_benches::machine::Machine;
-use tollgate_benches::reading::Figures;
+use tollgate_benches::measurement::SampleStats;
+use tollgate_benches::settings::BenchSettings;
 use tollgate_benches::spread::Spread;
 
-use super::cold::Cold;
-use super::in_process::InProcess;
-use super::keys::Keys;
+use super::api_keys::ApiKeyResult;
+use super::cold_jwt::ColdJwtResult;
+use super::in_process::InProcessResult;
 use super::rounds::Round;
 use super::servers::Side;
 
-/// What a decision may cost over gRPC: so many times the floor.
+/// The target cost over gRPC, as a multiple of the floor.
 const GOAL: f64 = 1.5;
 
 /// All of one run.
@@ -24,11 +23,11 @@ const GOAL: f64 = 1.5;
 pub(crate) struct Report {
     pub(crate) machine: Machine,
     #[serde(flatten)]
-    pub(crate) extent: Extent,
+    pub(crate) extent: BenchSettings,
     pub(crate) rows: Vec<Row>,
-    pub(crate) in_process: Vec<InProcess>,
-    pub(crate) cold: Option<Cold>,
-    pub(crate) keys: Option<Keys>,
+    pub(crate) in_process: Vec<InProcessResult>,
+    pub(crate) cold: Option<ColdJwtResult>,
+    pub(crate) keys: Option<ApiKeyResult>,
 }
 
 /// One case in one shape. Ratios are of the CPU per decision, taken within each round.
@@ -37,10 +36,10 @@ pub(crate) struct Row {
     case: &'static str,
     connections: usize,
     streams: usize,
-    floor: Figures,
-    /// The floor that answers what Tollgate does.
-    writer: Figures,
-    tollgate: Figures,
+    floor: SampleStats,
+    /// The floor server, returning Tollgate's response.
+    writer: SampleStats,
+    tollgate: SampleStats,
     writer_to_floor: Spread,
     tollgate_to_writer: Spread,
     tollgate_to_floor: Spread,
@@ -49,19 +48,20 @@ pub(crate) struct Row {
 
 impl Row {
     /// Sums the rounds up.
-    pub(crate) fn of(case: &'static str, shape: Shape, rounds: &[Round]) -> Self {
+    pub(crate) fn from_rounds(case: &'static str, shape: Shape, rounds: &[Round]) -> Self {
         let ratio = |over: Side, under: Side| {
             let cpu = |round: &Round, side| round[side as usize].cpu_us_per_decision;
-            Spread::of(rounds.iter().map(|round| cpu(round, over) / cpu(round, under)))
+            Spread::from_values(rounds.iter().map(|round| cpu(round, over) / cpu(round, under)))
         };
-        let figures = |side| Figures::of(rounds.iter().map(move |round| round[side as usize]));
+        let stats =
+            |side| SampleStats::from_samples(rounds.iter().map(move |round| round[side as usize]));
         Self {
             case,
             connections: shape.connections,
             streams: shape.streams,
-            floor: figures(Side::Floor),
-            writer: figures(Side::Writer),
-            tollgate: figures(Side::Tollgate),
+            floor: stats(Side::Floor),
+            writer: stats(Side::Writer),
+            tollgate: stats(Side::Tollgate),
             writer_to_floor: ratio(Side::Writer, Side::Floor),
             tollgate_to_writer: ratio(Side::Tollgate, Side::Writer),
             tollgate_to_floor: ratio(Side::Tollgate, Side::Floor),
@@ -87,19 +87,19 @@ impl Report {
         }
         let [case, shape, server] = ["case", "shape", "server"];
         let [writer, floor, goal] = ["÷ writer (CPU)", "÷ floor (CPU)", "goal"];
-        let head = Figures::HEAD;
+        let head = SampleStats::TABLE_HEADER;
         writeln!(
             out,
             "\n{case:<11} {shape:>5} {server:<8} {head} {writer:>18} {floor:>18} {goal:>5}"
         )?;
         for row in &self.rows {
             let shape = format!("{}x{}", row.connections, row.streams);
-            let mut line = |server: &str, figures: &Figures, ratios: [String; 3]| {
+            let mut line = |server: &str, stats: &SampleStats, ratios: [String; 3]| {
                 let [writer, floor, goal] = ratios;
                 let case = row.case;
                 writeln!(
                     out,
-                    "{case:<11} {shape:>5} {server:<8} {figures} {writer:>18} {floor:>18} {goal:>5}"
+                    "{case:<11} {shape:>5} {server:<8} {stats} {writer:>18} {floor:>18} {goal:>5}"
                 )
             };
             let none = String::new;
@@ -120,7 +120,7 @@ impl Report {
         let [case, nanos, goal] = ["case", "in-process ns/decision", "goal"];
         writeln!(out, "\n{case:<11} {nanos:>23} {goal:>6} {:>21}", "allocations/decision")?;
         for one in &self.in_process {
-            let InProcess { case, nanos_per_decision, allocations_per_decision, .. } = one;
+            let InProcessResult { case, nanos_per_decision, allocations_per_decision, .. } = one;
             let goal = one.goal_nanos.map(|goal| goal.to_string()).unwrap_or_default();
             writeln!(
                 out,
@@ -132,11 +132,16 @@ impl Report {
 
     fn write_cold(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(cold) = &self.cold else { return Ok(()) };
-        let Cold { nanos_per_decision, nanos_per_signature, ratio_to_signature, goal_ratio } = cold;
+        let ColdJwtResult {
+            nanos_per_decision,
+            nanos_per_signature,
+            ratio_to_signature,
+            goal_ratio,
+        } = cold;
         let [case, whole, raw] = ["case", "in-process ns/decision", "ns/signature alone"];
         let [ratio, goal] = ["÷ signature", "goal"];
         writeln!(out, "\n{case:<11} {whole:>23} {raw:>18} {ratio:>18} {goal:>5}")?;
-        let (case, ratio) = (super::cold::NAME, ratio_to_signature.to_string());
+        let (case, ratio) = (super::cold_jwt::NAME, ratio_to_signature.to_string());
         writeln!(
             out,
             "{case:<11} {nanos_per_decision:>23.0} {nanos_per_signature:>18.0} {ratio:>18} {goal_ratio:>5}"

@@ -1,5 +1,5 @@
-//! The three servers that are compared, started as child processes on loopback with the same number of
-//! workers.
+//! The three servers that are compared, started as child processes on loopback with the same number
+//! of workers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,9 @@ use tollgate_proto::authorization::{CheckResponse, HttpResponse, OkHttpResponse,
 /// Which of the three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// Decides nothing and answers leave, without a word more.
+    /// Decides nothing and returns a minimal allow.
     Floor,
-    /// Decides nothing either and answers what Tollgate would: what it costs above the floor is writing.
+    /// Decides nothing and returns Tollgate's response; its cost above the floor is encoding.
     Writer,
     /// Tollgate.
     Tollgate,
@@ -27,18 +27,18 @@ impl Side {
     pub(crate) const ALL: [Self; 3] = [Self::Floor, Self::Writer, Self::Tollgate];
 }
 
-/// How to start them; keeps what they read on disk as long as it lives.
+/// Starts the servers and owns their temporary files.
 #[derive(Debug)]
-pub(crate) struct Starter {
+pub(crate) struct Launcher {
     floor: PathBuf,
     tollgate: PathBuf,
     workers: usize,
     files: TempDir,
 }
 
-impl Starter {
-    /// Writes the configuration, with these sections; without a given path the binaries are those built
-    /// beside this one.
+impl Launcher {
+    /// Writes the configuration, with these sections; without a given path the binaries are those
+    /// built beside this one.
     pub(crate) fn new(
         floor: Option<&Path>,
         tollgate: Option<&Path>,
@@ -71,16 +71,16 @@ impl Starter {
     }
 
     /// Starts a floor that gives this answer to everything.
-    pub(crate) fn floor(&self, answer: &CheckResponse) -> anyhow::Result<ServerProcess> {
+    pub(crate) fn floor(&self, response: &CheckResponse) -> anyhow::Result<ServerProcess> {
         // Read before it is ready, so the next one may have the same file.
         let file = self.files.path().join("answer");
-        fs::write(&file, answer.encode_to_vec())?;
+        fs::write(&file, response.encode_to_vec())?;
         Ok(floor::start(&self.floor, self.workers, Some(&file))?)
     }
 }
 
-/// The shortest answer that Envoy takes for leave.
-pub(crate) fn leave() -> CheckResponse {
+/// The shortest response that Envoy treats as an allow.
+pub(crate) fn minimal_allow() -> CheckResponse {
     CheckResponse {
         status: Some(Status::default()),
         http_response: Some(HttpResponse::OkResponse(OkHttpResponse::default())),

@@ -1,4 +1,4 @@
-//! The ways to ask, each with a number of askers that wait for their answers at the same time.
+//! The client modes, each with its concurrency.
 
 use std::net::SocketAddr;
 
@@ -14,16 +14,16 @@ use tonic::transport::{Channel, Endpoint};
 
 use super::KEYS;
 
-/// The limit that is asked for; nobody reaches it.
+/// The limit under test; it is never reached.
 pub(crate) const LIMIT: &str = "bench";
 
 /// Checks in a batch.
 const BATCH: u64 = 100;
 
-/// A way to ask.
+/// A client mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Case {
-    /// The rate-limit protocol, a call a decision: what the others are measured beside.
+    /// The rate-limit protocol, one call per decision: the baseline.
     Rls,
     /// The client crate, a call a decision.
     Unary,
@@ -43,7 +43,7 @@ impl Case {
 
     /// Calls that wait for their answers at the same time: 64 for single decisions, so that neither
     /// side runs dry, and as many decisions in batches.
-    pub(crate) const fn askers(self) -> u64 {
+    pub(crate) const fn concurrency(self) -> u64 {
         match self {
             Self::Rls | Self::Unary | Self::Stream => 64,
             Self::Batch => 4,
@@ -51,7 +51,7 @@ impl Case {
     }
 }
 
-/// A connected way to ask.
+/// A connected client.
 pub(crate) enum Load {
     Rls(RateLimitServiceClient<Channel>),
     Client(Client),
@@ -72,29 +72,29 @@ impl Load {
         })
     }
 
-    fn askers(&self) -> u64 {
+    fn concurrency(&self) -> u64 {
         match self {
-            Self::Rls(_) => Case::Rls.askers(),
-            Self::Client(_) => Case::Unary.askers(),
-            Self::Batches(_) => Case::Batch.askers(),
+            Self::Rls(_) => Case::Rls.concurrency(),
+            Self::Client(_) => Case::Unary.concurrency(),
+            Self::Batches(_) => Case::Batch.concurrency(),
         }
     }
 
-    /// Asks for at least so many decisions, all of which must allow; returns how many were made.
+    /// Requests at least so many decisions, all of which must allow; returns how many were made.
     pub(crate) async fn run(&self, decisions: u64) -> anyhow::Result<u64> {
-        let each = decisions.div_ceil(self.askers());
-        let askers = (0..self.askers()).map(|asker| self.ask(asker * each, each));
-        let made = futures_util::future::try_join_all(askers).await?;
-        Ok(made.into_iter().sum())
+        let each = decisions.div_ceil(self.concurrency());
+        let workers = (0..self.concurrency()).map(|worker| self.send(worker * each, each));
+        let counts = futures_util::future::try_join_all(workers).await?;
+        Ok(counts.into_iter().sum())
     }
 
-    async fn ask(&self, first: u64, count: u64) -> anyhow::Result<u64> {
+    async fn send(&self, first: u64, count: u64) -> anyhow::Result<u64> {
         match self {
             Self::Rls(client) => {
                 let mut client = client.clone();
                 for number in first..first + count {
-                    let answer = client.should_rate_limit(request(number)).await?.into_inner();
-                    ensure!(answer.overall_code() == Code::Ok, "{answer:?}");
+                    let response = client.should_rate_limit(request(number)).await?.into_inner();
+                    ensure!(response.overall_code() == Code::Ok, "{response:?}");
                 }
                 Ok(count)
             }

@@ -1,8 +1,8 @@
 //! `bench-client`: what a decision costs through the client crate, on both sides of the wire.
 //!
 //! One Tollgate runs as a child process on loopback; the client is this process, on one thread. The
-//! peer in each round is the rate-limit protocol, called through `tonic` as the client crate calls
-//! the native one: what is above it is the price of the native API and of the crate.
+//! baseline in each round is the rate-limit protocol, called through `tonic` as the client crate
+//! calls the native one: what is above it is the price of the native API and of the crate.
 
 mod cases;
 mod report;
@@ -69,20 +69,20 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     if cfg!(debug_assertions) {
         eprintln!("a debug build: good for trying this out, not for figures");
     }
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let mut report =
         Report::new(Machine::read(), arguments.rounds.get(), arguments.decisions.get());
-    let folder = tempfile::tempdir()?;
-    let config = folder.path().join("tollgate.yaml");
+    let dir = tempfile::tempdir()?;
+    let config = dir.path().join("tollgate.yaml");
     fs::write(&config, configuration(arguments.workers))?;
     let built = std::env::current_exe().context("the path of this program")?;
     let binary = arguments.server_bin.clone();
     let binary = binary.unwrap_or_else(|| built.with_file_name("tollgate"));
     let node = node::start(&binary, &config)?;
-    let wanted =
+    let is_selected =
         |name: &str| arguments.cases.is_empty() || arguments.cases.iter().any(|c| c == name);
     let mut loads = Vec::new();
-    for case in Case::ALL.into_iter().filter(|case| wanted(case.name())) {
+    for case in Case::ALL.into_iter().filter(|case| is_selected(case.name())) {
         loads.push((case, Load::connect(case, node.address()).await?));
     }
     for (_, load) in &loads {
@@ -90,26 +90,26 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     }
     for _ in 0..arguments.rounds.get() {
         for (case, load) in &loads {
-            let reading = read(load, &node, u64::from(arguments.decisions.get())).await?;
+            let reading = sample(load, &node, u64::from(arguments.decisions.get())).await?;
             report.add(*case, reading);
         }
     }
     Ok(report)
 }
 
-async fn read(load: &Load, node: &ServerProcess, decisions: u64) -> anyhow::Result<Reading> {
+async fn sample(load: &Load, node: &ServerProcess, decisions: u64) -> anyhow::Result<Reading> {
     let both = || anyhow::Ok((cpu_time(std::process::id())?, cpu_time(node.pid())?));
     let (client, server) = both()?;
     let stopwatch = Stopwatch::start();
-    let answered = load.run(decisions).await?;
-    let passed = stopwatch.passed();
+    let completed = load.run(decisions).await?;
+    let elapsed = stopwatch.elapsed();
     let (client_after, server_after) = both()?;
-    ensure!(answered >= decisions, "{answered} of {decisions} decisions");
+    ensure!(completed >= decisions, "{completed} of {decisions} decisions");
     let each = |after: Duration, before: Duration| {
-        after.saturating_sub(before).as_secs_f64() * 1e6 / answered as f64
+        after.saturating_sub(before).as_secs_f64() * 1e6 / completed as f64
     };
     Ok(Reading {
-        decisions_per_second: answered as f64 / passed.as_secs_f64(),
+        decisions_per_second: completed as f64 / elapsed.as_secs_f64(),
         client_cpu_us: each(client_after, client),
         server_cpu_us: each(server_after, server),
     })

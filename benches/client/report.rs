@@ -42,7 +42,7 @@ impl Report {
         match self.rows.iter_mut().find(|row| row.case == case.name()) {
             Some(row) => row.readings.push(reading),
             None => {
-                let (case, askers) = (case.name(), case.askers());
+                let (case, askers) = (case.name(), case.concurrency());
                 self.rows.push(Row { case, askers, readings: vec![reading] });
             }
         }
@@ -66,17 +66,17 @@ impl fmt::Display for Report {
         writeln!(f, "median of {} rounds of {} decisions\n", self.rounds, self.decisions)?;
         let (a, b, c, d, e) = ("case", "askers", "decisions/s", "client us", "server us");
         writeln!(f, "{a:<8}{b:>8}{c:>14}{d:>11}{e:>11}  of rls: client, server")?;
-        let peer = self.rows.iter().find(|row| row.case == Case::Rls.name());
+        let baseline = self.rows.iter().find(|row| row.case == Case::Rls.name());
         for row in &self.rows {
             let client = row.median(|reading| reading.client_cpu_us);
             let server = row.median(|reading| reading.server_cpu_us);
             let speed = row.median(|reading| reading.decisions_per_second);
             let (case, askers) = (row.case, row.askers);
             write!(f, "{case:<8}{askers:>8}{speed:>14.0}{client:>11.2}{server:>11.2}")?;
-            match peer {
-                Some(peer) => {
-                    let of_client = client / peer.median(|reading| reading.client_cpu_us);
-                    let of_server = server / peer.median(|reading| reading.server_cpu_us);
+            match baseline {
+                Some(baseline) => {
+                    let of_client = client / baseline.median(|reading| reading.client_cpu_us);
+                    let of_server = server / baseline.median(|reading| reading.server_cpu_us);
                     writeln!(f, "  {of_client:.2}, {of_server:.2}")?;
                 }
                 None => writeln!(f)?,

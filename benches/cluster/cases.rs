@@ -1,7 +1,7 @@
-//! The cases: what is asked, and over which API.
+//! The benchmark cases: a workload and an API.
 //!
-//! All limits are named ones, so a request that meets several charges all of them or none. Nothing is
-//! ever denied: a denial would be answered from a node's memory.
+//! All limits are named, so a request that matches several is atomic. Nothing is ever denied,
+//! because denials would come from a node's cache.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
 use tollgate_benches::bodies::Bodies;
 use tollgate_client::{Check, Descriptor};
 
-/// The limits of all nodes. The great numbers are never reached; `flood` is of the case of this name.
+/// The limits of all nodes. The great numbers are never reached; `flood` is of the case of this
+/// name.
 pub(crate) const LIMITS: &str = "limits:
   client: {by: [tenant, client], limit: 4000000000, window: 365d}
   route: {by: [route], limit: 4000000000, window: 365d}
@@ -32,7 +33,7 @@ const KEYS: usize = 100_000;
 /// Routes that they ask for.
 const ROUTES: usize = 100;
 
-/// Over which API a case asks.
+/// The API that a case uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Api {
     /// The rate-limit protocol, a call a decision.
@@ -41,25 +42,25 @@ pub(crate) enum Api {
     Stream,
 }
 
-/// What a case asks.
+/// What a case sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Question {
+pub(crate) struct Workload {
     /// One limit, the client's, or four: client, route, address, and one for all.
     pub(crate) has_four_limits: bool,
     /// Always the same client, or one of many.
     pub(crate) is_hot: bool,
 }
 
-/// A way to ask a question.
+/// A workload over an API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Case {
     pub(crate) name: &'static str,
     pub(crate) api: Api,
-    pub(crate) question: Question,
+    pub(crate) workload: Workload,
 }
 
 const fn case(name: &'static str, api: Api, has_four_limits: bool, is_hot: bool) -> Case {
-    Case { name, api, question: Question { has_four_limits, is_hot } }
+    Case { name, api, workload: Workload { has_four_limits, is_hot } }
 }
 
 /// In the order in which they run.
@@ -75,9 +76,9 @@ pub(crate) const CASES: [Case; 8] = [
 ];
 
 /// A descriptor: a limit's name, and the values that it counts by.
-type Asked = (&'static str, Vec<(&'static str, String)>);
+type DescriptorSpec = (&'static str, Vec<(&'static str, String)>);
 
-/// The requests of a question, ready for both APIs.
+/// A workload's requests, prepared for both APIs.
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
     pub(crate) bodies: Arc<Bodies>,
@@ -86,31 +87,31 @@ pub(crate) struct Requests {
 
 impl Requests {
     /// Client number `n` belongs to tenant `n`, round and round.
-    pub(crate) fn of(question: Question, tenants: &[String]) -> Self {
-        let count = if question.is_hot { 1 } else { KEYS };
-        let asked = |number| {
-            let mut asked = all_limits(number, tenants);
-            asked.truncate(if question.has_four_limits { asked.len() } else { 1 });
-            asked
+    pub(crate) fn new(workload: Workload, tenants: &[String]) -> Self {
+        let count = if workload.is_hot { 1 } else { KEYS };
+        let specs_for = |number| {
+            let mut specs = all_limits(number, tenants);
+            specs.truncate(if workload.has_four_limits { specs.len() } else { 1 });
+            specs
         };
-        Self::encode(&(0..count).map(asked).collect::<Vec<_>>())
+        Self::encode(&(0..count).map(specs_for).collect::<Vec<_>>())
     }
 
     /// Requests of one limit and one key.
-    pub(crate) fn of_one(limit: &'static str, key: &'static str, value: String) -> Self {
+    pub(crate) fn single(limit: &'static str, key: &'static str, value: String) -> Self {
         Self::encode(&[vec![(limit, vec![(key, value)])]])
     }
 
-    fn encode(all: &[Vec<Asked>]) -> Self {
-        let bodies = Bodies::encode(all.iter().map(|asked| message(asked)));
+    fn encode(all: &[Vec<DescriptorSpec>]) -> Self {
+        let bodies = Bodies::encode(all.iter().map(|specs| message(specs)));
         Self {
             bodies: Arc::new(bodies),
-            checks: Arc::new(all.iter().map(|asked| check(asked)).collect()),
+            checks: Arc::new(all.iter().map(|specs| check(specs)).collect()),
         }
     }
 }
 
-fn all_limits(number: usize, tenants: &[String]) -> Vec<Asked> {
+fn all_limits(number: usize, tenants: &[String]) -> Vec<DescriptorSpec> {
     let tenant = number.checked_rem(tenants.len()).and_then(|at| tenants.get(at));
     let tenant = tenant.cloned().unwrap_or_default();
     let [.., high, middle, low] = number.to_be_bytes();
@@ -122,27 +123,27 @@ fn all_limits(number: usize, tenants: &[String]) -> Vec<Asked> {
     ]
 }
 
-fn message(asked: &[Asked]) -> RateLimitRequest {
+fn message(specs: &[DescriptorSpec]) -> RateLimitRequest {
     let entry = |key: &str, value: &str| Entry { key: key.to_owned(), value: value.to_owned() };
-    let descriptor = |(limit, values): &Asked| {
+    let descriptor = |(limit, values): &DescriptorSpec| {
         let values = values.iter().map(|(key, value)| entry(key, value));
         let entries = std::iter::once(entry(LIMIT, limit)).chain(values).collect();
         RateLimitDescriptor { entries, ..RateLimitDescriptor::default() }
     };
-    let descriptors = asked.iter().map(descriptor).collect();
+    let descriptors = specs.iter().map(descriptor).collect();
     RateLimitRequest { domain: DOMAIN.to_owned(), descriptors, hits_addend: 0 }
 }
 
-fn check(asked: &[Asked]) -> Check {
-    if let [(limit, values)] = asked {
+fn check(specs: &[DescriptorSpec]) -> Check {
+    if let [(limit, values)] = specs {
         let of_limit = Check::limit(*limit);
         return values.iter().fold(of_limit, |check, (key, value)| check.value(*key, value));
     }
-    let descriptor = |(limit, values): &Asked| {
+    let descriptor = |(limit, values): &DescriptorSpec| {
         let values = values.iter().map(|(key, value)| (*key, value.clone()));
         Descriptor::new(std::iter::once((LIMIT, (*limit).to_owned())).chain(values))
     };
-    Check::descriptors(DOMAIN, asked.iter().map(descriptor))
+    Check::descriptors(DOMAIN, specs.iter().map(descriptor))
 }
 
 #[cfg(test)]
@@ -150,20 +151,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_has_as_many_requests_as_keys() {
+    fn workload_has_one_request_per_key() {
         let tenants = ["t".to_owned()];
         for case in CASES {
-            let requests = Requests::of(case.question, &tenants);
-            let count = if case.question.is_hot { 1 } else { KEYS };
+            let requests = Requests::new(case.workload, &tenants);
+            let count = if case.workload.is_hot { 1 } else { KEYS };
             assert_eq!(requests.bodies.count(), count as u64, "{}", case.name);
             assert_eq!(requests.checks.len(), count, "{}", case.name);
         }
     }
 
     #[test]
-    fn four_limits_are_four_descriptors_of_one_request() {
-        let asked = all_limits(70_001, &["t".to_owned()]);
-        let message = message(&asked);
+    fn four_limits_make_four_descriptors() {
+        let specs = all_limits(70_001, &["t".to_owned()]);
+        let message = message(&specs);
         assert_eq!(message.descriptors.len(), 4);
         assert_eq!(message.descriptors[2].entries[1].value, "10.1.17.113");
         assert_eq!(message.descriptors[3].entries.len(), 1);

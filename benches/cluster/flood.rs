@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use tollgate_benches::callers::{Length, Pace};
+use tollgate_benches::callers::{Pace, RunLength};
 use tollgate_benches::outcome::Outcome;
-use tollgate_benches::picks::Order;
+use tollgate_benches::picker::Order;
 
 use super::cases::{Api, Requests};
-use super::doors::{self, Share};
-use super::reading::{entries, grown};
+use super::clients::{self, Share};
+use super::measurement::{delta, entries};
 use super::rounds::Bench;
-use super::views::Views;
+use super::status::ClusterViews;
 
-/// The name that `--case` knows it by.
+/// Its name for `--case`.
 pub(crate) const NAME: &str = "flood";
 
 /// What the limit allows; as in `cases.rs`.
@@ -23,9 +23,9 @@ const LIMIT: u64 = 1_000;
 /// Calls of each flood, as multiples of the limit.
 pub(crate) const TIMES: [u64; 2] = [10, 100];
 
-/// What one flood met.
+/// The result of one flood.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Flood {
+pub(crate) struct FloodResult {
     /// As a multiple of the limit.
     pub(crate) times: u64,
     pub(crate) allowed: u64,
@@ -39,30 +39,30 @@ pub(crate) struct Flood {
 }
 
 /// Floods once, with a key that was never used: as many calls as the limit allows, then the others.
-pub(crate) async fn run(bench: &Bench, round: u32, times: u64) -> anyhow::Result<Flood> {
-    let requests = Requests::of_one(NAME, NAME, format!("{times}-{round}"));
-    let (spending, entries_spending) = ask(bench, &requests, LIMIT).await?;
-    let (denying, entries_denying) = ask(bench, &requests, LIMIT * (times - 1)).await?;
-    Ok(Flood {
+pub(crate) async fn run(bench: &Bench, round: u32, times: u64) -> anyhow::Result<FloodResult> {
+    let requests = Requests::single(NAME, NAME, format!("{times}-{round}"));
+    let (spending, entries_spending) = send(bench, &requests, LIMIT).await?;
+    let (denying, entries_denying) = send(bench, &requests, LIMIT * (times - 1)).await?;
+    Ok(FloodResult {
         times,
         allowed: spending.ok + denying.ok,
         denied: spending.over + denying.over,
         entries_spending,
         entries_denying,
-        took: denying.took,
+        took: denying.elapsed,
     })
 }
 
 /// Makes so many calls at all nodes; how many entries the logs grew by meanwhile.
-async fn ask(bench: &Bench, requests: &Requests, calls: u64) -> anyhow::Result<(Outcome, f64)> {
-    let shares = bench.doors.iter().map(|door| Share { door, order: Order::Drawn });
+async fn send(bench: &Bench, requests: &Requests, calls: u64) -> anyhow::Result<(Outcome, f64)> {
+    let shares = bench.node_clients.iter().map(|node| Share { node, order: Order::Random });
     let shares: Vec<_> = shares.collect();
-    let before = Views::of(&bench.nodes.cluster).await?;
-    let pace = Pace::Answered(Length::Calls(calls));
-    let outcome = doors::run(Api::Rls, requests, &shares, pace, 0).await.context(NAME)?;
-    let after = Views::of(&bench.nodes.cluster).await?;
+    let before = ClusterViews::fetch(&bench.nodes.cluster).await?;
+    let pace = Pace::ClosedLoop(RunLength::Calls(calls));
+    let outcome = clients::run(Api::Rls, requests, &shares, pace, 0).await.context(NAME)?;
+    let after = ClusterViews::fetch(&bench.nodes.cluster).await?;
     if let Some(failure) = &outcome.first_failure {
         bail!("{NAME}: {} calls failed, the first of them: {failure}", outcome.failed);
     }
-    Ok((outcome, grown(&before, &after, entries)))
+    Ok((outcome, delta(&before, &after, entries)))
 }

@@ -1,18 +1,19 @@
-//! `bench-cluster`: what a decision of three nodes costs, beside the same of one node alone.
+//! `bench-cluster`: the cost of a decision on three nodes, compared with a single node.
 //!
-//! All nodes run as child processes on loopback, in one run, interleaved. It prints a table, or with
-//! `--json` one object on standard output and the table on standard error. It does not keep results.
+//! All nodes run as child processes on loopback, in one run, interleaved. It prints a table, or
+//! with `--json` one object on standard output and the table on standard error. It does not keep
+//! results.
 
 mod cases;
-mod doors;
+mod clients;
 mod flood;
+mod measurement;
 mod nodes;
-mod reading;
 mod report;
 mod rounds;
+mod status;
 mod table;
 mod tenants;
-mod views;
 
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 use std::ops::RangeInclusive;
@@ -28,7 +29,7 @@ use tollgate_benches::run;
 use self::cases::CASES;
 use self::nodes::Nodes;
 use self::report::{FloodRow, Report, Row};
-use self::rounds::{ASKED, Bench};
+use self::rounds::{Bench, TARGETS};
 
 /// Below, a reading is shorter than an election; above, a slow spell fits into one.
 const READING_TIME: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(60);
@@ -76,14 +77,14 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
     let built = std::env::current_exe().context("the path of this program")?;
     let binary = arguments.server_bin.clone();
     let binary = binary.unwrap_or_else(|| built.with_file_name("tollgate"));
     let nodes = Nodes::start(&binary, arguments.workers).await?;
     let mut bench = Bench::new(nodes).await?;
-    let cases: Vec<_> = CASES.into_iter().filter(|case| arguments.wants(case.name)).collect();
+    let cases: Vec<_> = CASES.into_iter().filter(|case| arguments.is_selected(case.name)).collect();
     for case in &cases {
         bench.prepare(case).await?;
     }
@@ -94,14 +95,15 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
         for (case, samples) in cases.iter().zip(&mut samples) {
             samples.push(bench.round(case, round, arguments.seconds).await?);
         }
-        if arguments.wants(flood::NAME) {
+        if arguments.is_selected(flood::NAME) {
             for times in flood::TIMES {
                 floods.push(flood::run(&bench, round, times).await?);
             }
         }
     }
     let rows = cases.iter().zip(&samples);
-    let rows = rows.flat_map(|(case, samples)| ASKED.map(|asked| Row::of(case, asked, samples)));
+    let rows = rows
+        .flat_map(|(case, samples)| TARGETS.map(|target| Row::from_rounds(case, target, samples)));
     Ok(Report {
         machine,
         rounds: arguments.rounds.get(),
@@ -113,8 +115,8 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
 }
 
 impl Arguments {
-    fn wants(&self, case: &str) -> bool {
-        self.cases.is_empty() || self.cases.iter().any(|wanted| wanted == case)
+    fn is_selected(&self, case: &str) -> bool {
+        self.cases.is_empty() || self.cases.iter().any(|selected| selected == case)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The servers: three nodes of one `cluster.yaml`, and beside them one node alone with the same
+//! The servers: three nodes of one `cluster.yaml`, and beside them a single node with the same
 //! limits. All of them are child processes on loopback.
 
 use std::fs;
@@ -16,7 +16,7 @@ use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::wait::{self, Probe};
 
 use super::cases::LIMITS;
-use super::views::{GROUPS, Views};
+use super::status::{ClusterViews, GROUPS};
 
 /// The nodes of the cluster.
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -25,13 +25,13 @@ pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 const KEYS_MAX: usize = 1_000_000;
 
 /// From the start of the nodes until every group has a leader that every node knows.
-const WHOLE_TIME_MAX: Duration = Duration::from_secs(20);
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One of the servers.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) process: ServerProcess,
-    /// Where it answers operators.
+    /// Its admin socket.
     pub(crate) socket: PathBuf,
 }
 
@@ -45,13 +45,14 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    /// Starts all of them and waits until the cluster is whole.
+    /// Starts all of them and waits until the cluster is ready.
     pub(crate) async fn start(binary: &Path, workers: NonZeroUsize) -> anyhow::Result<Self> {
         let files = TempDir::with_prefix("tollgate-bench-").context("a temporary directory")?;
-        let (alone, shared) = (files.path().join("single.yaml"), files.path().join("cluster.yaml"));
+        let (single_config, shared) =
+            (files.path().join("single.yaml"), files.path().join("cluster.yaml"));
         fs::write(files.path().join("cluster.secret"), "the secret of three nodes in a bench")?;
         let (members, held) = members()?;
-        fs::write(&alone, config(workers, ""))?;
+        fs::write(&single_config, config(workers, ""))?;
         fs::write(&shared, config(workers, &members))?;
         let start = |config: &Path, name: &str| -> anyhow::Result<Node> {
             let mut command = node::command(binary, config);
@@ -63,8 +64,8 @@ impl Nodes {
             let process = node::launch(command).with_context(|| format!("node {name}"))?;
             Ok(Node { process, socket })
         };
-        let single = start(&alone, "single")?;
-        // A node is ready when the cluster is born, for which all of them are needed.
+        let single = start(&single_config, "single")?;
+        // Start them in parallel: a node is ready only after bootstrap, which needs all.
         let start_member = |name: &str| start(&shared, name);
         let cluster = thread::scope(|scope| {
             let starting = NAMES.map(|name| scope.spawn(move || start_member(name)));
@@ -80,12 +81,12 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Which node leads each group of counters, as places in [`Self::cluster`]; waits until every
-    /// group has one leader that all nodes know of.
+    /// Which node leads each group of counters, as indices into [`Self::cluster`]; waits until
+    /// every group has one leader that all nodes know of.
     pub(crate) async fn leaders(&self) -> anyhow::Result<[usize; GROUPS]> {
-        wait::until("a leader of every group", WHOLE_TIME_MAX, async || {
-            match Views::of(&self.cluster).await.map(|views| views.leaders()) {
-                Ok(Some(leaders)) => Probe::Holds(leaders),
+        wait::until("a leader of every group", READY_TIMEOUT, async || {
+            match ClusterViews::fetch(&self.cluster).await.map(|views| views.leaders()) {
+                Ok(Some(leaders)) => Probe::Ready(leaders),
                 Ok(None) => Probe::NotYet("a group without one leader".to_owned()),
                 Err(error) => Probe::NotYet(format!("{error:#}")),
             }

@@ -1,4 +1,4 @@
-//! What a run found: figures over the rounds, what they are beside the node alone, and the goals.
+//! A run's results: statistics over the rounds, ratios to the single node, and goals.
 //!
 //! Ratios and differences are taken within a round and only then over the rounds.
 
@@ -9,9 +9,9 @@ use tollgate_benches::machine::Machine;
 use tollgate_benches::spread::Spread;
 
 use super::cases::{Api, Case};
-use super::flood::{Flood, TIMES};
-use super::reading::{Figures, name};
-use super::rounds::{Asked, Sample};
+use super::flood::{FloodResult, TIMES};
+use super::measurement::{Stats, name};
+use super::rounds::{Sample, Target};
 
 /// Figures over the rounds, by name.
 pub(crate) type Spreads = BTreeMap<String, Spread>;
@@ -27,15 +27,16 @@ pub(crate) struct Report {
     pub(crate) floods: Vec<FloodRow>,
 }
 
-/// One case, asked in one way.
+/// One case against one target.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     pub(crate) case: &'static str,
-    pub(crate) asked: Asked,
+    #[serde(rename = "asked")]
+    pub(crate) target: Target,
     pub(crate) full: Load,
     /// At half of the rate of `full`.
     pub(crate) half: Load,
-    /// None of the node alone.
+    /// Empty for the single node.
     pub(crate) goals: Vec<Goal>,
 }
 
@@ -43,7 +44,7 @@ pub(crate) struct Row {
 #[derive(Debug, Serialize)]
 pub(crate) struct Load {
     pub(crate) figures: Spreads,
-    /// Divided by those of the node alone in the same round.
+    /// Divided by those of the single node in the same round.
     pub(crate) to_single: Spreads,
 }
 
@@ -60,7 +61,8 @@ pub(crate) struct Goal {
 /// Floods of one length.
 #[derive(Debug, Serialize)]
 pub(crate) struct FloodRow {
-    pub(crate) asked: u64,
+    #[serde(rename = "asked")]
+    pub(crate) requests: u64,
     pub(crate) allowed: Spread,
     pub(crate) denied: Spread,
     pub(crate) denials_per_second: Spread,
@@ -70,55 +72,66 @@ pub(crate) struct FloodRow {
 }
 
 impl Row {
-    /// Sums up what was asked in this way; `rounds` has the samples of a case, round by round.
-    pub(crate) fn of(case: &Case, asked: Asked, rounds: &[Vec<Sample>]) -> Self {
-        let of = |round: &'_ Vec<Sample>, asked| round.iter().position(|one| one.asked == asked);
+    /// Summarizes one target; `rounds` has a case's samples, round by round.
+    pub(crate) fn from_rounds(case: &Case, target: Target, rounds: &[Vec<Sample>]) -> Self {
+        let index_of =
+            |round: &'_ Vec<Sample>, target| round.iter().position(|one| one.target == target);
         let pairs = rounds.iter().filter_map(|round| {
-            Some((round.get(of(round, asked)?)?, round.get(of(round, Asked::Single)?)?))
+            Some((
+                round.get(index_of(round, target)?)?,
+                round.get(index_of(round, Target::Single)?)?,
+            ))
         });
         let pairs: Vec<_> = pairs.collect();
         let full: Vec<_> = pairs.iter().map(|(one, single)| (&one.full, &single.full)).collect();
         let half: Vec<_> = pairs.iter().map(|(one, single)| (&one.half, &single.half)).collect();
-        let goals = if asked == Asked::Single { Vec::new() } else { goals(case.api, &full, &half) };
-        Self { case: case.name, asked, full: Load::of(&full), half: Load::of(&half), goals }
+        let goals =
+            if target == Target::Single { Vec::new() } else { goals(case.api, &full, &half) };
+        Self {
+            case: case.name,
+            target,
+            full: Load::from_pairs(&full),
+            half: Load::from_pairs(&half),
+            goals,
+        }
     }
 }
 
-type Pair<'a> = (&'a Figures, &'a Figures);
+type Pair<'a> = (&'a Stats, &'a Stats);
 
 impl Load {
-    fn of(pairs: &[Pair<'_>]) -> Self {
-        let names = pairs.first().into_iter().flat_map(|(figures, _)| figures.keys());
+    fn from_pairs(pairs: &[Pair<'_>]) -> Self {
+        let names = pairs.first().into_iter().flat_map(|(stats, _)| stats.keys());
         let spread = |name: &String| {
-            let values = pairs.iter().filter_map(|(figures, _)| figures.get(name));
-            (name.clone(), Spread::of(values.copied()))
+            let values = pairs.iter().filter_map(|(stats, _)| stats.get(name));
+            (name.clone(), Spread::from_values(values.copied()))
         };
-        let figures = names.clone().map(spread).collect();
+        let stats = names.clone().map(spread).collect();
         let ratio = |name: &String| {
-            let ratios = pairs.iter().filter_map(|(figures, single)| {
+            let ratios = pairs.iter().filter_map(|(stats, single)| {
                 let single = single.get(name).filter(|single| **single > 0.0)?;
-                Some(figures.get(name)? / single)
+                Some(stats.get(name)? / single)
             });
             let ratios: Vec<_> = ratios.collect();
-            (!ratios.is_empty()).then(|| (name.clone(), Spread::of(ratios.into_iter())))
+            (!ratios.is_empty()).then(|| (name.clone(), Spread::from_values(ratios.into_iter())))
         };
-        Self { figures, to_single: names.filter_map(ratio).collect() }
+        Self { figures: stats, to_single: names.filter_map(ratio).collect() }
     }
 }
 
 fn goals(api: Api, full: &[Pair<'_>], half: &[Pair<'_>]) -> Vec<Goal> {
-    let value = |figures: &Figures, name| figures.get(name).copied().unwrap_or_default();
-    let rates = full.iter().map(|(figures, _)| value(figures, name::RATE));
+    let value = |stats: &Stats, name| stats.get(name).copied().unwrap_or_default();
+    let rates = full.iter().map(|(stats, _)| value(stats, name::RATE));
     let beyond = full.iter().map(|(all, single)| value(all, name::CPU) - value(single, name::CPU));
-    let late = half.iter().map(|(figures, _)| value(figures, name::P99));
+    let late = half.iter().map(|(stats, _)| value(stats, name::P99));
     let rate = match api {
         Api::Rls => 50_000.0,
         Api::Stream => 300_000.0,
     };
     vec![
-        Goal::at_least("decisions/s", rate, Spread::of(rates)),
-        Goal::at_most("p99 ms at half load", 5.0, Spread::of(late)),
-        Goal::at_most("CPU µs beyond single", 8.0, Spread::of(beyond)),
+        Goal::at_least("decisions/s", rate, Spread::from_values(rates)),
+        Goal::at_most("p99 ms at half load", 5.0, Spread::from_values(late)),
+        Goal::at_most("CPU µs beyond single", 8.0, Spread::from_values(beyond)),
     ]
 }
 
@@ -134,15 +147,17 @@ impl Goal {
 
 impl FloodRow {
     /// Sums up the floods of each length.
-    pub(crate) fn all(floods: &[Flood]) -> Vec<Self> {
+    pub(crate) fn all(floods: &[FloodResult]) -> Vec<Self> {
         let rows = TIMES.map(|times| {
             let of_length = floods.iter().filter(|flood| flood.times == times);
             of_length.clone().next().map(|flood| {
-                let spread = |figure: fn(&Flood) -> f64| Spread::of(of_length.clone().map(figure));
+                let spread = |figure: fn(&FloodResult) -> f64| {
+                    Spread::from_values(of_length.clone().map(figure))
+                };
                 let entries =
                     spread(|flood| flood.entries_denying * 100.0 / flood.denied.max(1) as f64);
                 Self {
-                    asked: flood.allowed + flood.denied,
+                    requests: flood.allowed + flood.denied,
                     allowed: spread(|flood| flood.allowed as f64),
                     denied: spread(|flood| flood.denied as f64),
                     denials_per_second: spread(|flood| {
@@ -162,27 +177,28 @@ mod tests {
     use super::*;
     use crate::cluster::cases::CASES;
 
-    fn sample(asked: Asked, rate: f64, cpu: f64) -> Sample {
-        let figures = |rate| {
+    fn sample(target: Target, rate: f64, cpu: f64) -> Sample {
+        let stats = |rate| {
             let all = [(name::RATE, rate), (name::CPU, cpu), (name::P99, 4.0)];
-            all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<Figures>()
+            all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<Stats>()
         };
-        Sample { asked, full: figures(rate), half: figures(rate / 2.0) }
+        Sample { target, full: stats(rate), half: stats(rate / 2.0) }
     }
 
     #[test]
-    fn what_both_sides_meet_in_a_round_is_in_no_ratio() {
+    fn shared_noise_cancels_out_of_ratios() {
         // The second round lies in a slow spell, and the order of a round changes.
         let rounds = [
-            vec![sample(Asked::Single, 90_000.0, 6.0), sample(Asked::Leaders, 60_000.0, 15.0)],
-            vec![sample(Asked::Leaders, 30_000.0, 30.0), sample(Asked::Single, 45_000.0, 12.0)],
+            vec![sample(Target::Single, 90_000.0, 6.0), sample(Target::Leaders, 60_000.0, 15.0)],
+            vec![sample(Target::Leaders, 30_000.0, 30.0), sample(Target::Single, 45_000.0, 12.0)],
         ];
-        let row = Row::of(&CASES[0], Asked::Leaders, &rounds);
+        let row = Row::from_rounds(&CASES[0], Target::Leaders, &rounds);
         let ratio = row.full.to_single[name::CPU];
         assert_eq!((ratio.min, ratio.max), (2.5, 2.5));
         assert_eq!(row.full.figures[name::RATE].median, 45_000.0);
-        let met: Vec<_> = row.goals.iter().map(|goal| (goal.figure.median, goal.is_met)).collect();
-        assert_eq!(met, [(45_000.0, false), (4.0, true), (13.5, false)]);
-        assert!(Row::of(&CASES[0], Asked::Single, &rounds).goals.is_empty());
+        let results: Vec<_> =
+            row.goals.iter().map(|goal| (goal.figure.median, goal.is_met)).collect();
+        assert_eq!(results, [(45_000.0, false), (4.0, true), (13.5, false)]);
+        assert!(Row::from_rounds(&CASES[0], Target::Single, &rounds).goals.is_empty());
     }
 }

@@ -1,28 +1,28 @@
-//! The measuring: in every round each case is asked of the node alone, of the leaders, and of all
-//! nodes alike; each at full load, and then at half of the rate that was reached.
+//! The measurement loop: each round runs every case against the single node, the leaders and all
+//! nodes, at full load and then at half the achieved rate.
 //!
-//! A machine has slow spells; what all sides of a round meet alike cancels out in their ratio.
+//! Machine slowdowns that affect a whole round cancel out in the ratios.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
 use serde::Serialize;
-use tollgate_benches::callers::{Length, Pace};
+use tollgate_benches::callers::{Pace, RunLength};
+use tollgate_benches::measurement::rotation;
 use tollgate_benches::outcome::Outcome;
-use tollgate_benches::picks::Order;
-use tollgate_benches::reading::rotation;
+use tollgate_benches::picker::Order;
 
-use super::cases::{Api, Case, Question, Requests};
-use super::doors::{self, Door, Share};
+use super::cases::{Api, Case, Requests, Workload};
+use super::clients::{self, NodeClient, Share};
+use super::measurement::{self, Stats, name};
 use super::nodes::Nodes;
-use super::reading::{self, Figures, name};
+use super::status::GROUPS;
 use super::tenants;
-use super::views::GROUPS;
 
-/// Who is asked.
+/// Where requests are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Asked {
+pub(crate) enum Target {
     /// The node that is no member of the cluster.
     Single,
     /// For each client the node that leads its group.
@@ -31,53 +31,53 @@ pub(crate) enum Asked {
     AllNodes,
 }
 
-pub(crate) const ASKED: [Asked; 3] = [Asked::Single, Asked::Leaders, Asked::AllNodes];
+pub(crate) const TARGETS: [Target; 3] = [Target::Single, Target::Leaders, Target::AllNodes];
 
-/// What was read of one case in one round.
+/// One case's measurements in one round.
 #[derive(Debug)]
 pub(crate) struct Sample {
-    pub(crate) asked: Asked,
-    pub(crate) full: Figures,
+    pub(crate) target: Target,
+    pub(crate) full: Stats,
     /// At half of the rate of `full`.
-    pub(crate) half: Figures,
+    pub(crate) half: Stats,
 }
 
 /// All that the rounds need.
 pub(crate) struct Bench {
     pub(crate) nodes: Nodes,
     /// One to each node of the cluster.
-    pub(crate) doors: Vec<Door>,
-    single: Door,
+    pub(crate) node_clients: Vec<NodeClient>,
+    single: NodeClient,
     tenants: Vec<String>,
-    requests: Vec<(Question, Requests)>,
+    requests: Vec<(Workload, Requests)>,
 }
 
 impl Bench {
     /// Connects to all nodes.
     pub(crate) async fn new(nodes: Nodes) -> anyhow::Result<Self> {
-        let single = Door::open(nodes.single.process.address()).await?;
-        let mut doors = Vec::new();
+        let single = NodeClient::open(nodes.single.process.address()).await?;
+        let mut node_clients = Vec::new();
         for node in &nodes.cluster {
-            doors.push(Door::open(node.process.address()).await?);
+            node_clients.push(NodeClient::open(node.process.address()).await?);
         }
-        let door = doors.first().context("no node")?;
-        let tenants = tenants::find(&nodes.cluster, door).await?;
-        Ok(Self { nodes, doors, single, tenants, requests: Vec::new() })
+        let client = node_clients.first().context("no node")?;
+        let tenants = tenants::find(&nodes.cluster, client).await?;
+        Ok(Self { nodes, node_clients, single, tenants, requests: Vec::new() })
     }
 
-    /// Makes the requests of a case and sends each of them once, so that no reading makes buckets:
-    /// what is measured is a key that comes back.
+    /// Builds a case's requests and sends each once, so that measurements hit only existing
+    /// buckets.
     pub(crate) async fn prepare(&mut self, case: &Case) -> anyhow::Result<()> {
-        if self.requests.iter().any(|(question, _)| *question == case.question) {
+        if self.requests.iter().any(|(workload, _)| *workload == case.workload) {
             return Ok(());
         }
-        let requests = Requests::of(case.question, &self.tenants);
-        let pace = Pace::Answered(Length::Calls(requests.bodies.count()));
-        for door in [Some(&self.single), self.doors.first()].into_iter().flatten() {
-            let share = Share { door, order: Order::InTurn };
-            doors::run(Api::Stream, &requests, &[share], pace, 0).await?;
+        let requests = Requests::new(case.workload, &self.tenants);
+        let pace = Pace::ClosedLoop(RunLength::Calls(requests.bodies.count()));
+        for client in [Some(&self.single), self.node_clients.first()].into_iter().flatten() {
+            let share = Share { node: client, order: Order::RoundRobin };
+            clients::run(Api::Stream, &requests, &[share], pace, 0).await?;
         }
-        self.requests.push((case.question, requests));
+        self.requests.push((case.workload, requests));
         Ok(())
     }
 
@@ -89,10 +89,10 @@ impl Bench {
         time: Duration,
     ) -> anyhow::Result<Vec<Sample>> {
         let mut samples = Vec::new();
-        for at in rotation(round, ASKED.len()) {
-            let asked = ASKED[at];
-            let sample = self.sample(case, asked, round, time).await;
-            samples.push(sample.with_context(|| format!("{}, {asked:?}", case.name))?);
+        for at in rotation(round, TARGETS.len()) {
+            let target = TARGETS[at];
+            let sample = self.sample(case, target, round, time).await;
+            samples.push(sample.with_context(|| format!("{}, {target:?}", case.name))?);
         }
         Ok(samples)
     }
@@ -100,44 +100,50 @@ impl Bench {
     async fn sample(
         &self,
         case: &Case,
-        asked: Asked,
+        target: Target,
         round: u32,
         time: Duration,
     ) -> anyhow::Result<Sample> {
-        let requests = self.requests.iter().find(|(question, _)| *question == case.question);
+        let requests = self.requests.iter().find(|(workload, _)| *workload == case.workload);
         let (_, requests) = requests.context("a case that was not prepared")?;
-        let shares = self.shares(case, asked).await?;
-        let nodes = match asked {
-            Asked::Single => std::slice::from_ref(&self.nodes.single),
-            Asked::Leaders | Asked::AllNodes => &self.nodes.cluster,
+        let shares = self.shares(case, target).await?;
+        let nodes = match target {
+            Target::Single => std::slice::from_ref(&self.nodes.single),
+            Target::Leaders | Target::AllNodes => &self.nodes.cluster,
         };
         let load = async |pace| -> anyhow::Result<Outcome> {
-            Ok(doors::run(case.api, requests, &shares, pace, u64::from(round)).await?)
+            Ok(clients::run(case.api, requests, &shares, pace, u64::from(round)).await?)
         };
-        let full = reading::read(nodes, load(Pace::Answered(Length::Time(time)))).await?;
+        let full =
+            measurement::measure(nodes, load(Pace::ClosedLoop(RunLength::Time(time)))).await?;
         let reached = full.get(name::RATE).copied().unwrap_or_default();
-        let rate = Pace::Rate { per_second: (reached / 2.0) as u64, time };
-        let half = reading::read(nodes, load(rate)).await?;
-        Ok(Sample { asked, full, half })
+        let rate = Pace::OpenLoop { per_second: (reached / 2.0) as u64, time };
+        let half = measurement::measure(nodes, load(rate)).await?;
+        Ok(Sample { target, full, half })
     }
 
-    async fn shares(&self, case: &Case, asked: Asked) -> anyhow::Result<Vec<Share<'_>>> {
-        let order = Order::Drawn;
-        if asked == Asked::Single {
-            return Ok(vec![Share { door: &self.single, order }]);
+    async fn shares(&self, case: &Case, target: Target) -> anyhow::Result<Vec<Share<'_>>> {
+        let order = Order::Random;
+        if target == Target::Single {
+            return Ok(vec![Share { node: &self.single, order }]);
         }
-        if asked == Asked::AllNodes {
-            return Ok(self.doors.iter().map(|door| Share { door, order }).collect());
+        if target == Target::AllNodes {
+            return Ok(self
+                .node_clients
+                .iter()
+                .map(|client| Share { node: client, order })
+                .collect());
         }
         let leaders = self.nodes.leaders().await?;
-        let door = |leader: usize| self.doors.get(leader).context("a leader without a door");
-        if case.question.is_hot {
+        let client =
+            |leader: usize| self.node_clients.get(leader).context("a leader without a door");
+        if case.workload.is_hot {
             // The first client is in the first group.
-            return Ok(vec![Share { door: door(leaders[0])?, order }]);
+            return Ok(vec![Share { node: client(leaders[0])?, order }]);
         }
         let of_group = |(group, leader): (usize, &usize)| {
-            let order = Order::DrawnEvery { first: group as u64, step: GROUPS as u64 };
-            Ok(Share { door: door(*leader)?, order })
+            let order = Order::RandomStride { first: group as u64, step: GROUPS as u64 };
+            Ok(Share { node: client(*leader)?, order })
         };
         leaders.iter().enumerate().map(of_group).collect()
     }

@@ -1,13 +1,13 @@
-//! The report as a table for people.
+//! Renders the report as a table.
 
 use std::fmt;
 
 use tollgate_benches::spread::Spread;
 
+use super::measurement::{name, node_stat_name};
 use super::nodes::NAMES;
-use super::reading::{name, of_node};
 use super::report::{FloodRow, Goal, Load, Report, Row, Spreads};
-use super::rounds::Asked;
+use super::rounds::Target;
 
 /// A column: a figure of one load.
 struct Column {
@@ -57,7 +57,7 @@ fn cost() -> Vec<Column> {
     let mut columns =
         vec![Column { has_spread: true, ..column("CPU µs", 24, full, name::CPU, 2) }];
     let of_nodes = |of: &'static str, decimals| {
-        NAMES.map(|node| column(node, 7, full, of_node(of, node), decimals))
+        NAMES.map(|node| column(node, 7, full, node_stat_name(of, node), decimals))
     };
     columns.extend(of_nodes(name::CPU, 2));
     columns.extend([
@@ -88,17 +88,17 @@ impl fmt::Display for Report {
             writeln!(out, "\nfor each decision: CPU µs (sum, nodes), groups asked, log entries")?;
             write_table(out, rows, &cost())?;
             write_goals(out, rows)?;
-            write_trouble(out, rows)?;
+            write_warnings(out, rows)?;
         }
         write_floods(out, floods)
     }
 }
 
-fn asked(asked: Asked) -> &'static str {
-    match asked {
-        Asked::Single => "single",
-        Asked::Leaders => "leaders",
-        Asked::AllNodes => "all nodes",
+fn target_name(target_name: Target) -> &'static str {
+    match target_name {
+        Target::Single => "single",
+        Target::Leaders => "leaders",
+        Target::AllNodes => "all nodes",
     }
 }
 
@@ -109,9 +109,9 @@ fn write_table(out: &mut fmt::Formatter<'_>, rows: &[Row], columns: &[Column]) -
     }
     writeln!(out)?;
     for row in rows {
-        write!(out, "{:<20}{:<10}", row.case, asked(row.asked))?;
+        write!(out, "{:<20}{:<10}", row.case, target_name(row.target))?;
         write_cells(out, row, columns, |load| &load.figures, None)?;
-        if row.asked != Asked::Single {
+        if row.target != Target::Single {
             write!(out, "{:<20}{:<10}", "", "÷ single")?;
             write_cells(out, row, columns, |load| &load.to_single, Some(2))?;
         }
@@ -123,12 +123,12 @@ fn write_cells(
     out: &mut fmt::Formatter<'_>,
     row: &Row,
     columns: &[Column],
-    figures: fn(&Load) -> &Spreads,
+    stats: fn(&Load) -> &Spreads,
     decimals: Option<usize>,
 ) -> fmt::Result {
     for column in columns {
         let width = column.width;
-        let spread = figures((column.load)(row)).get(&column.name);
+        let spread = stats((column.load)(row)).get(&column.name);
         let decimals = decimals.unwrap_or(column.decimals);
         let cell = spread.map(|spread| cell(spread, decimals, column.has_spread));
         write!(out, "{:>width$}", cell.unwrap_or_default())?;
@@ -148,27 +148,27 @@ fn cell(spread: &Spread, decimals: usize, has_spread: bool) -> String {
 fn write_goals(out: &mut fmt::Formatter<'_>, rows: &[Row]) -> fmt::Result {
     writeln!(out, "\n{:<20}{:<10}goals, judged by the median", "case", "asked")?;
     for row in rows.iter().filter(|row| !row.goals.is_empty()) {
-        let goals: Vec<_> = row.goals.iter().map(told).collect();
-        writeln!(out, "{:<20}{:<10}{}", row.case, asked(row.asked), goals.join("; "))?;
+        let goals: Vec<_> = row.goals.iter().map(format_goal).collect();
+        writeln!(out, "{:<20}{:<10}{}", row.case, target_name(row.target), goals.join("; "))?;
     }
     Ok(())
 }
 
-fn told(goal: &Goal) -> String {
+fn format_goal(goal: &Goal) -> String {
     let Goal { name, bound, figure, is_met } = goal;
     let verdict = if *is_met { "met" } else { "missed" };
     format!("{name} {:.2} of {bound} {verdict}", figure.median)
 }
 
-/// What makes figures of a row doubtful.
-fn write_trouble(out: &mut fmt::Formatter<'_>, rows: &[Row]) -> fmt::Result {
+/// Prints what makes a row unreliable.
+fn write_warnings(out: &mut fmt::Formatter<'_>, rows: &[Row]) -> fmt::Result {
     for row in rows {
         for (what, name) in [("failed calls", name::FAILED), ("elections", name::ELECTIONS)] {
             let most = |load: &Load| load.figures.get(name).map_or(0.0, |spread| spread.max);
             let most = most(&row.full).max(most(&row.half));
             if most > 0.0 {
-                let (case, asked) = (row.case, asked(row.asked));
-                writeln!(out, "{case}, {asked}: up to {most} {what} in a reading")?;
+                let (case, target) = (row.case, target_name(row.target));
+                writeln!(out, "{case}, {target}: up to {most} {what} in a reading")?;
             }
         }
     }
@@ -180,17 +180,17 @@ fn write_floods(out: &mut fmt::Formatter<'_>, floods: &[FloodRow]) -> fmt::Resul
         return Ok(());
     }
     writeln!(out, "\nflood: one client over its limit of 1000 an hour, at all nodes")?;
-    let [asked, allowed, denied, rate] = ["asked", "allowed", "denied", "denials/s"];
+    let [requests, allowed, denied, rate] = ["asked", "allowed", "denied", "denials/s"];
     writeln!(
         out,
-        "{asked:>8}{allowed:>9}{denied:>9}{rate:>25}  log entries to spend the limit; for 100 denials"
+        "{requests:>8}{allowed:>9}{denied:>9}{rate:>25}  log entries to spend the limit; for 100 denials"
     )?;
     for row in floods {
         let entries = &row.entries_per_100_denials;
         writeln!(
             out,
             "{:>8}{:>9}{:>9}{:>25}  {}; {} of {} {}",
-            row.asked,
+            row.requests,
             row.allowed.median,
             row.denied.median,
             cell(&row.denials_per_second, 0, true),

@@ -1,7 +1,7 @@
 //! Finds tenants whose clients are counted in a given group.
 //!
-//! The group follows from the first value that a limit counts by, hashed with a secret of the cluster,
-//! so it cannot be reckoned here. It is found out by asking: the group is the one that has a key more.
+//! The group is a hash of a limit's first value under a cluster secret, so it cannot be computed
+//! here. Instead a request is sent, and the group whose key count grows is the one.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use anyhow::{Context as _, bail, ensure};
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_tests::wait::{self, Probe};
 
-use super::cases::{Question, Requests};
-use super::doors::Door;
+use super::cases::{Requests, Workload};
+use super::clients::NodeClient;
 use super::nodes::Node;
-use super::views::{GROUPS, Views};
+use super::status::{ClusterViews, GROUPS};
 
 /// Tenants in each group.
 const TENANTS_EACH: usize = 8;
@@ -24,7 +24,7 @@ const NAMES_MAX: usize = 200;
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The clients of the n-th tenant are in group `1 + n % GROUPS`.
-pub(crate) async fn find(nodes: &[Node], door: &Door) -> anyhow::Result<Vec<String>> {
+pub(crate) async fn find(nodes: &[Node], client: &NodeClient) -> anyhow::Result<Vec<String>> {
     let mut found = [const { Vec::new() }; GROUPS];
     let mut before = keys(nodes).await?;
     for number in 0..NAMES_MAX {
@@ -33,14 +33,15 @@ pub(crate) async fn find(nodes: &[Node], door: &Door) -> anyhow::Result<Vec<Stri
             return (0..GROUPS * TENANTS_EACH).map(nth).collect::<Option<_>>().context("tenants");
         }
         let tenant = format!("tenant-{number}");
-        let one_client = Question { has_four_limits: false, is_hot: true };
-        let requests = Requests::of(one_client, std::slice::from_ref(&tenant));
-        let answer: RateLimitResponse = door.fleet.ask(requests.bodies.first(), TIME_MAX).await?;
-        ensure!(answer.statuses.len() == 1, "{answer:?}");
+        let one_client = Workload { has_four_limits: false, is_hot: true };
+        let requests = Requests::new(one_client, std::slice::from_ref(&tenant));
+        let response: RateLimitResponse =
+            client.fleet.call_once(requests.bodies.first(), TIME_MAX).await?;
+        ensure!(response.statuses.len() == 1, "{response:?}");
         let (group, after) =
             wait::until("a key more", TIME_MAX, async || match keys(nodes).await {
                 Ok(after) => match (0..GROUPS).find(|group| after[*group] > before[*group]) {
-                    Some(group) => Probe::Holds((group, after)),
+                    Some(group) => Probe::Ready((group, after)),
                     None => Probe::NotYet(format!("{after:?}")),
                 },
                 Err(error) => Probe::Never(format!("{error:#}")),
@@ -52,7 +53,7 @@ pub(crate) async fn find(nodes: &[Node], door: &Door) -> anyhow::Result<Vec<Stri
     bail!("{NAMES_MAX} tenants are spread too unevenly over {GROUPS} groups")
 }
 
-/// Keys of each group; its leader has counted what was answered.
+/// Key counts per group; the leader's count includes all completed calls.
 async fn keys(nodes: &[Node]) -> anyhow::Result<[u64; GROUPS]> {
-    Ok(Views::of(nodes).await?.of_groups(|group| group.keys))
+    Ok(ClusterViews::fetch(nodes).await?.per_group(|group| group.keys))
 }

@@ -1,4 +1,4 @@
-//! Connections that only stay: what a proxy keeps for each.
+//! A proxy's memory per idle connection.
 
 use std::io::ErrorKind;
 
@@ -10,39 +10,39 @@ use tollgate_runtime::files;
 use super::load;
 use super::servers::Case;
 
-/// Of what Tollgate may open, three tenths are for clients of its edge, less what it needs otherwise.
-const FILES_BESIDE: usize = 200;
+/// Edge clients get three tenths of Tollgate's file limit, less this reserve.
+const FILES_RESERVED: usize = 200;
 
-/// A proxy with connections that stay.
+/// A proxy's memory with idle connections.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Idle {
-    /// All of its memory.
+pub(crate) struct IdleMemory {
+    /// Total resident memory.
     pub(crate) resident_mib: f64,
-    /// What was added.
+    /// The growth per connection.
     pub(crate) kib_per_connection: f64,
 }
 
-/// Raises the limit of open files as far as it goes, also for what is started from now on, and says how many of
-/// the wanted connections every proxy can take.
-pub(crate) fn possible(wanted: usize) -> usize {
-    wanted.min((files::raise() / 10 * 3).saturating_sub(FILES_BESIDE))
+/// Raises the open-file limit, also for later children, and returns how many of the requested
+/// connections every proxy can hold.
+pub(crate) fn feasible_count(requested: usize) -> usize {
+    requested.min((files::raise() / 10 * 3).saturating_sub(FILES_RESERVED))
 }
 
 /// Opens so many, each for one request, and reads the proxy's memory before and after.
-pub(crate) async fn measure(case: &Case, count: usize) -> anyhow::Result<Idle> {
+pub(crate) async fn measure(case: &Case, count: usize) -> anyhow::Result<IdleMemory> {
     let before = case.resident_mib()?;
     let mut streams = Vec::with_capacity(count);
     for _ in 0..count {
         streams.push(load::connect(case).await?);
     }
     let resident_mib = case.resident_mib()?;
-    // Whoever ends them would look small.
-    let ended = streams.iter().filter(|stream| has_ended(stream)).count();
-    ensure!(ended == 0, "{}: {ended} of {count} idle connections did not stay", case.name);
+    // A proxy that closed them would look better than it is.
+    let closed = streams.iter().filter(|stream| is_closed(stream)).count();
+    ensure!(closed == 0, "{}: {closed} of {count} idle connections did not stay", case.name);
     let kib_per_connection = (resident_mib - before) * 1024.0 / count as f64;
-    Ok(Idle { resident_mib, kib_per_connection })
+    Ok(IdleMemory { resident_mib, kib_per_connection })
 }
 
-fn has_ended(stream: &TcpStream) -> bool {
+fn is_closed(stream: &TcpStream) -> bool {
     !matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == ErrorKind::WouldBlock)
 }

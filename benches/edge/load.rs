@@ -1,4 +1,4 @@
-//! The driver: connections that ask for one thing after the other, and look at each answer.
+//! The load driver: each connection sends requests in sequence and checks every response.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use tollgate_benches::clock::Stopwatch;
 use super::origin::BODY_BYTES;
 use super::servers::Case;
 
-/// How much is asked for.
+/// The load's concurrency and duration.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Load {
     pub(crate) connections: usize,
     pub(crate) length: Duration,
 }
 
-/// One turn of one proxy.
+/// One measurement of one proxy.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample {
     pub(crate) cpu_us: f64,
@@ -32,25 +32,25 @@ pub(crate) struct Sample {
 }
 
 impl Load {
-    /// Asks for as long as a turn takes.
+    /// Runs the load for one measurement.
     pub(crate) async fn run(&self, case: &Case) -> anyhow::Result<Sample> {
-        // Connections are made, and their first answers looked at, before anything is counted.
+        // Connect and check the first responses before measuring.
         let mut streams = Vec::new();
         for _ in 0..self.connections {
             streams.push(connect(case).await?);
         }
         let cpu = case.cpu_time()?;
-        let (begun, length) = (Stopwatch::start(), self.length);
+        let (stopwatch, length) = (Stopwatch::start(), self.length);
         let mut clients = JoinSet::new();
         for mut stream in streams {
             let case = case.clone();
             clients.spawn(async move {
                 let mut times = Histogram::<u64>::new(2)?;
                 let mut buffer = Vec::new();
-                while begun.passed() < length {
-                    let asked = Stopwatch::start();
-                    ask(&mut stream, &case, &mut buffer).await.context(case.name)?;
-                    times.record(asked.passed().as_micros() as u64)?;
+                while stopwatch.elapsed() < length {
+                    let sent = Stopwatch::start();
+                    send_request(&mut stream, &case, &mut buffer).await.context(case.name)?;
+                    times.record(sent.elapsed().as_micros() as u64)?;
                 }
                 anyhow::Ok(times)
             });
@@ -59,11 +59,11 @@ impl Load {
         while let Some(ended) = clients.join_next().await {
             times.add(ended??)?;
         }
-        let (passed, count) = (begun.passed().as_secs_f64(), times.len() as f64);
+        let (elapsed, count) = (stopwatch.elapsed().as_secs_f64(), times.len() as f64);
         let used = case.cpu_time()?.saturating_sub(cpu);
         Ok(Sample {
             cpu_us: used.as_secs_f64() * 1e6 / count,
-            per_second: count / passed,
+            per_second: count / elapsed,
             p50_us: times.value_at_quantile(0.5) as f64,
             p99_us: times.value_at_quantile(0.99) as f64,
             p999_us: times.value_at_quantile(0.999) as f64,
@@ -72,31 +72,35 @@ impl Load {
     }
 }
 
-/// A connection that has had one answer, as it had to be.
+/// Opens a connection and checks one response.
 pub(crate) async fn connect(case: &Case) -> anyhow::Result<TcpStream> {
     let mut stream = TcpStream::connect(case.address).await.context(case.name)?;
     stream.set_nodelay(true)?;
-    ask(&mut stream, case, &mut Vec::new()).await.context(case.name)?;
+    send_request(&mut stream, case, &mut Vec::new()).await.context(case.name)?;
     Ok(stream)
 }
 
 /// So many requests, one after the other on one connection.
-pub(crate) async fn ask_in_turn(case: &Case, requests: u64) -> anyhow::Result<()> {
+pub(crate) async fn send_sequential(case: &Case, requests: u64) -> anyhow::Result<()> {
     let (mut stream, mut buffer) = (connect(case).await?, Vec::new());
     for _ in 0..requests {
-        ask(&mut stream, case, &mut buffer).await.context(case.name)?;
+        send_request(&mut stream, case, &mut buffer).await.context(case.name)?;
     }
     Ok(())
 }
 
 /// One request and its whole answer.
-async fn ask(stream: &mut TcpStream, case: &Case, buffer: &mut Vec<u8>) -> anyhow::Result<()> {
+async fn send_request(
+    stream: &mut TcpStream,
+    case: &Case,
+    buffer: &mut Vec<u8>,
+) -> anyhow::Result<()> {
     stream.write_all(&case.request).await?;
     buffer.clear();
-    let mut whole = None;
-    while whole.is_none_or(|whole| buffer.len() < whole) {
+    let mut total_len = None;
+    while total_len.is_none_or(|total_len| buffer.len() < total_len) {
         ensure!(stream.read_buf(buffer).await? > 0, "the connection ended");
-        if whole.is_none()
+        if total_len.is_none()
             && let Some(end) = buffer.windows(4).position(|end| end == b"\r\n\r\n")
         {
             let head = String::from_utf8_lossy(&buffer[..end]).to_ascii_lowercase();
@@ -104,9 +108,9 @@ async fn ask(stream: &mut TcpStream, case: &Case, buffer: &mut Vec<u8>) -> anyho
             ensure!(head.starts_with(&status), "{head}");
             let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
             let length: usize = length.context("no length")?.trim().parse()?;
-            // A proxy may say 200 without having asked the upstream.
+            // A proxy may return 200 without calling the upstream.
             ensure!(case.status != 200 || length >= BODY_BYTES, "not from the upstream: {head}");
-            whole = Some(end + 4 + length);
+            total_len = Some(end + 4 + length);
         }
     }
     Ok(())

@@ -1,18 +1,19 @@
-//! `bench-edge`: what it costs to forward a request, beside other proxies before the same upstream.
+//! `bench-edge`: the cost of forwarding a request, compared with other proxies in front of the same
+//! upstream.
 //!
 //! Every proxy runs as a process with one worker, on loopback, in one run, interleaved; each adds
-//! `X-Forwarded-For`, and logs nothing where its name does not say so. The driver and the upstream share the
-//! machine with it, so that requests a second are an indication, and the proxy's own CPU per request is what
-//! carries over. At the end, connections that only stay show what each takes. It does not keep results and does
-//! not say whether they are good.
+//! `X-Forwarded-For`, and logs nothing where its name does not say so. The driver and the upstream
+//! share the machine with it, so that requests a second are an indication, and the proxy's own CPU
+//! per request is what carries over. At the end, it measures memory per idle connection. It does
+//! not keep results and does not say whether they are good.
 
-mod bare;
+mod bare_hyper;
 mod idle;
 mod load;
 mod nodes;
 mod origin;
+mod other_proxies;
 mod paired;
-mod peers;
 mod report;
 mod servers;
 
@@ -26,11 +27,11 @@ use tollgate_benches::machine::Machine;
 use tollgate_benches::{pair, run};
 
 use self::load::Load;
-use self::report::{Found, Report, Row};
+use self::report::{CaseResult, Report, Row};
 use self::servers::Fleet;
 
-/// Connections of a proxy beside those that are asked for: kept ones to the upstream, and those about to end.
-const OPEN_BESIDE: usize = 128;
+/// Headroom for pooled upstream connections and closing ones.
+const EXTRA_CONNECTIONS: usize = 128;
 
 /// Measures the edge beside nginx, HAProxy, Envoy, Traefik and Caddy, as far as they are there.
 #[derive(Debug, Parser)]
@@ -73,7 +74,7 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         return origin::serve(address).await;
     }
     if let [address, upstream] = arguments.bare[..] {
-        return bare::serve(address, upstream).await;
+        return bare_hyper::serve(address, upstream).await;
     }
     let time_max = Duration::from_secs(arguments.timeout.get());
     if arguments.pair.against.is_some() {
@@ -83,27 +84,27 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
-    // Before anything is started, which has the same limits.
-    let staying = idle::possible(arguments.idle);
-    // While they ask, each connection may have another one to the upstream.
-    let open = staying.max(arguments.connections * 2) + OPEN_BESIDE;
+    // Raise the limit first, so that child processes inherit it.
+    let idle_count = idle::feasible_count(arguments.idle);
+    // Under load, each connection may have another one to the upstream.
+    let open = idle_count.max(arguments.connections * 2) + EXTRA_CONNECTIONS;
     let fleet = servers::start(arguments.server_bin.as_deref(), open).await?;
     let length = Duration::try_from_secs_f64(arguments.seconds)?;
     let load = Load { connections: arguments.connections, length };
-    let mut found: Vec<_> = fleet.cases.iter().map(Found::nothing).collect();
+    let mut results: Vec<_> = fleet.cases.iter().map(CaseResult::empty).collect();
     for round in 0..arguments.rounds as usize {
         eprintln!("round {} of {}", round + 1, arguments.rounds);
-        // Going last may be an advantage or not: nobody has it always.
+        // Rotate the order to cancel any bias.
         for turn in 0..fleet.cases.len() {
             let at = (turn + round) % fleet.cases.len();
-            found[at].samples.push(load.run(&fleet.cases[at]).await?);
+            results[at].samples.push(load.run(&fleet.cases[at]).await?);
         }
     }
-    if staying > 0 {
-        eprintln!("{staying} connections that stay");
-        measure_idle(&fleet, staying, &mut found).await?;
+    if idle_count > 0 {
+        eprintln!("{idle_count} connections that stay");
+        measure_idle(&fleet, idle_count, &mut results).await?;
     }
     Ok(Report {
         machine,
@@ -111,19 +112,23 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
         load,
         rounds: arguments.rounds,
         idle_wanted: arguments.idle,
-        idle_connections: staying,
-        composed: report::composed(&found),
-        rows: Row::all(&found),
+        idle_connections: idle_count,
+        composed: report::composed(&results),
+        rows: Row::all(&results),
         absent: fleet.absent,
     })
 }
 
 /// Once for each process: its further cases have the same memory, and would find it grown already.
-async fn measure_idle(fleet: &Fleet, count: usize, found: &mut [Found]) -> anyhow::Result<()> {
+async fn measure_idle(
+    fleet: &Fleet,
+    count: usize,
+    results: &mut [CaseResult],
+) -> anyhow::Result<()> {
     for (at, case) in fleet.cases.iter().enumerate() {
-        let known = fleet.cases[..at].iter().position(|earlier| earlier.pids == case.pids);
-        found[at].idle = match known {
-            Some(earlier) => found[earlier].idle,
+        let measured = fleet.cases[..at].iter().position(|earlier| earlier.pids == case.pids);
+        results[at].idle = match measured {
+            Some(earlier) => results[earlier].idle,
             None => Some(idle::measure(case, count).await?),
         };
     }

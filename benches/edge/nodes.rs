@@ -1,4 +1,4 @@
-//! Nodes of Tollgate: with an edge that decides itself, and without one, for a proxy that asks.
+//! Tollgate nodes: with an edge, or as the decision service of another proxy.
 
 use std::env;
 use std::net::SocketAddr;
@@ -12,20 +12,20 @@ use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::proxy::{Proxy, file};
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 
-/// Starts nodes that believe one issuer and have the same limits.
-pub(crate) struct Nodes {
+/// Starts nodes that trust one issuer and have the same limits.
+pub(crate) struct NodeLauncher {
     binary: PathBuf,
     /// What their configurations have in common.
     sections: String,
 }
 
-/// A node that a proxy asks. Dropped, it ends.
-pub(crate) struct Asked {
+/// A node that another proxy calls. Killed on drop.
+pub(crate) struct DecisionNode {
     process: ServerProcess,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
-impl Nodes {
+impl NodeLauncher {
     /// Of this binary, or the one that was built beside this program.
     pub(crate) fn new(binary: Option<&Path>, issuer: &Issuer) -> anyhow::Result<Self> {
         let own = env::current_exe().context("the path of this program")?;
@@ -46,23 +46,23 @@ authorization: {{log: none}}
         Ok(Self { binary, sections })
     }
 
-    /// Starts one with an edge, and `routes` beside those of all. `access_log` is a file beside its configuration;
-    /// empty: it writes none.
+    /// Starts one with an edge, and `routes` beside those of all. `access_log` is a file beside its
+    /// configuration; empty: it writes none.
     pub(crate) async fn edge(
         &self,
         upstream: SocketAddr,
         access_log: &str,
         routes: &str,
     ) -> anyhow::Result<Proxy> {
-        let arrange = |folder: &TempDir, at: SocketAddr| {
-            let text = self.forwarding(at, upstream, access_log) + routes;
-            Ok(vec!["serve".into(), "-c".into(), file(folder, "tollgate.yaml", &text)?])
+        let prepare = |dir: &TempDir, at: SocketAddr| {
+            let text = self.edge_config(at, upstream, access_log) + routes;
+            Ok(vec!["serve".into(), "-c".into(), file(dir, "tollgate.yaml", &text)?])
         };
-        Proxy::start(&self.binary, arrange).await
+        Proxy::start(&self.binary, prepare).await
     }
 
     /// The configuration of a node whose edge listens there.
-    pub(crate) fn forwarding(
+    pub(crate) fn edge_config(
         &self,
         at: SocketAddr,
         upstream: SocketAddr,
@@ -90,14 +90,14 @@ routes:
         )
     }
 
-    /// What is started.
+    /// The Tollgate binary.
     pub(crate) fn binary(&self) -> &Path {
         &self.binary
     }
 
-    /// Starts one that is asked twice about each request: who it is, and whether there is any quota left.
-    pub(crate) fn asked(&self) -> anyhow::Result<Asked> {
-        let folder = tempfile::tempdir()?;
+    /// Starts a node that is called twice per request: for authorization and for rate limits.
+    pub(crate) fn decision_node(&self) -> anyhow::Result<DecisionNode> {
+        let dir = tempfile::tempdir()?;
         let text = format!(
             "{}listeners:
   decide: {{address: \"127.0.0.1:0\"}}
@@ -110,15 +110,15 @@ routes:
 ",
             self.sections
         );
-        let config = file(&folder, "tollgate.yaml", &text)?;
+        let config = file(&dir, "tollgate.yaml", &text)?;
         let mut command = node::command(&self.binary, Path::new(&config));
-        command.env(ADMIN_SOCKET_VARIABLE, folder.path().join("admin.sock"));
-        Ok(Asked { process: node::launch(command)?, _folder: folder })
+        command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
+        Ok(DecisionNode { process: node::launch(command)?, _dir: dir })
     }
 }
 
-impl Asked {
-    /// Where it is asked.
+impl DecisionNode {
+    /// Its decide listener.
     pub(crate) fn address(&self) -> SocketAddr {
         self.process.address()
     }

@@ -1,4 +1,4 @@
-//! The upstream: one kilobyte for every head, and nothing else.
+//! The upstream: responds to every request with one kilobyte.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -21,24 +21,24 @@ static BODY: LazyLock<Vec<u8>> = LazyLock::new(|| {
 pub(crate) async fn serve(address: SocketAddr) -> anyhow::Result<()> {
     let listener = TcpListener::bind(address).await?;
     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {BODY_BYTES}\r\n\r\n");
-    let answer: &'static [u8] = Vec::leak([head.into_bytes(), BODY.to_vec()].concat());
+    let response: &'static [u8] = Vec::leak([head.into_bytes(), BODY.to_vec()].concat());
     let mut connections = JoinSet::new();
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
-        // Those that have ended would be kept until somebody asks.
+        // Reap finished tasks, which would accumulate otherwise.
         while connections.try_join_next().is_some() {}
-        connections.spawn(answer_all(stream, answer));
+        connections.spawn(respond_all(stream, response));
     }
 }
 
 /// Requests have no bodies, so that each head is one.
-async fn answer_all(mut stream: TcpStream, answer: &[u8]) -> std::io::Result<()> {
+async fn respond_all(mut stream: TcpStream, response: &[u8]) -> std::io::Result<()> {
     let mut read = Vec::new();
     while stream.read_buf(&mut read).await? > 0 {
         while let Some(end) = read.windows(4).position(|end| end == b"\r\n\r\n") {
             read.drain(..end + 4);
-            stream.write_all(answer).await?;
+            stream.write_all(response).await?;
         }
     }
     Ok(())

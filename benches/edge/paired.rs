@@ -1,4 +1,4 @@
-//! The same requests, sent to the edges of two binaries of Tollgate before the same upstream.
+//! The same requests, sent to the edges of two binaries of Tollgate in front of the same upstream.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -6,54 +6,55 @@ use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use tollgate_benches::measurement::Sample;
 use tollgate_benches::node;
 use tollgate_benches::pair::{self, Report};
 use tollgate_benches::process::ServerProcess;
-use tollgate_benches::reading::Sample;
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::proxy::file;
 
 use super::Arguments;
 use super::load::{self, Load};
-use super::nodes::Nodes;
-use super::servers::{Case, Question, origin, questions};
+use super::nodes::NodeLauncher;
+use super::servers::{Case, Scenario, origin, scenarios};
 
 /// Requests before anything is counted.
 const WARM_UP: u64 = 2_000;
 
-/// One question, asked by many clients or by one.
-struct Asked<'a> {
-    question: Question,
+/// One scenario, run by many clients or by one.
+struct EdgeWorkload<'a> {
+    scenario: Scenario,
     load: Load,
     config: &'a Path,
 }
 
-/// Measures both binaries with everything that Tollgate is asked.
+/// Measures both binaries in every scenario.
 pub(crate) async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let own: PathBuf = env::current_exe()?;
     let upstream = origin(&own).await?;
     let issuer = Issuer::rsa("bench")?;
-    let nodes = Nodes::new(arguments.server_bin.as_deref(), &issuer)?;
-    let folder = TempDir::with_prefix("tollgate-bench-")?;
-    let text = nodes.forwarding(([127, 0, 0, 1], 0).into(), upstream.address(), "");
-    let config = PathBuf::from(file(&folder, "tollgate.yaml", &text)?);
+    let nodes = NodeLauncher::new(arguments.server_bin.as_deref(), &issuer)?;
+    let dir = TempDir::with_prefix("tollgate-bench-")?;
+    let text = nodes.edge_config(([127, 0, 0, 1], 0).into(), upstream.address(), "");
+    let config = PathBuf::from(file(&dir, "tollgate.yaml", &text)?);
     let length = Duration::try_from_secs_f64(arguments.seconds)?;
     let load = Load { connections: arguments.connections, length };
-    let loads = questions(&issuer)?.map(|question| Asked { question, load, config: &config });
+    let loads =
+        scenarios(&issuer)?.map(|scenario| EdgeWorkload { scenario, load, config: &config });
     pair::measure(&loads, nodes.binary(), arguments.rounds, &arguments.pair).await
 }
 
-impl Asked<'_> {
+impl EdgeWorkload<'_> {
     fn case(&self, server: &ServerProcess) -> Case {
-        Case::at(server.address(), server.pid(), &self.question)
+        Case::at(server.address(), server.pid(), &self.scenario)
     }
 }
 
-impl pair::Load for Asked<'_> {
+impl pair::Load for EdgeWorkload<'_> {
     const LISTENER: &'static str = "edge";
 
     fn name(&self) -> String {
-        self.question.name.to_owned()
+        self.scenario.name.to_owned()
     }
 
     fn command(&self, binary: &Path) -> Command {
@@ -61,7 +62,7 @@ impl pair::Load for Asked<'_> {
     }
 
     async fn warm_up(&self, server: &ServerProcess) -> anyhow::Result<()> {
-        load::ask_in_turn(&self.case(server), WARM_UP).await
+        load::send_sequential(&self.case(server), WARM_UP).await
     }
 
     async fn read(&self, server: &ServerProcess, _round: u32) -> anyhow::Result<Sample> {
@@ -76,7 +77,7 @@ impl pair::Load for Asked<'_> {
         })
     }
 
-    async fn ask(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()> {
-        load::ask_in_turn(&self.case(server), requests).await
+    async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()> {
+        load::send_sequential(&self.case(server), requests).await
     }
 }

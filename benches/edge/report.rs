@@ -7,7 +7,7 @@ use serde::Serialize;
 use tollgate_benches::machine::Machine;
 use tollgate_benches::spread::Spread;
 
-use super::idle::Idle;
+use super::idle::IdleMemory;
 use super::load::{Load, Sample};
 use super::servers::{COMPOSED, Case, LEGS, PLAIN};
 
@@ -23,20 +23,21 @@ pub(crate) struct Report {
     pub(crate) idle_connections: usize,
     pub(crate) rows: Vec<Row>,
     pub(crate) absent: Vec<&'static str>,
-    /// CPU of an answer from several legs, divided by that of as many single requests in the same round.
+    /// CPU of an answer from several legs, divided by that of as many single requests in the same
+    /// round.
     pub(crate) composed: Option<Spread>,
 }
 
-/// What was found out about one case.
+/// One case's measurements.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct CaseResult {
     name: &'static str,
-    beside: Option<&'static str>,
+    compare_with: Option<&'static str>,
     pub(crate) samples: Vec<Sample>,
-    pub(crate) idle: Option<Idle>,
+    pub(crate) idle: Option<IdleMemory>,
 }
 
-/// One proxy, or one thing that it was asked for.
+/// One proxy, or one of its scenarios.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     name: &'static str,
@@ -46,7 +47,7 @@ pub(crate) struct Row {
     p99_us: Spread,
     p999_us: Spread,
     resident_mib: Spread,
-    idle: Option<Idle>,
+    idle: Option<IdleMemory>,
     tollgate: Option<Ratios>,
 }
 
@@ -64,30 +65,33 @@ struct Ratios {
     resident_with_idle: Option<f64>,
 }
 
-impl Found {
+impl CaseResult {
     /// Before anything was measured.
-    pub(crate) fn nothing(case: &Case) -> Self {
-        Self { name: case.name, beside: case.beside, samples: Vec::new(), idle: None }
+    pub(crate) fn empty(case: &Case) -> Self {
+        Self { name: case.name, compare_with: case.compare_with, samples: Vec::new(), idle: None }
     }
 }
 
-/// What an answer from several legs takes, beside as many single requests.
-pub(crate) fn composed(found: &[Found]) -> Option<Spread> {
+/// The cost of a composed response, relative to as many single requests.
+pub(crate) fn composed(found: &[CaseResult]) -> Option<Spread> {
     let of = |name| found.iter().find(|found| found.name == name);
     let (composed, single) = (of(COMPOSED)?, of(PLAIN)?);
     let rounds = composed.samples.iter().zip(&single.samples);
-    Some(Spread::of(rounds.map(|(one, other)| one.cpu_us / (other.cpu_us * f64::from(LEGS)))))
+    Some(Spread::from_values(
+        rounds.map(|(one, other)| one.cpu_us / (other.cpu_us * f64::from(LEGS))),
+    ))
 }
 
 impl Row {
     /// Sums the rounds up.
-    pub(crate) fn all(found: &[Found]) -> Vec<Self> {
-        found.iter().map(|one| Self::of(one, found)).collect()
+    pub(crate) fn all(found: &[CaseResult]) -> Vec<Self> {
+        found.iter().map(|one| Self::from_result(one, found)).collect()
     }
 
-    fn of(own: &Found, all: &[Found]) -> Self {
-        let of = |figure: fn(&Sample) -> f64| Spread::of(own.samples.iter().map(figure));
-        let tollgate = own.beside.and_then(|name| all.iter().find(|found| found.name == name));
+    fn from_result(own: &CaseResult, all: &[CaseResult]) -> Self {
+        let of = |figure: fn(&Sample) -> f64| Spread::from_values(own.samples.iter().map(figure));
+        let tollgate =
+            own.compare_with.and_then(|name| all.iter().find(|found| found.name == name));
         Self {
             name: own.name,
             cpu_us_per_request: of(|sample| sample.cpu_us),
@@ -97,16 +101,16 @@ impl Row {
             p999_us: of(|sample| sample.p999_us),
             resident_mib: of(|sample| sample.resident_mib),
             idle: own.idle,
-            tollgate: tollgate.map(|tollgate| Ratios::of(tollgate, own)),
+            tollgate: tollgate.map(|tollgate| Ratios::between(tollgate, own)),
         }
     }
 }
 
 impl Ratios {
-    fn of(tollgate: &Found, other: &Found) -> Self {
+    fn between(tollgate: &CaseResult, other: &CaseResult) -> Self {
         let of = |figure: fn(&Sample) -> f64| {
             let rounds = tollgate.samples.iter().zip(&other.samples);
-            Spread::of(rounds.map(|(tollgate, other)| figure(tollgate) / figure(other)))
+            Spread::from_values(rounds.map(|(tollgate, other)| figure(tollgate) / figure(other)))
         };
         let idle = tollgate.idle.zip(other.idle);
         Self {

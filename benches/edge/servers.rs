@@ -1,4 +1,4 @@
-//! The upstream, and the proxies before it: each with one worker.
+//! The upstream and the proxies in front of it, each with one worker.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -14,19 +14,19 @@ use tollgate_benches::usage;
 use tollgate_tests::issuer::{self, Issuer};
 use tollgate_tests::proxy::Proxy;
 
-use super::nodes::{Asked, Nodes};
-use super::peers::{self, Peer, Place};
+use super::nodes::{DecisionNode, NodeLauncher};
+use super::other_proxies::{self, OtherProxy, ProxySetup};
 
 /// Longer than any run, and not longer than a token may live.
 const TOKEN_SECONDS: u64 = 12 * 60 * 60;
 
-/// Tollgate, where it only forwards.
+/// Tollgate, forwarding only.
 pub(crate) const PLAIN: &str = "tollgate";
 
-/// Tollgate, where it does all that it is for.
+/// Tollgate with authentication and limits.
 const DECIDING: &str = "tollgate: token, 3 limits";
 
-/// Tollgate, where one answer is put together from so many of the upstream's.
+/// Tollgate composing one response from several upstream calls.
 pub(crate) const COMPOSED: &str = "tollgate: 3 legs in one";
 pub(crate) const LEGS: u32 = 3;
 
@@ -40,10 +40,10 @@ const COMPOSED_ROUTE: &str = "  - id: composed
         - {name: c, service: origin, path: /open/c}
 ";
 
-/// The same with a proxy that was there before, which asks about each request twice.
-const ASKING: &str = "envoy that asks tollgate";
+/// The same checks through Envoy, which calls Tollgate twice per request.
+const VIA_ENVOY: &str = "envoy that asks tollgate";
 
-/// What is asked of whom, and what it must say.
+/// A target, a request and the expected status.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub(crate) name: &'static str,
@@ -52,23 +52,23 @@ pub(crate) struct Case {
     pub(crate) pids: Vec<u32>,
     pub(crate) request: Vec<u8>,
     pub(crate) status: u16,
-    /// The case of Tollgate's that does the same.
-    pub(crate) beside: Option<&'static str>,
+    /// The equivalent Tollgate case.
+    pub(crate) compare_with: Option<&'static str>,
 }
 
 impl Case {
-    fn of(name: &'static str, proxy: &Proxy, request: &[u8], status: u16) -> Self {
+    fn for_proxy(name: &'static str, proxy: &Proxy, request: &[u8], status: u16) -> Self {
         Self::at(
             proxy.address(),
             proxy.pid(),
-            &Question { name, request: request.to_vec(), status },
+            &Scenario { name, request: request.to_vec(), status },
         )
     }
 
-    /// A question to the process that listens there.
-    pub(crate) fn at(address: SocketAddr, pid: u32, question: &Question) -> Self {
-        let Question { name, request, status } = question.clone();
-        Self { name, address, pids: vec![pid], request, status, beside: None }
+    /// A scenario against the process at this address.
+    pub(crate) fn at(address: SocketAddr, pid: u32, scenario: &Scenario) -> Self {
+        let Scenario { name, request, status } = scenario.clone();
+        Self { name, address, pids: vec![pid], request, status, compare_with: None }
     }
 
     /// What its processes have used since they began.
@@ -83,27 +83,27 @@ impl Case {
     }
 }
 
-/// What Tollgate is asked, and what it must say.
+/// A request and its expected status.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct Scenario {
     pub(crate) name: &'static str,
     pub(crate) request: Vec<u8>,
     pub(crate) status: u16,
 }
 
-/// What a node with an edge is asked: to forward, to do all that it is for, and twice to refuse.
-pub(crate) fn questions(issuer: &Issuer) -> anyhow::Result<[Question; 4]> {
+/// The edge scenarios: plain forwarding, authentication with limits, and two refusals.
+pub(crate) fn scenarios(issuer: &Issuer) -> anyhow::Result<[Scenario; 4]> {
     let token = issuer.token("ann", &json!({"exp": issuer::now() + TOKEN_SECONDS}))?;
     let decided = request("/orders/x", &format!("authorization: Bearer {token}\r\n"));
     Ok([
-        Question { name: PLAIN, request: request("/open/x", ""), status: 200 },
-        Question { name: DECIDING, request: decided, status: 200 },
-        Question {
+        Scenario { name: PLAIN, request: request("/open/x", ""), status: 200 },
+        Scenario { name: DECIDING, request: decided, status: 200 },
+        Scenario {
             name: "tollgate: no token, 401",
             request: request("/orders/x", ""),
             status: 401,
         },
-        Question { name: "tollgate: no quota, 429", request: request("/spent/x", ""), status: 429 },
+        Scenario { name: "tollgate: no quota, 429", request: request("/spent/x", ""), status: 429 },
     ])
 }
 
@@ -112,94 +112,102 @@ pub(crate) async fn origin(own: &Path) -> anyhow::Result<Proxy> {
     Proxy::start(own, |_, at| Ok(vec!["edge".into(), "--origin".into(), at.to_string()])).await
 }
 
-/// All that runs; dropped, it ends.
+/// All running processes; killed on drop.
 pub(crate) struct Fleet {
     pub(crate) cases: Vec<Case>,
-    /// What other people's proxies say that they are.
+    /// The third-party proxies' versions.
     pub(crate) versions: BTreeMap<&'static str, String>,
     /// Those that this machine lacks.
     pub(crate) absent: Vec<&'static str>,
     running: Vec<Proxy>,
-    asked: Vec<Asked>,
+    decision_nodes: Vec<DecisionNode>,
 }
 
-/// Starts all of it, with this Tollgate or the one built beside this program. `open` is how many connections a proxy
-/// may have at once.
+/// Starts all of it, with this Tollgate or the one built beside this program. `open` is how many
+/// connections a proxy may have at once.
 pub(crate) async fn start(tollgate: Option<&Path>, open: usize) -> anyhow::Result<Fleet> {
     let own = env::current_exe().context("the path of this program")?;
     let origin = origin(&own).await?;
     let upstream = origin.address();
-    let arrange = |_: &TempDir, at: SocketAddr| {
+    let prepare = |_: &TempDir, at: SocketAddr| {
         Ok(vec!["edge".into(), "--bare".to_owned(), at.to_string(), upstream.to_string()])
     };
-    let bare = Proxy::start(&own, arrange).await?;
+    let bare = Proxy::start(&own, prepare).await?;
     let issuer = Issuer::rsa("bench")?;
-    let nodes = Nodes::new(tollgate, &issuer)?;
+    let nodes = NodeLauncher::new(tollgate, &issuer)?;
     let tollgate = nodes.edge(upstream, "", COMPOSED_ROUTE).await?;
     let logging = nodes.edge(upstream, "access.log", "").await?;
-    let questions = questions(&issuer)?;
+    let scenarios = scenarios(&issuer)?;
     let [forwarded, decided, unknown, spent] =
-        questions.each_ref().map(|one| Case::at(tollgate.address(), tollgate.pid(), one));
-    let [forwarding, deciding, ..] = questions.map(|one| one.request);
+        scenarios.each_ref().map(|one| Case::at(tollgate.address(), tollgate.pid(), one));
+    let [forwarding, deciding, ..] = scenarios.map(|one| one.request);
     let cases = vec![
-        Case::of("upstream alone", &origin, &forwarding, 200),
+        Case::for_proxy("upstream alone", &origin, &forwarding, 200),
         forwarded,
         decided,
-        Case::of("tollgate: the same, logged", &logging, &deciding, 200),
+        Case::for_proxy("tollgate: the same, logged", &logging, &deciding, 200),
         unknown,
         spent,
-        Case::of(COMPOSED, &tollgate, &request("/composed", ""), 200),
-        Case { beside: Some(PLAIN), ..Case::of("hyper alone", &bare, &forwarding, 200) },
+        Case::for_proxy(COMPOSED, &tollgate, &request("/composed", ""), 200),
+        Case {
+            compare_with: Some(PLAIN),
+            ..Case::for_proxy("hyper alone", &bare, &forwarding, 200)
+        },
     ];
     let mut fleet = Fleet {
         cases,
         versions: BTreeMap::new(),
         absent: Vec::new(),
         running: vec![origin, bare, tollgate, logging],
-        asked: Vec::new(),
+        decision_nodes: Vec::new(),
     };
-    fleet.add_peers(Place { upstream, open }, &forwarding).await?;
-    fleet.add_asking(&nodes, upstream, &deciding).await?;
+    fleet.add_other_proxies(ProxySetup { upstream, connections_max: open }, &forwarding).await?;
+    fleet.add_envoy_with_tollgate(&nodes, upstream, &deciding).await?;
     Ok(fleet)
 }
 
 impl Fleet {
     /// Other people's proxies, which only forward.
-    async fn add_peers(&mut self, place: Place, request: &[u8]) -> anyhow::Result<()> {
-        for Peer { name, program, version, arrange } in peers::all() {
+    async fn add_other_proxies(&mut self, setup: ProxySetup, request: &[u8]) -> anyhow::Result<()> {
+        for OtherProxy { name, program, version, prepare } in other_proxies::all() {
             let Some(program) = program.filter(|program| program.is_file()) else {
                 self.absent.push(name);
                 continue;
             };
-            self.versions.insert(name, peers::version(&program, version));
-            let peer = Proxy::start(&program, |folder, at| arrange(folder, at, place)).await?;
-            self.cases.push(Case { beside: Some(PLAIN), ..Case::of(name, &peer, request, 200) });
+            self.versions.insert(name, other_proxies::version(&program, version));
+            let peer = Proxy::start(&program, |dir, at| prepare(dir, at, setup)).await?;
+            self.cases.push(Case {
+                compare_with: Some(PLAIN),
+                ..Case::for_proxy(name, &peer, request, 200)
+            });
             self.running.push(peer);
         }
         Ok(())
     }
 
-    /// An Envoy that asks a node of its own, whose work counts as the Envoy's does.
-    async fn add_asking(
+    /// Adds an Envoy that calls its own node; the cost of both counts.
+    async fn add_envoy_with_tollgate(
         &mut self,
-        nodes: &Nodes,
+        nodes: &NodeLauncher,
         upstream: SocketAddr,
         request: &[u8],
     ) -> anyhow::Result<()> {
-        let Some(program) = peers::envoy_program().filter(|program| program.is_file()) else {
-            self.absent.push(ASKING);
+        let Some(program) = other_proxies::envoy_program().filter(|program| program.is_file())
+        else {
+            self.absent.push(VIA_ENVOY);
             return Ok(());
         };
-        let asked = nodes.asked()?;
-        let decide = asked.address();
-        let arrange =
-            |folder: &TempDir, at: SocketAddr| peers::asking(folder, at, upstream, decide);
-        let envoy = Proxy::start(&program, arrange).await?;
-        let pids = vec![envoy.pid(), asked.pid()];
-        let case = Case::of(ASKING, &envoy, request, 200);
-        self.cases.push(Case { pids, beside: Some(DECIDING), ..case });
+        let node = nodes.decision_node()?;
+        let decide = node.address();
+        let prepare = |dir: &TempDir, at: SocketAddr| {
+            other_proxies::envoy_with_tollgate(dir, at, upstream, decide)
+        };
+        let envoy = Proxy::start(&program, prepare).await?;
+        let pids = vec![envoy.pid(), node.pid()];
+        let case = Case::for_proxy(VIA_ENVOY, &envoy, request, 200);
+        self.cases.push(Case { pids, compare_with: Some(DECIDING), ..case });
         self.running.push(envoy);
-        self.asked.push(asked);
+        self.decision_nodes.push(node);
         Ok(())
     }
 }

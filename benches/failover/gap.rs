@@ -1,4 +1,4 @@
-//! The longest time between two answers, while something happens to the cluster.
+//! Measures the longest gap between responses during a cluster event.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,7 +16,7 @@ const CALLERS: usize = 4;
 /// How long a caller waits: longer than any election.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Callers ask for so long before something happens, and after it.
+/// How long the load runs before and after the event.
 const BEFORE: Duration = Duration::from_millis(100);
 const AFTER: Duration = Duration::from_millis(1_500);
 
@@ -35,7 +35,7 @@ pub(crate) enum Event {
 impl Event {
     pub(crate) const ALL: [Self; 3] = [Self::LeaderKilled, Self::Transferred, Self::FollowerKilled];
 
-    pub(crate) const fn words(self) -> &'static str {
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::LeaderKilled => "the group's leader is killed",
             Self::Transferred => "the group is handed on",
@@ -44,7 +44,7 @@ impl Event {
     }
 }
 
-/// What became of it, in milliseconds.
+/// The gaps for one event, in milliseconds.
 #[derive(Debug, Serialize)]
 pub(crate) struct Gaps {
     pub(crate) event: Event,
@@ -58,12 +58,12 @@ pub(crate) struct Gaps {
 
 /// When calls were answered, and how many were not.
 #[derive(Debug, Default)]
-struct Seen {
-    answers: Vec<Duration>,
+struct CallLog {
+    responses: Vec<Duration>,
     failed: usize,
 }
 
-/// Has it happen again and again; killed nodes are started again in between.
+/// Repeats the event, restarting killed nodes in between.
 pub(crate) async fn measure(
     cluster: &mut Cluster,
     event: Event,
@@ -74,17 +74,17 @@ pub(crate) async fn measure(
         let group = group_of_calls(cluster).await?;
         let leader = name(&cluster.leader(group, "").await?)?;
         let other = NAMES.into_iter().find(|name| *name != leader).context("no other")?;
-        let lost = match event {
+        let victim = match event {
             Event::LeaderKilled => Some(leader),
             Event::FollowerKilled => Some(other),
             Event::Transferred => None,
         };
-        let (seen, clock) = (Arc::new(Mutex::new(Seen::default())), Stopwatch::start());
-        let mut callers = callers(cluster, lost, &seen, clock)?;
+        let (log, clock) = (Arc::new(Mutex::new(CallLog::default())), Stopwatch::start());
+        let mut callers = callers(cluster, victim, &log, clock)?;
         tokio::time::sleep(BEFORE).await;
-        let happened = clock.passed();
-        match lost {
-            Some(lost) => cluster.kill(lost)?,
+        let happened = clock.elapsed();
+        match victim {
+            Some(victim) => cluster.kill(victim)?,
             None => {
                 let node = cluster.nodes().first().context("no node")?;
                 node.run_json(&["cluster", "transfer", &group.to_string(), other])?;
@@ -92,12 +92,12 @@ pub(crate) async fn measure(
         }
         tokio::time::sleep(AFTER).await;
         callers.shutdown().await;
-        let seen = std::mem::take(&mut *seen.lock().unwrap_or_else(PoisonError::into_inner));
-        gaps.push(longest(&seen.answers, happened));
-        failed += seen.failed;
-        match lost {
-            Some(lost) => cluster.start_again(lost).await?,
-            None => cluster.wait_whole().await?,
+        let log = std::mem::take(&mut *log.lock().unwrap_or_else(PoisonError::into_inner));
+        gaps.push(longest_gap(&log.responses, happened));
+        failed += log.failed;
+        match victim {
+            Some(victim) => cluster.start_again(victim).await?,
+            None => cluster.wait_healthy().await?,
         }
     }
     gaps.sort_unstable();
@@ -109,15 +109,15 @@ fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1_000.0
 }
 
-fn name(told: &str) -> anyhow::Result<&'static str> {
-    NAMES.into_iter().find(|name| *name == told).context("an unknown leader")
+fn name(reported: &str) -> anyhow::Result<&'static str> {
+    NAMES.into_iter().find(|name| *name == reported).context("an unknown leader")
 }
 
 /// The longest time between two answers of which the later one came after `happened`.
-fn longest(answers: &[Duration], happened: Duration) -> Duration {
-    let mut answers = answers.to_vec();
-    answers.sort_unstable();
-    let pairs = answers.windows(2).filter(|pair| pair[1] >= happened);
+fn longest_gap(responses: &[Duration], happened: Duration) -> Duration {
+    let mut responses = responses.to_vec();
+    responses.sort_unstable();
+    let pairs = responses.windows(2).filter(|pair| pair[1] >= happened);
     pairs.map(|pair| pair[1] - pair[0]).max().unwrap_or(AFTER)
 }
 
@@ -144,25 +144,25 @@ fn client(node: &tollgate_tests::cluster::Node) -> anyhow::Result<Client> {
     Ok(Client::builder().endpoint(endpoint).timeout(TIMEOUT).attempts_max(1).build()?)
 }
 
-/// Has callers ask every node but the one that is to be lost, until they are ended.
+/// Starts callers on every node except the one to be killed.
 fn callers(
     cluster: &Cluster,
-    lost: Option<&str>,
-    seen: &Arc<Mutex<Seen>>,
+    victim: Option<&str>,
+    log: &Arc<Mutex<CallLog>>,
     clock: Stopwatch,
 ) -> anyhow::Result<JoinSet<()>> {
     let mut callers = JoinSet::new();
-    for node in cluster.nodes().iter().filter(|node| Some(node.name()) != lost) {
+    for node in cluster.nodes().iter().filter(|node| Some(node.name()) != victim) {
         let client = client(node)?;
         for _ in 0..CALLERS {
-            let (client, seen) = (client.clone(), Arc::clone(seen));
+            let (client, log) = (client.clone(), Arc::clone(log));
             callers.spawn(async move {
                 loop {
-                    let answer = client.check(&check()).await;
-                    let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-                    match answer {
-                        Ok(_) => seen.answers.push(clock.passed()),
-                        Err(_) => seen.failed += 1,
+                    let response = client.check(&check()).await;
+                    let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+                    match response {
+                        Ok(_) => log.responses.push(clock.elapsed()),
+                        Err(_) => log.failed += 1,
                     }
                 }
             });

@@ -1,9 +1,9 @@
-//! `bench-failover`: how long a cluster answers nothing when it loses a node, hands a group on, or has a
-//! node back.
+//! `bench-failover`: how long a cluster is unavailable on node loss or leadership transfer, and how
+//! long a rejoin takes.
 //!
-//! Three nodes run as child processes on loopback. Callers of the nodes that stay ask one after another
-//! for decisions of one group; the time without decisions is the longest time between two answers. It
-//! prints a table, or with `--json` one object on standard output.
+//! Three nodes run as child processes on loopback. Callers on the surviving nodes send sequential
+//! requests for decisions of one group; the time without decisions is the longest time between two
+//! answers. It prints a table, or with `--json` one object on standard output.
 
 mod gap;
 mod rejoin;
@@ -19,7 +19,7 @@ use tollgate_benches::machine::Machine;
 use tollgate_tests::cluster::Cluster;
 
 use self::gap::{Event, Gaps};
-use self::rejoin::Rejoined;
+use self::rejoin::RejoinTimes;
 
 /// A run that takes longer has gone wrong.
 const TIME_MAX: Duration = Duration::from_secs(1_800);
@@ -52,7 +52,7 @@ struct Report {
     machine: Machine,
     durability: String,
     without_decisions: Vec<Gaps>,
-    rejoined: Vec<Rejoined>,
+    rejoined: Vec<RejoinTimes>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -84,13 +84,13 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let durability = &arguments.durability;
     let settings = match durability.as_str() {
         "memory" => String::new(),
-        kept => format!("  durability: {kept}\n  data_dir: data\n"),
+        durable => format!("  durability: {durable}\n  data_dir: data\n"),
     };
     let start = || Cluster::start_with(&settings, LIMITS, SECTIONS);
     let mut cluster = start().await?;
     let mut without_decisions = Vec::new();
     for event in Event::ALL {
-        eprintln!("{}: {} times", event.words(), arguments.rounds);
+        eprintln!("{}: {} times", event.description(), arguments.rounds);
         without_decisions.push(gap::measure(&mut cluster, event, arguments.rounds.get()).await?);
     }
     drop(cluster);
@@ -106,13 +106,13 @@ fn table(report: &Report) -> String {
     let mut text = format!("{}\ncounters: {}\n\n", report.machine, report.durability);
     text.push_str("time without decisions, ms        n     p50     p99     max  calls failed\n");
     for Gaps { event, rounds, p50, p99, max, failed } in &report.without_decisions {
-        let event = event.words();
+        let event = event.description();
         text.push_str(&format!(
             "{event:<30} {rounds:>4} {p50:>7.1} {p99:>7.1} {max:>7.1} {failed:>13}\n"
         ));
     }
     text.push_str("\na killed node comes back      n  ready after, s (median, max)\n");
-    for Rejoined { keys, rounds, median, max } in &report.rejoined {
+    for RejoinTimes { keys, rounds, median, max } in &report.rejoined {
         text.push_str(&format!("{keys:>9} keys          {rounds:>4}  {median:>14.2} {max:>8.2}\n"));
     }
     text

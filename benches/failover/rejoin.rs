@@ -1,4 +1,4 @@
-//! How long a killed node takes until it is a member again and answers, by the keys that there are.
+//! Measures a killed node's time to rejoin and serve, by key count.
 
 use std::time::Duration;
 
@@ -19,23 +19,23 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Seconds from the start of the process until it was ready.
 #[derive(Debug, Serialize)]
-pub(crate) struct Rejoined {
+pub(crate) struct RejoinTimes {
     pub(crate) keys: u64,
     pub(crate) rounds: usize,
     pub(crate) median: f64,
     pub(crate) max: f64,
 }
 
-/// Gives the cluster so many keys, and then kills a node and has it back again and again.
-pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> anyhow::Result<Rejoined> {
+/// Fills the cluster with keys, then repeatedly kills and restarts a node.
+pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> anyhow::Result<RejoinTimes> {
     let node = cluster.nodes().first().context("no node")?;
     let endpoint = format!("http://{}", node.addresses().decide);
     let client = Client::builder().endpoint(endpoint).timeout(TIMEOUT).build()?;
     for first in (0..keys).step_by(BATCH as usize) {
         let check = |key: u64| Check::limit("many").value("client", key.to_string());
         let checks: Vec<_> = (first..keys.min(first + BATCH)).map(check).collect();
-        for told in client.check_batch(&checks).await? {
-            let _ = told?;
+        for decision in client.check_batch(&checks).await? {
+            let _ = decision?;
         }
     }
     let mut times = Vec::new();
@@ -43,9 +43,9 @@ pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> anyhow::Result<
         cluster.kill("c")?;
         let started = Stopwatch::start();
         cluster.start_again("c").await?;
-        times.push(started.passed());
+        times.push(started.elapsed());
     }
     times.sort_unstable();
     let seconds = |at: usize| times[at].as_secs_f64();
-    Ok(Rejoined { keys, rounds: ROUNDS, median: seconds(ROUNDS / 2), max: seconds(ROUNDS - 1) })
+    Ok(RejoinTimes { keys, rounds: ROUNDS, median: seconds(ROUNDS / 2), max: seconds(ROUNDS - 1) })
 }

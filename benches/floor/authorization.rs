@@ -1,4 +1,4 @@
-//! Who may go on, without finding it out: the message is decoded, and the answer is always the same.
+//! A no-op ext_authz service: decodes the request and returns a fixed response.
 
 use std::fs;
 use std::path::Path;
@@ -10,19 +10,19 @@ use tonic::{Request, Response, Status};
 
 /// Gives one answer to everything.
 #[derive(Clone, Debug)]
-pub(crate) struct Repeats(CheckResponse);
+pub(crate) struct FixedResponse(CheckResponse);
 
-impl Repeats {
-    /// One that gives the encoded answer of this file.
+impl FixedResponse {
+    /// Loads the encoded response from a file.
     pub(crate) fn read(file: &Path) -> anyhow::Result<Self> {
         Ok(Self(CheckResponse::decode(fs::read(file)?.as_slice())?))
     }
 }
 
 #[tonic::async_trait]
-impl Authorization for Repeats {
+impl Authorization for FixedResponse {
     async fn check(&self, _: Request<CheckRequest>) -> Result<Response<CheckResponse>, Status> {
-        // Whoever decides has to make the whole message anew, too.
+        // A real service also builds a new message each time.
         Ok(Response::new(self.0.clone()))
     }
 }

@@ -1,8 +1,8 @@
 //! The floor: a server that decides nothing.
 //!
 //! It decodes the request and answers OK for every descriptor, on the runtime that Tollgate runs
-//! on; or it answers ext_authz, always the same. What Tollgate costs beyond it is the cost of deciding. It
-//! is no server for anything else: no limits, no drain, no health.
+//! on; or it answers ext_authz, always the same. What Tollgate costs beyond it is the cost of
+//! deciding. It is no server for anything else: no limits, no drain, no health.
 
 mod authorization;
 mod serve;
@@ -18,7 +18,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_service_server::R
 use mimalloc::MiMalloc;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 
-use crate::authorization::Repeats;
+use crate::authorization::FixedResponse;
 use crate::service::NoDecision;
 
 // The allocator is part of the runtime that both sides share.
@@ -46,8 +46,9 @@ fn main() -> anyhow::Result<()> {
     match arguments.answer {
         None => serve::serve(address, workers, RateLimitServiceServer::new(NoDecision)),
         Some(file) => {
-            let answer = Repeats::read(&file).with_context(|| file.display().to_string())?;
-            serve::serve(address, workers, AuthorizationServer::new(answer))
+            let response =
+                FixedResponse::read(&file).with_context(|| file.display().to_string())?;
+            serve::serve(address, workers, AuthorizationServer::new(response))
         }
     }
 }

@@ -9,13 +9,13 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use anyhow::Context;
-use tollgate_listen::budget::Budget;
-use tollgate_listen::tls::Door;
-use tollgate_runtime::connections::Evicts;
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::TlsAcceptor;
+use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::listen;
-use tollgate_service::grpc::{Age, Http2Bounds, ServeGrpc};
+use tollgate_service::grpc::{ConnectionAge, GrpcServer, Http2Bounds};
 
 /// Far more than a bench opens.
 const CONNECTIONS_MAX: usize = 10_000;
@@ -27,7 +27,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 128 << 20;
 pub(crate) fn serve<S>(address: SocketAddr, workers: NonZeroUsize, service: S) -> anyhow::Result<()>
 where
     S: Clone + Send + Sync + 'static,
-    ServeGrpc<S>: Serve,
+    GrpcServer<S>: Serve,
 {
     let listener = listen::tcp(address)?;
     let bound = listener.local_addr()?;
@@ -35,19 +35,19 @@ where
         name: "core",
         count: workers.get(),
         connections_max: CONNECTIONS_MAX,
-        evicts: Evicts::Idle,
+        eviction: EvictionPolicy::Idle,
         drain_max: Duration::ZERO,
     };
     // Never started; the cores hold its other end.
     let drain = Drain::new();
     let draining = drain.watch();
     let make = move |_| {
-        BoxServe::new(ServeGrpc {
+        BoxServe::new(GrpcServer {
             service: service.clone(),
             bounds: Http2Bounds::default(),
-            budget: Budget::new(IN_FLIGHT_BYTES_MAX),
-            door: Door::clear(),
-            age: Age::UNBOUNDED,
+            budget: MemoryBudget::new(IN_FLIGHT_BYTES_MAX),
+            acceptor: TlsAcceptor::plaintext(),
+            age: ConnectionAge::UNBOUNDED,
             draining: draining.clone(),
         })
     };

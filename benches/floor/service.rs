@@ -12,7 +12,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimit
 use envoy_types::pb::google::protobuf::Duration;
 use tonic::{Request, Response, Status};
 
-/// The limit every status tells of: the one of the bench's cases.
+/// The limit reported in every status, as in the bench's cases.
 const REQUESTS_PER_UNIT: u32 = 4_000_000_000;
 
 /// A remainder that takes as many bytes as a real one.

@@ -12,7 +12,7 @@ use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_service::decide::LocalLedger;
 
 use super::Case;
-use super::report::Figures;
+use super::report::CaseStats;
 
 /// A quiet moment of a window.
 const NOW: Now = Now {
@@ -20,7 +20,7 @@ const NOW: Now = Now {
     epoch: Wall::from_nanos(1_700_000_000_000_000_000),
 };
 
-/// Names keys and charges them.
+/// Derives keys and charges them.
 pub(crate) struct Charger {
     pub(crate) ledger: LocalLedger,
     pub(crate) quota: Quota,
@@ -34,7 +34,7 @@ impl Charger {
     }
 
     pub(crate) fn key(&self, domain: &str, name: &str) -> Key {
-        let mut key = self.secret.begin(domain);
+        let mut key = self.secret.hasher(domain);
         key.entry(Entry { key: "user", value: name });
         key.finish(self.quota.shape(0))
     }
@@ -66,22 +66,22 @@ pub(crate) fn scattered(at: u32, keys: u32) -> u32 {
     (u64::from(at) * 2_654_435_761 % u64::from(keys)) as u32
 }
 
-pub(crate) fn run(case: Case, keys: u32) -> anyhow::Result<Figures> {
+pub(crate) fn run(case: Case, keys: u32) -> anyhow::Result<CaseStats> {
     let algorithm = match case {
         Case::TokenBucket => Algorithm::TokenBucket { burst: 10 },
         Case::SlidingWindow => Algorithm::SlidingWindow,
         Case::FixedWindow | Case::Dashmap | Case::Flood => Algorithm::FixedWindow,
     };
-    // Shards fill unevenly: with a quarter more room, none meets its bound.
+    // Shards fill unevenly: with a quarter more capacity, none reaches its bound.
     let keys_max = keys as usize / 4 * 5;
     let tag = DomainTag(1);
     let mut charger = None;
     let make = || Charger::new(algorithm, Bounds { keys_max, bytes_max: usize::MAX });
-    let figures = measure(&format!("{case:?}"), keys, |number| {
+    let stats = measure(&format!("{case:?}"), keys, |number| {
         charger.get_or_insert_with(make).hit("bench", tag, &name(number));
     })?;
     let held = charger.map_or(0, |charger| charger.ledger.totals().keys);
-    Ok(Figures { keys: held, ..figures })
+    Ok(CaseStats { keys: held, ..stats })
 }
 
 /// What naming a user and hashing its key costs alone; a part of every charge here.
@@ -97,7 +97,11 @@ pub(crate) fn naming_nanos(keys: u32) -> anyhow::Result<f64> {
 }
 
 /// Charges every key once, and then again in scattered order. The cost of naming is taken off.
-pub(crate) fn measure(case: &str, keys: u32, mut hit: impl FnMut(u32)) -> anyhow::Result<Figures> {
+pub(crate) fn measure(
+    case: &str,
+    keys: u32,
+    mut hit: impl FnMut(u32),
+) -> anyhow::Result<CaseStats> {
     let this = std::process::id();
     let naming = naming_nanos(keys)?;
     let before = usage::resident_bytes(this)?;
@@ -108,7 +112,7 @@ pub(crate) fn measure(case: &str, keys: u32, mut hit: impl FnMut(u32)) -> anyhow
     (0..keys).for_each(|at| hit(scattered(at, keys)));
     let later = usage::cpu_time(this)?;
     let each = |spent: Duration| spent.as_nanos() as f64 / f64::from(keys) - naming;
-    Ok(Figures {
+    Ok(CaseStats {
         case: case.to_owned(),
         keys: keys as usize,
         text_bytes: ("bench".len() + "user".len() + name(0).len() + 2) as f64,

@@ -6,12 +6,12 @@ use tollgate_core::limit::Algorithm;
 use tollgate_core::store::Bounds;
 
 use super::cases::{Charger, measure, name};
-use super::report::Figures;
+use super::report::CaseStats;
 
 /// Keys of the quiet domain, one hit each before the flood.
 const QUIET_KEYS: u32 = 1_000;
 
-pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<Figures> {
+pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<CaseStats> {
     let bounds = Bounds { keys_max: bound as usize, bytes_max: usize::MAX };
     let charger = Charger::new(Algorithm::FixedWindow, bounds);
     let (loud, quiet) = (DomainTag(1), DomainTag(2));
@@ -19,7 +19,7 @@ pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<Figures> {
         charger.hit("quiet", quiet, &name(number));
     }
     let mut at_bound = None;
-    let figures = measure("Flood", keys, |number| {
+    let stats = measure("Flood", keys, |number| {
         charger.hit("bench", loud, &name(number));
         if number == bound + bound / 10 {
             at_bound = usage::resident_bytes(std::process::id()).ok();
@@ -44,5 +44,5 @@ pub(crate) fn run(bound: u32, keys: u32) -> anyhow::Result<Figures> {
         ),
         format!("{intact} of {QUIET_KEYS} buckets of the quiet domain intact"),
     ];
-    Ok(Figures { keys: totals.keys, bytes: end as f64 / totals.keys as f64, notes, ..figures })
+    Ok(CaseStats { keys: totals.keys, bytes: end as f64 / totals.keys as f64, notes, ..stats })
 }

@@ -1,11 +1,12 @@
-//! What a key costs in the local ledger, beside the map that everybody would take: bytes of memory
-//! and nanoseconds of CPU; and what a flood of keys does to a full ledger.
+//! Memory and CPU per key in the local ledger, compared with a common concurrent map; and the
+//! effect of a key flood on a full ledger.
 //!
-//! Every case runs in a process of its own, so that its memory is its own. Nothing is sent anywhere.
+//! Every case runs in a process of its own, so that its memory is its own. Nothing is sent
+//! anywhere.
 
+mod baseline;
 mod cases;
 mod flood;
-mod peer;
 mod report;
 
 use std::process::Command;
@@ -13,7 +14,7 @@ use std::process::Command;
 use anyhow::{Context as _, bail};
 use clap::{Parser, ValueEnum};
 
-use self::report::Figures;
+use self::report::CaseStats;
 
 /// Measures the local ledger: bytes and nanoseconds a key, and a flood against its bound.
 #[derive(Debug, Parser)]
@@ -51,12 +52,12 @@ const CASES: [Case; 5] =
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<()> {
     if let Some(case) = args.case {
-        let figures = match case {
-            Case::Dashmap => peer::run(args.keys)?,
+        let stats = match case {
+            Case::Dashmap => baseline::run(args.keys)?,
             Case::Flood => flood::run(args.keys, args.flood)?,
             case => cases::run(case, args.keys)?,
         };
-        println!("{}", serde_json::to_string(&figures)?);
+        println!("{}", serde_json::to_string(&stats)?);
         return Ok(());
     }
     let all = CASES.map(|case| child(case, args));
@@ -65,7 +66,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<()> {
 }
 
 /// Runs one case in a process of its own.
-fn child(case: Case, args: &Arguments) -> anyhow::Result<Figures> {
+fn child(case: Case, args: &Arguments) -> anyhow::Result<CaseStats> {
     let name = case.to_possible_value().map(|value| value.get_name().to_owned());
     let name = name.context("every case has a name")?;
     eprintln!("{name} …");

@@ -1,11 +1,11 @@
-//! Figures of a case, and their table.
+//! A case's statistics, and their table.
 
 use serde::{Deserialize, Serialize};
 use tollgate_benches::machine::Machine;
 
 /// What one case measured.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct CaseStats {
     pub(crate) case: String,
     /// Keys that are held at the end.
     pub(crate) keys: usize,
@@ -22,7 +22,7 @@ pub(crate) struct Figures {
 }
 
 /// Prints all of them.
-pub(crate) fn print(all: &[Figures], json: bool) -> anyhow::Result<()> {
+pub(crate) fn print(all: &[CaseStats], json: bool) -> anyhow::Result<()> {
     let machine = Machine::read();
     if json {
         let object = serde_json::json!({ "machine": machine, "cases": all });

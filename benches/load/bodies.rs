@@ -30,10 +30,10 @@ impl Bodies {
         self.framed.len() as u64
     }
 
-    /// One of them, by its place; an empty frame beyond the last.
-    pub(crate) fn at(&self, place: u64) -> Bytes {
-        let place = usize::try_from(place).ok();
-        place.and_then(|place| self.framed.get(place)).cloned().unwrap_or_default()
+    /// The body at an index; an empty frame beyond the last.
+    pub(crate) fn at(&self, index: u64) -> Bytes {
+        let index = usize::try_from(index).ok();
+        index.and_then(|index| self.framed.get(index)).cloned().unwrap_or_default()
     }
 }
 
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_a_message_with_its_flag_and_length() {
+    fn frame_has_flag_and_length() {
         let bodies = Bodies::encode([request("abc")]);
         assert_eq!(bodies.first().as_ref(), b"\x00\x00\x00\x00\x05\x0a\x03abc");
     }

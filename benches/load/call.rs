@@ -13,8 +13,8 @@ use http::{Method, Request, StatusCode, Uri, Version};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::answer::{ANSWER_BYTES_MAX, CallError, check_status};
 use crate::drive::LoadError;
+use crate::response::{CallError, RESPONSE_BYTES_MAX, check_status};
 
 /// Window of a stream and of a connection: all answers in flight fit, so that the driver's flow
 /// control never slows a server down.
@@ -52,13 +52,13 @@ pub(crate) async fn connect(
         .await
         .map_err(|source| LoadError::Handshake { address, source })?;
     connections.spawn(async move {
-        // What ended the connection is told by the calls that were on it.
+        // The connection's calls report its error.
         let _ = connection.await;
     });
     Ok(sender)
 }
 
-/// Sends one framed body and returns the framed answer of a call that ended well.
+/// Sends one framed body and returns the framed response of a successful call.
 pub(crate) async fn exchange(
     sender: &mut SendRequest<Bytes>,
     request: Request<()>,
@@ -86,15 +86,15 @@ async fn read(download: &mut RecvStream) -> Result<Bytes, CallError> {
     while let Some(chunk) = download.data().await {
         let chunk = chunk?;
         download.flow_control().release_capacity(chunk.len())?;
-        if framed.len() + chunk.len() > ANSWER_BYTES_MAX {
+        if framed.len() + chunk.len() > RESPONSE_BYTES_MAX {
             return Err(CallError::TooLong);
         }
-        framed = if framed.is_empty() { chunk } else { joined(&framed, &chunk) };
+        framed = if framed.is_empty() { chunk } else { concat(&framed, &chunk) };
     }
     Ok(framed)
 }
 
-fn joined(start: &Bytes, end: &Bytes) -> Bytes {
+fn concat(start: &Bytes, end: &Bytes) -> Bytes {
     let mut whole = BytesMut::with_capacity(start.len() + end.len());
     whole.extend_from_slice(start);
     whole.extend_from_slice(end);

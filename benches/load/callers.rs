@@ -1,10 +1,9 @@
-//! Callers: each has one call in flight, over and over, until the run is over.
+//! Load generation: each caller keeps one call in flight until the run ends.
 //!
-//! A run is closed or open. In a closed one a caller makes its next call when its last one is
-//! answered: the figures are those of saturation. In an open one calls are due at a given rate,
-//! whether or not earlier ones are answered, and one that finds all callers busy waits; its latency
-//! counts from when it was due, so that a server cannot hide a pause by slowing its callers down.
-//! A run is bounded in calls and in time.
+//! In a closed-loop run a caller sends its next call when the last one completes, which measures
+//! saturation. In an open-loop run calls are due at a fixed rate and wait if all callers are busy;
+//! latency counts from the due time, so a server cannot hide a pause (coordinated omission). A run
+//! is bounded in calls and time.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -17,7 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::clock::Stopwatch;
-use crate::drive::{LoadError, within};
+use crate::drive::{LoadError, with_timeout};
 use crate::outcome::{Outcome, Tally};
 
 /// The most calls of a run that ends by time: minutes at any rate that one thread reaches, so that
@@ -27,9 +26,9 @@ const CALLS_MAX: u64 = 50_000_000;
 /// The timer's own resolution: calls of an open run are due together, so many times a second.
 const TICK: Duration = Duration::from_millis(1);
 
-/// Somebody with one call in flight.
+/// A client with one call in flight.
 pub trait Caller: Send + 'static {
-    /// Why a call has no answer that counts.
+    /// Why a call has no valid response.
     type Error: Display;
 
     /// Makes the call of this number and says what was decided.
@@ -38,7 +37,7 @@ pub trait Caller: Send + 'static {
 
 /// How long a run goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Length {
+pub enum RunLength {
     /// This many calls.
     Calls(u64),
     /// Calls are begun for this long.
@@ -49,9 +48,9 @@ pub enum Length {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// When the caller's last one is answered.
-    Answered(Length),
+    ClosedLoop(RunLength),
     /// So many a second for this long, whether or not earlier ones are answered.
-    Rate {
+    OpenLoop {
         /// Calls a second.
         per_second: u64,
         /// For how long.
@@ -62,76 +61,77 @@ pub enum Pace {
 /// Has all of them call until the run is over; fails after `time_max`.
 ///
 /// # Errors
-/// [`LoadError`] if it is not over in time or a caller ends abnormally. A call that fails is counted.
+/// [`LoadError`] if it is not over in time or a caller ends abnormally. A call that fails is
+/// counted.
 pub async fn run<C: Caller>(
     callers: impl IntoIterator<Item = C>,
     pace: Pace,
     time_max: Duration,
 ) -> Result<Outcome, LoadError> {
-    let turns = Arc::new(Turns::of(pace));
-    let mut calling = JoinSet::new();
-    let begun = Stopwatch::start();
+    let scheduler = Arc::new(Scheduler::new(pace));
+    let mut tasks = JoinSet::new();
+    let stopwatch = Stopwatch::start();
     for caller in callers {
-        calling.spawn(call(caller, Arc::clone(&turns)));
+        tasks.spawn(call(caller, Arc::clone(&scheduler)));
     }
     let mut total = Tally::default();
-    let took = within(time_max, async {
-        turns.give(pace, calling.len()).await;
-        while let Some(tally) = calling.join_next().await {
+    let took = with_timeout(time_max, async {
+        scheduler.drive(pace, tasks.len()).await;
+        while let Some(tally) = tasks.join_next().await {
             total.add(tally?);
         }
-        Ok(begun.passed())
+        Ok(stopwatch.elapsed())
     })
     .await?;
     Ok(total.into_outcome(took)?)
 }
 
-async fn call<C: Caller>(mut caller: C, turns: Arc<Turns>) -> Tally {
+async fn call<C: Caller>(mut caller: C, scheduler: Arc<Scheduler>) -> Tally {
     let mut tally = Tally::default();
-    while let Some((number, due)) = turns.next().await {
+    while let Some((number, due)) = scheduler.next().await {
         match caller.call(number).await {
-            Ok(code) => tally.count(code, due.passed()),
+            Ok(code) => tally.count(code, due.elapsed()),
             Err(error) => tally.fail(&error),
         }
     }
     tally
 }
 
-/// Whose turn it is.
-struct Turns {
+/// Hands out calls to the callers.
+struct Scheduler {
     /// Calls that all callers together have begun.
-    made: AtomicU64,
+    started: AtomicU64,
     calls: u64,
-    due: Option<Due>,
+    due: Option<DueQueue>,
 }
 
 /// The calls of an open run that are due and not begun; at most those of all its time.
-struct Due {
+struct DueQueue {
     since: Mutex<VecDeque<Stopwatch>>,
-    /// One for each of them, and in the end one for each caller, who then finds none.
+    /// One permit per due call, plus a final one per caller to stop it.
     permits: Semaphore,
 }
 
-impl Turns {
-    fn of(pace: Pace) -> Self {
+impl Scheduler {
+    fn new(pace: Pace) -> Self {
         let calls = match pace {
-            Pace::Answered(Length::Calls(calls)) => calls,
-            Pace::Answered(Length::Time(_)) | Pace::Rate { .. } => CALLS_MAX,
+            Pace::ClosedLoop(RunLength::Calls(calls)) => calls,
+            Pace::ClosedLoop(RunLength::Time(_)) | Pace::OpenLoop { .. } => CALLS_MAX,
         };
-        let nothing = || Due { since: Mutex::default(), permits: Semaphore::new(0) };
-        let due = matches!(pace, Pace::Rate { .. }).then(nothing);
-        Self { made: AtomicU64::new(0), calls, due }
+        let nothing = || DueQueue { since: Mutex::default(), permits: Semaphore::new(0) };
+        let due = matches!(pace, Pace::OpenLoop { .. }).then(nothing);
+        Self { started: AtomicU64::new(0), calls, due }
     }
 
-    /// Gives turns until the run is over.
-    async fn give(&self, pace: Pace, callers: usize) {
+    /// Schedules calls until the run ends.
+    async fn drive(&self, pace: Pace, callers: usize) {
         match (pace, &self.due) {
-            (Pace::Answered(Length::Time(time)), _) => {
+            (Pace::ClosedLoop(RunLength::Time(time)), _) => {
                 tokio::time::sleep(time).await;
-                self.made.fetch_max(self.calls, Ordering::Relaxed);
+                self.started.fetch_max(self.calls, Ordering::Relaxed);
             }
-            (Pace::Rate { per_second, time }, Some(due)) => {
-                due.tell(per_second, time).await;
+            (Pace::OpenLoop { per_second, time }, Some(due)) => {
+                due.schedule(per_second, time).await;
                 due.permits.add_permits(callers);
             }
             _ => {}
@@ -144,27 +144,27 @@ impl Turns {
             Some(due) => due.next().await?,
             None => Stopwatch::start(),
         };
-        let number = self.made.fetch_add(1, Ordering::Relaxed);
+        let number = self.started.fetch_add(1, Ordering::Relaxed);
         (number < self.calls).then_some((number, since))
     }
 }
 
-impl Due {
-    /// Says when calls are due. Those of one tick are due at the moment at which it comes, so that
-    /// what the timer or the driver's own thread is late is not taken for the server's latency.
-    async fn tell(&self, per_second: u64, time: Duration) {
-        let begun = Stopwatch::start();
+impl DueQueue {
+    /// Releases due calls on each tick. They are due when the tick fires, so timer or driver lag
+    /// does not count as server latency.
+    async fn schedule(&self, per_second: u64, time: Duration) {
+        let stopwatch = Stopwatch::start();
         let mut ticks = tokio::time::interval(TICK);
-        let mut told = 0;
+        let mut scheduled = 0;
         loop {
             ticks.tick().await;
-            let passed = begun.passed().min(time);
-            let owed = (passed.as_secs_f64() * per_second as f64) as usize;
-            let more = owed.saturating_sub(told);
-            told = owed;
+            let elapsed = stopwatch.elapsed().min(time);
+            let owed = (elapsed.as_secs_f64() * per_second as f64) as usize;
+            let more = owed.saturating_sub(scheduled);
+            scheduled = owed;
             self.lock().extend(std::iter::repeat_n(Stopwatch::start(), more));
             self.permits.add_permits(more);
-            if passed == time {
+            if elapsed == time {
                 return;
             }
         }
@@ -198,18 +198,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_closed_run_makes_each_call_once() {
+    async fn closed_loop_makes_each_call_once() {
         let callers = [Quick, Quick, Quick, Quick];
-        let outcome = run(callers, Pace::Answered(Length::Calls(300)), TIME_MAX).await.unwrap();
+        let outcome =
+            run(callers, Pace::ClosedLoop(RunLength::Calls(300)), TIME_MAX).await.unwrap();
         assert_eq!((outcome.ok, outcome.failed), (200, 100));
         assert_eq!(outcome.first_failure.as_deref(), Some("every third"));
     }
 
     #[tokio::test]
-    async fn an_open_run_makes_as_many_calls_as_are_due() {
-        let pace = Pace::Rate { per_second: 10_000, time: Duration::from_millis(30) };
+    async fn open_loop_makes_all_due_calls() {
+        let pace = Pace::OpenLoop { per_second: 10_000, time: Duration::from_millis(30) };
         let outcome = run([Quick, Quick], pace, TIME_MAX).await.unwrap();
-        assert_eq!(outcome.answered() + outcome.failed, 300);
+        assert_eq!(outcome.completed() + outcome.failed, 300);
     }
 
     /// Takes so long for a call.
@@ -219,16 +220,16 @@ mod tests {
         type Error = &'static str;
 
         async fn call(&mut self, _: u64) -> Result<Code, &'static str> {
-            let begun = Stopwatch::start();
-            while begun.passed() < self.0 {}
+            let stopwatch = Stopwatch::start();
+            while stopwatch.elapsed() < self.0 {}
             Ok(Code::Ok)
         }
     }
 
     #[tokio::test]
-    async fn a_call_that_is_due_while_its_caller_is_busy_is_late_by_that() {
+    async fn queueing_delay_counts_as_latency() {
         let each = Duration::from_millis(2);
-        let pace = Pace::Rate { per_second: 3_000, time: Duration::from_millis(1) };
+        let pace = Pace::OpenLoop { per_second: 3_000, time: Duration::from_millis(1) };
         let outcome = run([Slow(each)], pace, TIME_MAX).await.unwrap();
         assert_eq!(outcome.ok, 3);
         // Due together, answered one after another.

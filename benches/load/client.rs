@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use tollgate_client::{Client, Error, Transport};
 
-/// A call that takes longer has met a server that does not answer.
+/// A slower call means that the server is not responding.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client of the node at this address; it connects when it is first used.
 ///
 /// # Errors
-/// What the crate says of the address.
+/// If the client rejects the address.
 pub fn client(address: SocketAddr, transport: Transport) -> Result<Client, Error> {
     let builder = Client::builder().endpoint(format!("http://{address}"));
     builder.transport(transport).timeout(TIMEOUT).build()

@@ -19,7 +19,7 @@ impl Stopwatch {
     }
 
     /// Time since the start.
-    pub fn passed(self) -> Duration {
+    pub fn elapsed(self) -> Duration {
         Duration::from_nanos(self.0.monotonic().as_nanos())
     }
 }

@@ -1,7 +1,6 @@
-//! The load driver: a fleet of HTTP/2 connections with a fixed number of
-//! calls in flight on each.
+//! The load driver: a pool of HTTP/2 connections with a fixed number of calls in flight on each.
 //!
-//! Everything runs on the runtime of whoever drives, meant to be a current-thread one.
+//! Everything runs on the caller's runtime, which should be current-thread.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,21 +15,21 @@ use thiserror::Error;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::answer::{CallError, message};
 use crate::bodies::Bodies;
 use crate::call::{connect, exchange, request};
 use crate::callers::{self, Caller, Pace};
 use crate::method::Method;
 use crate::outcome::Outcome;
-use crate::picks::Picks;
+use crate::picker::Picker;
+use crate::response::{CallError, message};
 
-pub use crate::callers::Length;
-pub use crate::picks::Order;
+pub use crate::callers::RunLength;
+pub use crate::picker::Order;
 
 /// Connections are local: one that is not there within this time will not come.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Why a fleet could not be connected or a run did not end well.
+/// Why connecting or a run failed.
 #[derive(Debug, Error)]
 pub enum LoadError {
     /// The path does not make a URI.
@@ -63,7 +62,7 @@ pub enum LoadError {
         /// The time that was allowed.
         bound: Duration,
     },
-    /// The fleet was made without connections.
+    /// The pool was made without connections.
     #[error("the fleet has no connection")]
     NoConnection,
     /// A single call failed.
@@ -88,13 +87,13 @@ pub struct Shape {
 
 /// One run's work.
 #[derive(Clone, Debug)]
-pub struct Work {
+pub struct RunSpec {
     /// What to send.
     pub bodies: Arc<Bodies>,
     /// In which order.
     pub order: Order,
     /// When it is done.
-    pub length: Length,
+    pub length: RunLength,
     /// Where the sequence of draws starts.
     pub seed: u64,
     /// After this time the run fails.
@@ -103,7 +102,7 @@ pub struct Work {
 
 /// Connected and ready; its connections end when it is dropped.
 #[derive(Debug)]
-pub struct Fleet {
+pub struct ConnectionPool {
     senders: Vec<SendRequest<Bytes>>,
     streams: usize,
     method: Method,
@@ -112,7 +111,7 @@ pub struct Fleet {
     _connections: JoinSet<()>,
 }
 
-impl Fleet {
+impl ConnectionPool {
     /// Opens the connections, each with `TCP_NODELAY`.
     pub async fn connect(
         address: SocketAddr,
@@ -122,7 +121,7 @@ impl Fleet {
         let request = request(address, method.path)
             .map_err(|source| LoadError::Path { path: method.path.to_owned(), source })?;
         let mut connections = JoinSet::new();
-        let senders = within(CONNECT_TIME_MAX, async {
+        let senders = with_timeout(CONNECT_TIME_MAX, async {
             let mut senders = Vec::with_capacity(shape.connections);
             for _ in 0..shape.connections {
                 senders.push(connect(address, &mut connections).await?);
@@ -135,13 +134,13 @@ impl Fleet {
     }
 
     /// One call, outside of any measurement, and its whole answer.
-    pub async fn ask<M: Message + Default>(
+    pub async fn call_once<M: Message + Default>(
         &self,
         body: Bytes,
         time_max: Duration,
     ) -> Result<M, LoadError> {
         let mut sender = self.senders.first().cloned().ok_or(LoadError::NoConnection)?;
-        within(time_max, async {
+        with_timeout(time_max, async {
             let framed = exchange(&mut sender, self.request.clone(), body).await?;
             Ok(M::decode(message(&framed)?).map_err(CallError::from)?)
         })
@@ -149,10 +148,10 @@ impl Fleet {
     }
 
     /// Makes all calls of `work`, as many at once as the shape says.
-    pub async fn run(&self, work: &Work) -> Result<Outcome, LoadError> {
+    pub async fn run(&self, work: &RunSpec) -> Result<Outcome, LoadError> {
         let count = self.senders.len() * self.streams;
         let callers = self.callers(&work.bodies, work.order, work.seed, count);
-        callers::run(callers, Pace::Answered(work.length), work.time_max).await
+        callers::run(callers, Pace::ClosedLoop(work.length), work.time_max).await
     }
 
     /// So many callers, spread evenly over the connections.
@@ -169,27 +168,27 @@ impl Fleet {
             method: self.method,
             request: self.request.clone(),
             bodies: Arc::clone(bodies),
-            picks: Picks::new(order, seed.wrapping_shl(32) ^ index as u64),
+            picks: Picker::new(order, seed.wrapping_shl(32) ^ index as u64),
         })
     }
 }
 
 /// Gives up after `time_max`.
-pub(crate) async fn within<T>(
+pub(crate) async fn with_timeout<T>(
     time_max: Duration,
     work: impl Future<Output = Result<T, LoadError>>,
 ) -> Result<T, LoadError> {
     timeout(time_max, work).await.unwrap_or(Err(LoadError::Deadline { bound: time_max }))
 }
 
-/// A caller as a proxy is one.
+/// A caller that behaves like a proxy.
 #[derive(Debug)]
 pub struct ProxyCaller {
     sender: SendRequest<Bytes>,
     method: Method,
     request: Request<()>,
     bodies: Arc<Bodies>,
-    picks: Picks,
+    picks: Picker,
 }
 
 impl Caller for ProxyCaller {

@@ -4,24 +4,24 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::node::START_TIME_MAX;
-use crate::process::{Announces, ServerProcess, StartError};
+use crate::process::{AnnounceStream, ServerProcess, StartError};
 
-/// Starts it with so many workers. It answers rate limits or, with a file, ext_authz with the answer that
-/// stands there.
+/// Starts it with so many workers. It answers rate limits or, with a file, ext_authz with the
+/// response in that file.
 ///
 /// # Errors
 /// [`StartError`] if it is not there in time.
 pub fn start(
     binary: &Path,
     workers: usize,
-    answer: Option<&Path>,
+    response: Option<&Path>,
 ) -> Result<ServerProcess, StartError> {
     let mut command = Command::new(binary);
     command.env_clear().args(["--address", "127.0.0.1:0"]);
     command.arg("--workers").arg(workers.to_string());
-    if let Some(answer) = answer {
-        command.arg("--answer").arg(answer);
+    if let Some(response) = response {
+        command.arg("--answer").arg(response);
     }
     let ready = |line: &str| line.strip_prefix("listening ")?.parse().ok();
-    ServerProcess::start(command, Announces::OnStdout, START_TIME_MAX, ready)
+    ServerProcess::start(command, AnnounceStream::Stdout, START_TIME_MAX, ready)
 }

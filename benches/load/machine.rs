@@ -1,6 +1,6 @@
-//! What a figure was measured on: without it a figure says nothing.
+//! Describes the machine and build that a result was measured on.
 //!
-//! Everything that cannot be found out is told as "unknown", never left out.
+//! Unavailable values are reported as "unknown", never omitted.
 
 use std::fmt;
 use std::fs;
@@ -35,10 +35,10 @@ impl Machine {
         Self {
             cpu: cpu_model(&fs::read_to_string("/proc/cpuinfo").unwrap_or_default()),
             cores: std::thread::available_parallelism().map_or(0, usize::from),
-            kernel: known(fs::read_to_string("/proc/sys/kernel/osrelease").ok().as_deref()),
-            rustc: known(output("rustc", &["--version"]).as_deref()),
+            kernel: or_unknown(fs::read_to_string("/proc/sys/kernel/osrelease").ok().as_deref()),
+            rustc: or_unknown(output("rustc", &["--version"]).as_deref()),
             version: env!("CARGO_PKG_VERSION"),
-            commit: known(output("git", &["rev-parse", "--short", "HEAD"]).as_deref()),
+            commit: or_unknown(output("git", &["rev-parse", "--short", "HEAD"]).as_deref()),
             load_average: load_average(&fs::read_to_string("/proc/loadavg").unwrap_or_default()),
             profile: if cfg!(debug_assertions) { "debug" } else { "release" },
         }
@@ -59,7 +59,7 @@ impl fmt::Display for Machine {
 
 fn cpu_model(cpuinfo: &str) -> String {
     let line = cpuinfo.lines().find(|line| line.starts_with("model name"));
-    known(line.and_then(|line| line.split_once(':')).map(|(_, model)| model))
+    or_unknown(line.and_then(|line| line.split_once(':')).map(|(_, model)| model))
 }
 
 /// Zero if it cannot be read.
@@ -72,7 +72,7 @@ fn output(program: &str, arguments: &[&str]) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn known(found: Option<&str>) -> String {
+fn or_unknown(found: Option<&str>) -> String {
     match found.map(str::trim) {
         None | Some("") => "unknown".to_owned(),
         Some(text) => text.to_owned(),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_the_load_of_the_last_minute() {
+    fn reads_the_one_minute_load() {
         assert!((load_average("0.25 1.00 2.00 1/90 4711\n") - 0.25).abs() < f64::EPSILON);
     }
 }

@@ -1,4 +1,4 @@
-//! The calls that the driver makes, and what their answers say.
+//! The gRPC methods that the driver calls, and their response codes.
 
 use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitResponse;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
@@ -26,11 +26,11 @@ pub const CHECK: Method = Method {
     code: |message| Ok(code_of(&CheckResponse::decode(message)?)),
 };
 
-/// What Envoy would make of an answer, in the words that outcomes are counted by: leave is OK, a denial is
-/// over the limit, and one that contradicts itself is unknown.
-pub fn code_of(answer: &CheckResponse) -> Code {
-    let is_ok = answer.status.as_ref().is_some_and(|status| status.code == 0);
-    match &answer.http_response {
+/// Classifies a response as Envoy would: an allow is OK, a denial is over the limit, and an
+/// inconsistent one is unknown.
+pub fn code_of(response: &CheckResponse) -> Code {
+    let is_ok = response.status.as_ref().is_some_and(|status| status.code == 0);
+    match &response.http_response {
         Some(HttpResponse::OkResponse(_)) if is_ok => Code::Ok,
         Some(HttpResponse::DeniedResponse(_)) if !is_ok => Code::OverLimit,
         _ => Code::Unknown,

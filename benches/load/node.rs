@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::process::{Announces, ServerProcess, StartError};
+use crate::process::{AnnounceStream, ServerProcess, StartError};
 
 /// Starting takes milliseconds; a server that needs longer than this is broken.
 pub const START_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Starts the binary by this configuration, which has it log JSON; the address is that of the decide
-/// listener.
+/// Starts the binary by this configuration, which has it log JSON; the address is that of the
+/// decide listener.
 ///
 /// # Errors
 /// [`StartError`] if it is not there in time.
@@ -46,20 +46,20 @@ pub fn launch_for(
     listener: &'static str,
     time_max: Duration,
 ) -> Result<ServerProcess, StartError> {
-    let mut announced = Announced { listener, address: None };
-    let ready = move |line: &str| announced.read(line);
-    ServerProcess::start(command, Announces::OnStderr, time_max, ready)
+    let mut startup = StartupLog { listener, address: None };
+    let ready = move |line: &str| startup.read(line);
+    ServerProcess::start(command, AnnounceStream::Stderr, time_max, ready)
 }
 
-/// What Tollgate's log has said so far on its way to being ready.
+/// Follows Tollgate's log until it is ready.
 #[derive(Debug)]
-struct Announced {
+struct StartupLog {
     /// The one whose address is wanted.
     listener: &'static str,
     address: Option<SocketAddr>,
 }
 
-/// The fields of a log line that tell of the start.
+/// The startup fields of a log line.
 #[derive(Deserialize)]
 struct LogLine<'a> {
     event: &'a str,
@@ -67,10 +67,10 @@ struct LogLine<'a> {
     address: Option<SocketAddr>,
 }
 
-impl Announced {
+impl StartupLog {
     /// Takes one line; the address comes with the line that says all is ready.
     fn read(&mut self, line: &str) -> Option<SocketAddr> {
-        // Other lines than these are none of ours, whatever they hold.
+        // Ignore all other lines.
         let line: LogLine<'_> = serde_json::from_str(line).ok()?;
         match line.event {
             "listening" if line.listener == Some(self.listener) => {
@@ -88,17 +88,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_comes_with_the_ready_line() {
-        let mut announced = Announced { listener: "decide", address: None };
+    fn address_is_returned_when_ready() {
+        let mut startup = StartupLog { listener: "decide", address: None };
         for line in [
             "not JSON",
             r#"{"level":"INFO","message":"without an event"}"#,
             r#"{"event":"listening","listener":"decide","address":"127.0.0.1:41234","level":"INFO"}"#,
             r#"{"event":"listening","listener":"http","address":"127.0.0.1:41235"}"#,
         ] {
-            assert_eq!(announced.read(line), None, "{line}");
+            assert_eq!(startup.read(line), None, "{line}");
         }
         let ready = r#"{"level":"INFO","event":"ready","message":"say \"hi\""}"#;
-        assert_eq!(announced.read(ready), "127.0.0.1:41234".parse().ok());
+        assert_eq!(startup.read(ready), "127.0.0.1:41234".parse().ok());
     }
 }

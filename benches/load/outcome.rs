@@ -1,4 +1,4 @@
-//! What a run saw: answers by code, failures, and how long the calls took.
+//! A run's results: responses by code, failures and latencies.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -26,23 +26,23 @@ pub struct Outcome {
     pub other: u64,
     /// Calls without a good answer.
     pub failed: u64,
-    /// What the first of them died of.
+    /// The first failure's error.
     pub first_failure: Option<String>,
     /// From the first call to the last answer.
-    pub took: Duration,
+    pub elapsed: Duration,
     /// Nanoseconds per answered call.
     pub latency: Histogram<u64>,
 }
 
 impl Outcome {
     /// Answered calls.
-    pub fn answered(&self) -> u64 {
+    pub fn completed(&self) -> u64 {
         self.ok + self.over + self.other
     }
 
     /// Answered calls per second.
     pub fn per_second(&self) -> f64 {
-        self.answered() as f64 / self.took.as_secs_f64()
+        self.completed() as f64 / self.elapsed.as_secs_f64()
     }
 }
 
@@ -59,13 +59,13 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn count(&mut self, code: Code, took: Duration) {
+    pub(crate) fn count(&mut self, code: Code, elapsed: Duration) {
         match code {
             Code::Ok => self.ok += 1,
             Code::OverLimit => self.over += 1,
             Code::Unknown => self.other += 1,
         }
-        self.latencies.push(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
+        self.latencies.push(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn fail(&mut self, error: &impl Display) {
@@ -84,7 +84,7 @@ impl Tally {
         self.latencies.extend(other.latencies);
     }
 
-    pub(crate) fn into_outcome(self, took: Duration) -> Result<Outcome, CreationError> {
+    pub(crate) fn into_outcome(self, elapsed: Duration) -> Result<Outcome, CreationError> {
         let mut latency =
             Histogram::new_with_bounds(LATENCY_NANOS_MIN, LATENCY_NANOS_MAX, LATENCY_DIGITS)?;
         for nanos in self.latencies {
@@ -96,7 +96,7 @@ impl Tally {
             other: self.other,
             failed: self.failed,
             first_failure: self.first_failure,
-            took,
+            elapsed,
             latency,
         })
     }

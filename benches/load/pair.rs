@@ -1,8 +1,8 @@
-//! Two binaries of Tollgate under the same load, in the same run: a change of two percent shows.
+//! A/B comparison of two Tollgate binaries in one run, sensitive to a change of two percent.
 //!
-//! Every round starts both anew, because where a process has its memory makes it a little faster or slower for
-//! as long as it lives. Within a round both are read twice, one as the first and the last: a machine that becomes
-//! slower meanwhile slows both down. Differences are taken within a round.
+//! Every round restarts both, because memory layout biases a process for its lifetime. Each is
+//! measured twice per round, in ABBA order, so that machine drift affects both. Differences are
+//! taken within a round.
 
 mod difference;
 mod instructions;
@@ -17,9 +17,9 @@ use tempfile::TempDir;
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 
 use crate::machine::Machine;
+use crate::measurement::Sample;
 use crate::node;
 use crate::process::ServerProcess;
-use crate::reading::Sample;
 use report::Row;
 
 pub use report::Report;
@@ -43,9 +43,9 @@ pub struct Options {
     profiles: Option<PathBuf>,
 }
 
-/// What both are asked.
+/// The workload for both binaries.
 pub trait Load {
-    /// The listener that is asked.
+    /// The listener under load.
     const LISTENER: &'static str;
 
     /// Its name in the report.
@@ -54,7 +54,7 @@ pub trait Load {
     /// What starts this binary, with a log of JSON lines.
     fn command(&self, binary: &Path) -> Command;
 
-    /// Asks everything once, so that no reading meets a bucket or a connection for the first time.
+    /// Sends every request once, so that buckets and connections exist before measuring.
     fn warm_up(&self, server: &ServerProcess) -> impl Future<Output = anyhow::Result<()>>;
 
     /// One reading under full load.
@@ -64,8 +64,8 @@ pub trait Load {
         round: u32,
     ) -> impl Future<Output = anyhow::Result<Sample>>;
 
-    /// So many requests, one after the other: how many a server finds waiting changes what each takes.
-    fn ask(
+    /// Sends requests one at a time, because queue depth changes the cost per request.
+    fn send_sequential(
         &self,
         server: &ServerProcess,
         requests: u64,
@@ -79,10 +79,10 @@ pub(crate) struct Pair<'a> {
     against: &'a Path,
 }
 
-type Figure = fn(&Sample) -> f64;
+type Metric = fn(&Sample) -> f64;
 
-/// The figures of a reading, with what stands beside them in the report.
-const FIGURES: [(&str, Figure); 5] = [
+/// A sample's metrics and their labels.
+const METRICS: [(&str, Metric); 5] = [
     ("CPU µs/request", |sample| sample.cpu_us_per_decision),
     ("requests/s", |sample| sample.requests_per_second),
     ("p50 µs", |sample| sample.p50_us),
@@ -90,7 +90,8 @@ const FIGURES: [(&str, Figure); 5] = [
     ("MiB resident", |sample| sample.rss_bytes as f64 / f64::from(1 << 20)),
 ];
 
-/// Puts `this` and the binary that `options` name under each load, and reads or counts what they say.
+/// Puts `this` and the binary that `options` name under each load, and measures time or
+/// instructions.
 ///
 /// # Errors
 /// If a binary does not start, or a request is not answered as it should be.
@@ -105,7 +106,7 @@ pub async fn measure<L: Load>(
     for binary in [this, against] {
         ensure!(binary.is_file(), "there is no binary at {}", binary.display());
     }
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
     let mut rows = Vec::new();
     for load in loads {
@@ -125,11 +126,11 @@ async fn read<L: Load>(load: &L, pair: Pair<'_>, rounds: u32) -> anyhow::Result<
         eprintln!("{name}: round {} of {rounds}", round + 1);
         samples.push(read_round(load, pair, round).await.with_context(|| name.clone())?);
     }
-    let rows = FIGURES.into_iter().map(|(figure, of)| {
+    let rows = METRICS.into_iter().map(|(figure, of)| {
         let mean = |two: &[Sample; 2]| two.iter().map(of).sum::<f64>() / 2.0;
         let values: Vec<_> =
             samples.iter().map(|[this, other]| [mean(this), mean(other)]).collect();
-        Row::of(&name, figure, &values)
+        Row::from_rounds(&name, figure, &values)
     });
     Ok(rows.collect())
 }
@@ -140,14 +141,14 @@ async fn read_round<L: Load>(
     pair: Pair<'_>,
     round: u32,
 ) -> anyhow::Result<[[Sample; 2]; 2]> {
-    let folders = [tempfile::tempdir()?, tempfile::tempdir()?];
-    let start = |binary, folder| start(L::LISTENER, load.command(binary), folder);
-    let servers = [start(pair.this, &folders[0])?, start(pair.against, &folders[1])?];
+    let dirs = [tempfile::tempdir()?, tempfile::tempdir()?];
+    let start = |binary, dir| start(L::LISTENER, load.command(binary), dir);
+    let servers = [start(pair.this, &dirs[0])?, start(pair.against, &dirs[1])?];
     let mut samples = [[Sample::default(); 2]; 2];
     for server in &servers {
         load.warm_up(server).await?;
     }
-    // Neither is the outer one always.
+    // Alternate which binary goes first and last.
     let outer = round as usize % 2;
     for (side, turn) in [(outer, 0), (1 - outer, 0), (1 - outer, 1), (outer, 1)] {
         samples[side][turn] = load.read(&servers[side], round).await?;
@@ -155,12 +156,13 @@ async fn read_round<L: Load>(
     Ok(samples)
 }
 
-/// Starts a node whose admin socket is in a folder of its own: two would contend for the usual place.
+/// Starts a node whose admin socket is in a folder of its own: two would contend for the usual
+/// place.
 fn start(
     listener: &'static str,
     mut command: Command,
-    folder: &TempDir,
+    dir: &TempDir,
 ) -> anyhow::Result<ServerProcess> {
-    command.env(ADMIN_SOCKET_VARIABLE, folder.path().join("admin.sock"));
+    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
     Ok(node::launch_for(command, listener, START_TIME_MAX)?)
 }

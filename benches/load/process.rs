@@ -1,8 +1,8 @@
-//! A server as a child process: started, waited for until it says where it listens, and ended
-//! with its handle.
+//! A server as a child process: started, awaited until it announces its address, and killed on
+//! drop.
 //!
-//! It is ended by its own id, also when the bench fails, and never asked politely: nothing of it
-//! is worth keeping. A bench that is itself killed outright leaves it behind.
+//! It is killed by pid, also when the bench fails, without a graceful shutdown: it has no state
+//! worth keeping. If the bench itself is killed, it is left behind.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
@@ -23,9 +23,9 @@ const LINE_BYTES_MAX: u64 = 64 * 1024;
 const LINES_QUEUED_MAX: usize = 64;
 
 /// How many of a server's last lines an error repeats.
-const LINES_TOLD_MAX: usize = 10;
+const TAIL_LINES_MAX: usize = 10;
 
-/// Why a server is not there.
+/// Why a server did not start.
 #[derive(Debug, Error)]
 pub enum StartError {
     /// The program did not start.
@@ -38,7 +38,7 @@ pub enum StartError {
     },
     /// The program ended or closed its output before it was ready.
     #[error("{program} ended before it was ready; its last lines:\n{lines}")]
-    Ended {
+    Exited {
         /// The program.
         program: String,
         /// The last lines it wrote.
@@ -46,7 +46,7 @@ pub enum StartError {
     },
     /// The program was not ready in time.
     #[error("{program} was not ready after {bound:?}; its last lines:\n{lines}")]
-    Late {
+    TimedOut {
         /// The program.
         program: String,
         /// The time it was given.
@@ -58,11 +58,11 @@ pub enum StartError {
 
 /// Where a server announces its address. The other stream is thrown away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Announces {
+pub enum AnnounceStream {
     /// On its standard output.
-    OnStdout,
+    Stdout,
     /// On its standard error.
-    OnStderr,
+    Stderr,
 }
 
 /// A running server; dropping it kills it.
@@ -76,7 +76,7 @@ impl ServerProcess {
     /// Starts `command` and reads its lines until `ready` finds the address in them.
     pub fn start(
         mut command: Command,
-        announces: Announces,
+        announces: AnnounceStream,
         time_max: Duration,
         ready: impl FnMut(&str) -> Option<SocketAddr>,
     ) -> Result<Self, StartError> {
@@ -84,12 +84,13 @@ impl ServerProcess {
         let failed = |source| StartError::Spawn { program: program.clone(), source };
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         match announces {
-            Announces::OnStdout => command.stdout(Stdio::piped()),
-            Announces::OnStderr => command.stderr(Stdio::piped()),
+            AnnounceStream::Stdout => command.stdout(Stdio::piped()),
+            AnnounceStream::Stderr => command.stderr(Stdio::piped()),
         };
         let mut child = KilledOnDrop(command.spawn().map_err(failed)?);
         let lines = child.lines().map_err(failed)?;
-        let address = wait(&lines, time_max, ready).map_err(|waited| waited.told_of(program))?;
+        let address =
+            wait(&lines, time_max, ready).map_err(|failure| failure.into_error(program))?;
         Ok(Self { child, address })
     }
 
@@ -148,17 +149,17 @@ fn read_lines(mut stream: BufReader<Box<dyn Read + Send>>, lines: &SyncSender<St
 }
 
 /// A wait that ended without an address.
-struct Waited {
-    late: Option<Duration>,
+struct WaitFailure {
+    timeout: Option<Duration>,
     lines: VecDeque<String>,
 }
 
-impl Waited {
-    fn told_of(self, program: String) -> StartError {
+impl WaitFailure {
+    fn into_error(self, program: String) -> StartError {
         let lines = Vec::from(self.lines).join("\n");
-        match self.late {
-            Some(bound) => StartError::Late { program, bound, lines },
-            None => StartError::Ended { program, lines },
+        match self.timeout {
+            Some(bound) => StartError::TimedOut { program, bound, lines },
+            None => StartError::Exited { program, lines },
         }
     }
 }
@@ -167,25 +168,25 @@ fn wait(
     lines: &Receiver<String>,
     time_max: Duration,
     mut ready: impl FnMut(&str) -> Option<SocketAddr>,
-) -> Result<SocketAddr, Waited> {
-    let begun = Stopwatch::start();
-    let mut last = VecDeque::with_capacity(LINES_TOLD_MAX);
+) -> Result<SocketAddr, WaitFailure> {
+    let stopwatch = Stopwatch::start();
+    let mut last = VecDeque::with_capacity(TAIL_LINES_MAX);
     loop {
-        match lines.recv_timeout(time_max.saturating_sub(begun.passed())) {
+        match lines.recv_timeout(time_max.saturating_sub(stopwatch.elapsed())) {
             Ok(line) => {
                 if let Some(address) = ready(&line) {
                     return Ok(address);
                 }
-                if last.len() == LINES_TOLD_MAX {
+                if last.len() == TAIL_LINES_MAX {
                     last.pop_front();
                 }
                 last.push_back(line);
             }
             Err(RecvTimeoutError::Timeout) => {
-                return Err(Waited { late: Some(time_max), lines: last });
+                return Err(WaitFailure { timeout: Some(time_max), lines: last });
             }
             Err(RecvTimeoutError::Disconnected) => {
-                return Err(Waited { late: None, lines: last });
+                return Err(WaitFailure { timeout: None, lines: last });
             }
         }
     }
@@ -208,8 +209,9 @@ mod tests {
     }
 
     #[test]
-    fn finds_the_address_on_either_stream_and_kills_the_server_when_dropped() {
-        for (redirect, announces) in [("", Announces::OnStdout), (">&2", Announces::OnStderr)] {
+    fn reads_address_and_kills_on_drop() {
+        for (redirect, announces) in [("", AnnounceStream::Stdout), (">&2", AnnounceStream::Stderr)]
+        {
             let script = format!(
                 "echo hello {redirect}; echo listening 127.0.0.1:7 {redirect}; exec tail -f /dev/null"
             );
@@ -223,20 +225,20 @@ mod tests {
     }
 
     #[test]
-    fn repeats_the_last_lines_of_a_server_that_ends() {
+    fn early_exit_reports_last_lines() {
         let script = "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do echo line $i; done";
-        let started =
-            ServerProcess::start(shell(script), Announces::OnStdout, TIME_MAX, parse).unwrap_err();
-        let told = started.to_string();
-        assert!(told.contains("line 12") && told.contains("line 3\n"), "{told}");
-        assert!(!told.contains("line 2\n"), "{told}");
+        let started = ServerProcess::start(shell(script), AnnounceStream::Stdout, TIME_MAX, parse)
+            .unwrap_err();
+        let message = started.to_string();
+        assert!(message.contains("line 12") && message.contains("line 3\n"), "{message}");
+        assert!(!message.contains("line 2\n"), "{message}");
     }
 
     #[test]
-    fn gives_up_on_a_server_that_is_never_ready() {
+    fn unready_server_times_out() {
         let time_max = Duration::from_millis(50);
         let silent = shell("exec tail -f /dev/null");
-        let started = ServerProcess::start(silent, Announces::OnStdout, time_max, parse);
-        assert!(matches!(started, Err(StartError::Late { .. })), "{started:?}");
+        let started = ServerProcess::start(silent, AnnounceStream::Stdout, time_max, parse);
+        assert!(matches!(started, Err(StartError::TimedOut { .. })), "{started:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! The frame of a driver: it ends in time and when it is told to, and prints what it found.
+//! A bench's main wrapper: handles the timeout and signals, and prints the report.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use anyhow::bail;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Waits for a report and prints it as a table or, with `is_json`, as one object on standard output and the
-/// table on standard error.
+/// Waits for a report and prints it as a table or, with `is_json`, as one object on standard output
+/// and the table on standard error.
 ///
 /// # Errors
-/// Those of the measuring; also when it is not done in time, or somebody ends it.
+/// If measuring fails, times out or is interrupted.
 pub async fn run<R: Display + Serialize>(
     measuring: impl Future<Output = anyhow::Result<R>>,
     time_max: Duration,

@@ -1,10 +1,10 @@
-//! A figure over the rounds of a run.
+//! A statistic over the rounds of a run.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// The middle value, the least and the greatest.
+/// Median, minimum and maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Spread {
     /// Of an even number of values it is the mean of the middle two.
@@ -16,8 +16,8 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// Of no values at all it is zero.
-    pub fn of(values: impl Iterator<Item = f64>) -> Self {
+    /// All zeros if there are no values.
+    pub fn from_values(values: impl Iterator<Item = f64>) -> Self {
         let mut sorted: Vec<f64> = values.map(rounded).collect();
         sorted.sort_by(f64::total_cmp);
         let at = |index: usize| sorted.get(index).copied().unwrap_or_default();
@@ -46,11 +46,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_the_middle_value_or_the_mean_of_the_middle_two() {
+    fn median_handles_odd_and_even_counts() {
         let spread = |median, min, max| Spread { median, min, max };
-        assert_eq!(Spread::of([3.0, 1.0, 2.0].into_iter()), spread(2.0, 1.0, 3.0));
-        assert_eq!(Spread::of([4.0, 1.0, 2.0, 3.0].into_iter()), spread(2.5, 1.0, 4.0));
-        assert_eq!(Spread::of([7.0].into_iter()), spread(7.0, 7.0, 7.0));
-        assert_eq!(Spread::of([].into_iter()), spread(0.0, 0.0, 0.0));
+        assert_eq!(Spread::from_values([3.0, 1.0, 2.0].into_iter()), spread(2.0, 1.0, 3.0));
+        assert_eq!(Spread::from_values([4.0, 1.0, 2.0, 3.0].into_iter()), spread(2.5, 1.0, 4.0));
+        assert_eq!(Spread::from_values([7.0].into_iter()), spread(7.0, 7.0, 7.0));
+        assert_eq!(Spread::from_values([].into_iter()), spread(0.0, 0.0, 0.0));
     }
 }

@@ -101,14 +101,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_the_ticks_behind_a_name_with_spaces_and_parentheses() {
+    fn stat_parsing_handles_odd_names() {
         let stat = "42 (a b) c) S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15";
         assert_eq!(ticks(stat).unwrap(), 11 + 12);
         assert!(ticks("42 (short) S 1").is_err());
     }
 
     #[test]
-    fn sees_the_work_and_the_memory_of_this_process() {
+    fn reads_own_cpu_and_memory() {
         let pid = std::process::id();
         let before = cpu_time(pid).unwrap();
         let mut sum = 0_u64;

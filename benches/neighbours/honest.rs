@@ -1,5 +1,4 @@
-//! The caller that is measured: a few calls a millisecond at most, at times that do not depend on
-//! answers.
+//! The measured caller: open loop, at most a few calls per millisecond.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// What it is counted by.
+/// Its rate limit.
 pub(crate) const LIMITS: &str = "
 domain: honest
 descriptors:
@@ -24,24 +23,24 @@ const CALLERS: usize = 16;
 /// Answers may come so much later than the last call.
 const LATE_MAX: Duration = Duration::from_secs(30);
 
-struct Honest(RateLimitServiceClient<Channel>);
+struct HonestCaller(RateLimitServiceClient<Channel>);
 
-impl Caller for Honest {
+impl Caller for HonestCaller {
     type Error = Status;
 
     async fn call(&mut self, _: u64) -> Result<Code, Status> {
-        let answer = self.0.should_rate_limit(request("honest", &[("client", "honest")])).await?;
-        Ok(answer.into_inner().overall_code())
+        let response = self.0.should_rate_limit(request("honest", &[("client", "honest")])).await?;
+        Ok(response.into_inner().overall_code())
     }
 }
 
 /// Makes so many calls a second for so long.
-pub(crate) async fn ask(
+pub(crate) async fn run(
     node: &Tollgate,
     per_second: u64,
     time: Duration,
 ) -> anyhow::Result<Outcome> {
     let client = node.rls().await?;
-    let callers = (0..CALLERS).map(|_| Honest(client.clone()));
-    Ok(callers::run(callers, Pace::Rate { per_second, time }, time + LATE_MAX).await?)
+    let callers = (0..CALLERS).map(|_| HonestCaller(client.clone()));
+    Ok(callers::run(callers, Pace::OpenLoop { per_second, time }, time + LATE_MAX).await?)
 }

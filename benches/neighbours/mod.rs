@@ -1,12 +1,12 @@
-//! `bench-neighbours`: how long a caller waits at a node while another one takes as much as it can.
+//! `bench-neighbours`: a caller's latency next to a noisy neighbour.
 //!
-//! An honest caller asks at a steady rate, first alone, then beside a greedy one on every listener
-//! ([`greedy`]). The node's one worker has a core for itself and serves all with it; the callers
-//! have the others, where the honest one goes first. So what the two figures differ by is how the
-//! node shares its time. Where cores cannot be kept apart, the table says so. It ends with an error
-//! if calls failed, or if the greedy caller made others wait too long.
+//! An honest caller calls at a steady rate, first alone, then beside a greedy one on every listener
+//! ([`greedy_client`]). The node's one worker has a core for itself and serves all with it; the
+//! callers have the others, where the honest one goes first. So what the two figures differ by is
+//! how the node shares its time. Where cores cannot be kept apart, the table says so. It ends with
+//! an error if calls failed, or if the greedy caller made others wait too long.
 
-mod cores;
+mod affinity;
 mod honest;
 mod report;
 
@@ -19,21 +19,20 @@ use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 use tollgate_benches::machine::Machine;
 use tollgate_benches::usage::cpu_time;
-use tollgate_tests::greedy::{self, Appetite, Greedy, Listeners};
+use tollgate_tests::greedy_client::{self, GreedyClient, Intensity, Listeners};
 use tollgate_tests::process::Process;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-use self::cores::Places;
-use self::report::{Reading, Report, Shares};
+use self::affinity::CpuAffinity;
+use self::report::{CpuShares, Reading, Report};
 
 /// A run that takes so much longer than its readings has gone wrong.
-const MORE_TIME_MAX: Duration = Duration::from_secs(120);
+const EXTRA_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// The greedy caller's connections: for each thing that it does, and to each listener in silence.
-/// The latter are more than a client has by accident, and fewer than the files that a process may
-/// open.
-const APPETITE: Appetite = Appetite { callers: 6, silent: 200 };
+/// The greedy caller's connections: active ones per activity, and idle ones per listener. The
+/// latter are more than a client opens by accident, and fewer than the file limit.
+const GREEDY_LOAD: Intensity = Intensity { callers: 6, silent: 200 };
 
 /// How often the greedy caller reports its answers.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -59,9 +58,9 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
     if let Some(listeners) = &arguments.greedy {
-        return be_greedy(listeners).await;
+        return run_greedy(listeners).await;
     }
-    let time_max = Duration::from_secs(2 * arguments.seconds) + MORE_TIME_MAX;
+    let time_max = Duration::from_secs(2 * arguments.seconds) + EXTRA_TIME_MAX;
     // Whichever comes first, leaving here ends the node and the greedy caller.
     let report = tokio::select! {
         report = measure(arguments) => report?,
@@ -75,32 +74,32 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     } else {
         print!("{report}");
     }
-    report.judge()
+    report.check()
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     if cfg!(debug_assertions) {
         eprintln!("a debug build: good for trying this out, not for figures");
     }
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
     let node = Tollgate::builder().workers(1).edge("").limits("honest.yaml", honest::LIMITS);
-    let mut node = node.sections(greedy::SECTION).start().await?;
-    let places = Places::take(node.process().pid());
+    let mut node = node.sections(greedy_client::SECTION).start().await?;
+    let places = CpuAffinity::assign(node.process().pid());
     let time = Duration::from_secs(arguments.seconds);
     // Connections, buckets and caches are there before anything counts.
-    honest::ask(&node, arguments.rate, Duration::from_secs(1)).await?;
+    honest::run(&node, arguments.rate, Duration::from_secs(1)).await?;
     eprintln!("alone, {time:?}");
-    let alone = reading(&mut node, None, arguments.rate, time).await?;
-    let mut greedy = begin_greedy(&node).await?;
+    let alone = sample(&mut node, None, arguments.rate, time).await?;
+    let mut greedy = spawn_greedy(&node).await?;
     eprintln!("beside a greedy caller, {time:?}");
-    let beside = reading(&mut node, Some(greedy.pid()), arguments.rate, time).await?;
-    ensure!(greedy.exited()?.is_none(), "the greedy caller ended\n{}", greedy.story());
-    let answers = greedy.stdout().last(1).concat();
-    Ok(Report { machine, places, alone, beside, greedy: answers })
+    let beside = sample(&mut node, Some(greedy.pid()), arguments.rate, time).await?;
+    ensure!(greedy.exited()?.is_none(), "the greedy caller ended\n{}", greedy.log_tail());
+    let responses = greedy.stdout().last(1).concat();
+    Ok(Report { machine, places, alone, beside, greedy: responses })
 }
 
-async fn reading(
+async fn sample(
     node: &mut Tollgate,
     greedy: Option<u32>,
     rate: u64,
@@ -112,40 +111,40 @@ async fn reading(
         Ok([cpu_time(pid)?, cpu_time(std::process::id())?, greedy])
     };
     let before = used()?;
-    let outcome = honest::ask(node, rate, time).await?;
-    let cpu = Shares::of(before, used()?, outcome.took);
+    let outcome = honest::run(node, rate, time).await?;
+    let cpu = CpuShares::between(before, used()?, outcome.elapsed);
     Ok(Reading::new(&outcome, cpu))
 }
 
-/// Has another process be greedy, which gives way to this one wherever they meet.
-async fn begin_greedy(node: &Tollgate) -> anyhow::Result<Process> {
+/// Starts the greedy caller as a lower-priority process.
+async fn spawn_greedy(node: &Tollgate) -> anyhow::Result<Process> {
     let built = std::env::current_exe().context("the path of this program")?;
     let listeners = [node.decide_addr(), node.http_addr(), node.admin_addr(), node.edge_addr()?];
     let mut command = Command::new("nice");
-    // From wherever this process is, to the last place.
+    // The lowest priority, whatever this process has.
     command.args(["-n", "39"]).arg(built).args(["neighbours", "--greedy"]);
     command.args(listeners.map(|listener| listener.to_string()));
     let greedy = Process::start("the greedy caller", &mut command)?;
-    // It has begun when it has been answered.
-    wait::until("a greedy caller", MORE_TIME_MAX, async || {
+    // It is running once it reports responses.
+    wait::until("a greedy caller", EXTRA_TIME_MAX, async || {
         if greedy.stdout().all().is_empty() {
-            Probe::NotYet(greedy.story())
+            Probe::NotYet(greedy.log_tail())
         } else {
-            Probe::Holds(())
+            Probe::Ready(())
         }
     })
     .await?;
     Ok(greedy)
 }
 
-async fn be_greedy(listeners: &[SocketAddr]) -> anyhow::Result<()> {
+async fn run_greedy(listeners: &[SocketAddr]) -> anyhow::Result<()> {
     let [decide, http, admin, edge] = *listeners else { bail!("--greedy takes four listeners") };
-    let greedy = Greedy::start(Listeners { decide, http, admin, edge }, APPETITE)?;
+    let greedy = GreedyClient::start(Listeners { decide, http, admin, edge }, GREEDY_LOAD)?;
     let mut pace = tokio::time::interval(REPORT_EVERY);
     pace.tick().await;
     loop {
         pace.tick().await;
-        let answers = greedy.answered().map(|(kind, count)| format!("{kind:?} {count}"));
-        println!("{}", answers.join(", "));
+        let responses = greedy.completed().map(|(kind, count)| format!("{kind:?} {count}"));
+        println!("{}", responses.join(", "));
     }
 }

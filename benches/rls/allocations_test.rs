@@ -1,4 +1,4 @@
-//! How often a decision allocates, once its bucket exists: a number that no machine changes.
+//! Allocations per decision on an existing bucket, which do not depend on the machine.
 
 #[allow(dead_code, reason = "the bench uses the rest")]
 #[path = "cases.rs"]
@@ -8,29 +8,29 @@ mod cases;
 mod in_process;
 
 /// Entries, descriptors, items, operations, outcomes, statuses, statuses on the wire.
-const EACH: u64 = 7;
+const BASE: u64 = 7;
 
-/// Cases, and what they allocate: a descriptor more costs nothing, a wildcard that the descriptor
-/// begins like costs its text.
+/// Expected allocations per case: extra descriptors cost none, and a wildcard with a matching
+/// prefix allocates its text.
 const CASES: [(&str, u64); 7] = [
-    ("one-key-ok", EACH),
-    ("one-key-over", EACH),
-    ("100k-keys-ok", EACH),
-    ("4-descriptors-ok", EACH),
-    ("wildcard-nested", EACH + 2),
-    ("sliding-window", EACH),
-    ("token-bucket", EACH),
+    ("one-key-ok", BASE),
+    ("one-key-over", BASE),
+    ("100k-keys-ok", BASE),
+    ("4-descriptors-ok", BASE),
+    ("wildcard-nested", BASE + 2),
+    ("sliding-window", BASE),
+    ("token-bucket", BASE),
 ];
 
 #[test]
-fn a_decision_allocates_as_often_as_is_known() {
+fn decision_allocations_match_the_baseline() {
     let service = in_process::service().unwrap();
-    for (case, known) in CASES {
+    for (case, expected) in CASES {
         let (messages, _) = cases::requests(case).unwrap();
         let message = &messages[0];
-        in_process::answer(&service, message).unwrap();
-        let counted = allocation_counter::measure(|| drop(in_process::answer(&service, message)));
-        assert_eq!(counted.count_total, known, "{case}");
+        in_process::call(&service, message).unwrap();
+        let counted = allocation_counter::measure(|| drop(in_process::call(&service, message)));
+        assert_eq!(counted.count_total, expected, "{case}");
         assert_eq!(counted.count_current, 0, "{case} keeps nothing");
     }
 }

@@ -9,15 +9,15 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::Serialize;
 use tollgate_benches::drive::Shape;
-use tollgate_benches::extent::Extent;
-use tollgate_benches::reading::check;
+use tollgate_benches::measurement::check;
+use tollgate_benches::settings::BenchSettings;
 use tollgate_benches::spread::Spread;
 use tollgate_benches::usage;
 
 use super::cases::Case;
-use super::servers::Starter;
+use super::servers::Launcher;
 
-/// The name that `--case` knows it by.
+/// Its name for `--case`.
 pub(crate) const NAME: &str = "core-load";
 
 /// Names of the threads that serve, as the runtime gives them.
@@ -33,27 +33,27 @@ pub(crate) struct Balance {
     pub(crate) max_to_mean: Spread,
 }
 
-/// Reads every shape, each time with a server that has seen no other connection: what a reading
-/// leaves behind would load the next one.
+/// Measures every shape on a fresh server, because leftover connections would skew the next
+/// measurement.
 pub(crate) async fn measure(
     case: &Case,
-    starter: &Starter,
+    launcher: &Launcher,
     cores: NonZeroUsize,
-    extent: &Extent,
+    extent: &BenchSettings,
 ) -> anyhow::Result<Vec<Balance>> {
     let mut balances = Vec::new();
     for shape in &extent.shapes {
         let mut rounds = Vec::new();
         for round in 0..extent.rounds {
             eprintln!("{NAME}: {} connections, round {}", shape.connections, round + 1);
-            let read = read(case, starter, cores, *shape, round, extent).await;
+            let read = read(case, launcher, cores, *shape, round, extent).await;
             rounds.push(read.with_context(|| format!("{NAME}: {shape:?}"))?);
         }
         balances.push(Balance {
             cores: cores.get(),
             connections: shape.connections,
             streams: shape.streams,
-            max_to_mean: Spread::of(rounds.into_iter()),
+            max_to_mean: Spread::from_values(rounds.into_iter()),
         });
     }
     Ok(balances)
@@ -61,17 +61,17 @@ pub(crate) async fn measure(
 
 async fn read(
     case: &Case,
-    starter: &Starter,
+    launcher: &Launcher,
     cores: NonZeroUsize,
     shape: Shape,
     round: u32,
-    extent: &Extent,
+    extent: &BenchSettings,
 ) -> anyhow::Result<f64> {
-    let server = starter.start_tollgate()?;
+    let server = launcher.start_tollgate()?;
     let reading = case.reading(shape, round, extent.length);
-    let (fleet, work) = reading.warmed(&server, case.expected).await?;
+    let (pool, work) = reading.warm_up(&server, case.expected).await?;
     let before = usage::threads(server.pid(), CORE)?;
-    check(&fleet.run(&work).await?, case.expected)?;
+    check(&pool.run(&work).await?, case.expected)?;
     let after = usage::threads(server.pid(), CORE)?;
     let spent = |((_, after), (_, before)): (&Thread, &Thread)| after.saturating_sub(*before);
     let mut spent: Vec<Duration> = after.iter().zip(&before).map(spent).collect();
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn even_cores_are_one_and_a_lone_busy_core_is_their_number() {
+    fn imbalance_ranges_up_to_core_count() {
         let millis =
             |all: &[u64]| all.iter().map(|n| Duration::from_millis(*n)).collect::<Vec<_>>();
         assert!((max_to_mean(&millis(&[5, 5])) - 1.0).abs() < 1e-9);

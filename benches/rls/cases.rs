@@ -1,6 +1,6 @@
-//! The cases: what is asked, and which answer Tollgate must give to it.
+//! Benchmark cases: the requests, and the response that Tollgate must give.
 //!
-//! The limits they meet are in `limits.yaml` beside this file.
+//! The limits they match are in `limits.yaml` beside this file.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descri
 use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use tollgate_benches::bodies::Bodies;
-use tollgate_benches::drive::{Length, Shape};
+use tollgate_benches::drive::{RunLength, Shape};
+use tollgate_benches::measurement::Measurement;
 use tollgate_benches::method::RLS;
-use tollgate_benches::reading::Reading;
 
-/// The limits that the cases meet, in the domain they name.
+/// The limits for the cases' domain.
 pub(crate) const LIMITS: &str = include_str!("limits.yaml");
 
 /// The cases' names, in the order they run.
@@ -38,7 +38,7 @@ pub(crate) struct Case {
     pub(crate) name: &'static str,
     /// The requests, one or many to draw from.
     pub(crate) bodies: Arc<Bodies>,
-    /// How many statuses an answer holds.
+    /// Number of statuses in a response.
     pub(crate) descriptors: usize,
     /// What Tollgate must answer. The floor answers OK to everything.
     pub(crate) expected: Code,
@@ -52,9 +52,9 @@ impl Case {
         Some(Self { name, bodies: Arc::new(Bodies::encode(requests)), descriptors, expected })
     }
 
-    /// One reading of it.
-    pub(crate) fn reading(&self, shape: Shape, round: u32, length: Length) -> Reading {
-        Reading { method: RLS, bodies: Arc::clone(&self.bodies), shape, length, round }
+    /// One measurement of it.
+    pub(crate) fn reading(&self, shape: Shape, round: u32, length: RunLength) -> Measurement {
+        Measurement { method: RLS, bodies: Arc::clone(&self.bodies), shape, length, round }
     }
 }
 
@@ -128,14 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_thousand_keys_are_all_different() {
+    fn generated_keys_are_all_distinct() {
         let requests = many("key");
         let values = requests.iter().map(|request| &request.descriptors[0].entries[0].value);
         assert_eq!(values.collect::<std::collections::HashSet<_>>().len(), 100_000);
     }
 
     #[test]
-    fn the_limits_are_in_the_domain_that_is_asked() {
+    fn limits_use_the_requested_domain() {
         assert!(LIMITS.contains(&format!("\ndomain: {DOMAIN}\n")));
     }
 }

@@ -1,8 +1,8 @@
-//! What a decision costs beside the wire: the adapter is called in this process, with messages that
-//! are decoded already.
+//! The cost of a decision without the network: the adapter is called in-process with decoded
+//! messages.
 //!
-//! It is what the servers' figures differ in, without the noise of sockets and of whoever else uses
-//! the machine: the least of many short readings is near to the truth.
+//! This isolates the difference between the two servers from socket and machine noise; the minimum
+//! of many short measurements is close to the true cost.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -11,28 +11,28 @@ use anyhow::{Context, ensure};
 use futures_util::FutureExt as _;
 use serde::Serialize;
 use tollgate_benches::clock::Stopwatch;
-use tollgate_config::{Answers, Config};
+use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_service::decide::{Active, Decider};
+use tollgate_service::decide::{ActiveConfig, Decider};
 use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
 
 use super::cases::{LIMITS, requests};
 
-/// The name that `--case` knows it by.
+/// Its `--case` name.
 pub(crate) const NAME: &str = "in-process";
 
-/// Readings of each case.
+/// Measurements per case.
 const ROUNDS: usize = 1_000;
 
-/// Calls of a reading: less than a millisecond, so that many of them meet no interruption.
+/// Calls per measurement: under a millisecond, so that many run uninterrupted.
 const CALLS: usize = 500;
 
-/// Bounds that no case meets.
+/// Bounds that no case reaches.
 const BOUNDS: Bounds = Bounds {
     descriptors_max: 100,
     entries_max: 32,
@@ -41,51 +41,51 @@ const BOUNDS: Bounds = Bounds {
     value_bytes_max: 10_000,
 };
 
-/// What was found of one case.
+/// The result for one case.
 #[derive(Debug, Serialize)]
 pub(crate) struct InProcess {
     pub(crate) case: &'static str,
-    /// Of the quickest reading.
+    /// From the fastest measurement.
     pub(crate) nanos_per_decision: f64,
 }
 
-/// Reads one case.
+/// Measures one case.
 pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
     let service = service()?;
     let (messages, expected) = requests(case).with_context(|| format!("no case {case}"))?;
     for message in &messages {
-        let answer = answer(&service, message)?;
-        ensure!(answer.overall_code() == expected, "{case}: {answer:?}");
+        let response = call(&service, message)?;
+        ensure!(response.overall_code() == expected, "{case}: {response:?}");
     }
     let mut messages = messages.iter().cycle();
     let mut least = f64::INFINITY;
     for _ in 0..ROUNDS {
-        let begun = Stopwatch::start();
+        let stopwatch = Stopwatch::start();
         for message in messages.by_ref().take(CALLS) {
-            black_box(answer(&service, black_box(message)).is_ok());
+            black_box(call(&service, black_box(message)).is_ok());
         }
-        least = least.min(begun.passed().as_secs_f64() * 1e9 / CALLS as f64);
+        least = least.min(stopwatch.elapsed().as_secs_f64() * 1e9 / CALLS as f64);
     }
     Ok(InProcess { case, nanos_per_decision: least })
 }
 
-/// What a lone node answers: it never has to wait.
-pub(crate) fn answer(
+/// Calls the service, which never waits on a single node.
+pub(crate) fn call(
     service: &RateLimit,
     message: &RateLimitRequest,
 ) -> Result<RateLimitResponse, CallError> {
-    let waits = || Err(CallError::Unreadable("a lone node waits".to_owned()));
+    let waits = || Err(CallError::Malformed("a lone node waits".to_owned()));
     service.answer(message, None).now_or_never().unwrap_or_else(waits)
 }
 
-/// The service that a node would have of the cases' limits.
+/// The service as a node would build it from the cases' limits.
 pub(crate) fn service() -> anyhow::Result<RateLimit> {
     let files = tempfile::tempdir().context("a temporary directory")?;
     std::fs::write(files.path().join("bench.yaml"), LIMITS)?;
     let text = format!("ratelimit_files: [{:?}]", files.path());
     let config = Config::parse("bench", &text, files.path())?;
     let secret = KeySecret::new([9; 16]);
-    let active = Active::new(config.domains()?, Answers::default(), &secret);
+    let active = ActiveConfig::new(config.domains()?, ResponseOptions::default(), &secret);
     let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let decider = Decider::new(active, secret, bounds, Arc::new(SystemClock::start()));
     Ok(RateLimit::new(Arc::new(decider), BOUNDS, "grpc"))

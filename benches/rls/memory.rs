@@ -1,4 +1,4 @@
-//! What a million keys weigh: resident memory of one Tollgate before and after.
+//! The memory cost of a million keys: resident memory of one Tollgate before and after.
 
 use std::sync::Arc;
 
@@ -6,15 +6,15 @@ use anyhow::ensure;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use serde::Serialize;
 use tollgate_benches::bodies::Bodies;
-use tollgate_benches::drive::{Fleet, Length, Order, Shape, Work};
+use tollgate_benches::drive::{ConnectionPool, Order, RunLength, RunSpec, Shape};
+use tollgate_benches::measurement::{RUN_TIME_MAX, check};
 use tollgate_benches::method::RLS;
-use tollgate_benches::reading::{RUN_TIME_MAX, check};
 use tollgate_benches::usage;
 
 use super::cases::addresses;
-use super::servers::Starter;
+use super::servers::Launcher;
 
-/// The name that `--case` knows it by.
+/// Its `--case` name.
 pub(crate) const NAME: &str = "memory-1m-keys";
 
 /// Keys in all.
@@ -26,7 +26,7 @@ const BATCH: u32 = 50_000;
 /// One proxy's connections.
 const SHAPE: Shape = Shape { connections: 8, streams: 16 };
 
-/// What was found.
+/// The result for one rule.
 #[derive(Debug, Serialize)]
 pub(crate) struct Memory {
     /// The rule's key; it names the algorithm.
@@ -39,15 +39,15 @@ pub(crate) struct Memory {
 }
 
 /// Sends every key once. The ledger must have room for all of them.
-pub(crate) async fn measure(rule: &'static str, starter: &Starter) -> anyhow::Result<Memory> {
-    let server = starter.start_tollgate()?;
-    let fleet = Fleet::connect(server.address(), RLS, SHAPE).await?;
-    // What connections and first calls take is not the keys'.
+pub(crate) async fn measure(rule: &'static str, launcher: &Launcher) -> anyhow::Result<Memory> {
+    let server = launcher.start_tollgate()?;
+    let fleet = ConnectionPool::connect(server.address(), RLS, SHAPE).await?;
+    // Warm up, so that connections and first calls are not attributed to keys.
     send(&fleet, Arc::new(Bodies::encode(addresses(rule, 0..1))), 2_000).await?;
     let idle_bytes = usage::resident_bytes(server.pid())?;
-    for begin in (0..KEYS).step_by(BATCH as usize) {
-        eprintln!("{NAME}: {rule}, {begin} of {KEYS}");
-        let bodies = Arc::new(Bodies::encode(addresses(rule, begin..begin + BATCH)));
+    for start in (0..KEYS).step_by(BATCH as usize) {
+        eprintln!("{NAME}: {rule}, {start} of {KEYS}");
+        let bodies = Arc::new(Bodies::encode(addresses(rule, start..start + BATCH)));
         send(&fleet, bodies, u64::from(BATCH)).await?;
     }
     let full_bytes = usage::resident_bytes(server.pid())?;
@@ -56,8 +56,9 @@ pub(crate) async fn measure(rule: &'static str, starter: &Starter) -> anyhow::Re
     Ok(Memory { rule, keys: KEYS, idle_bytes, full_bytes, bytes_per_key })
 }
 
-async fn send(fleet: &Fleet, bodies: Arc<Bodies>, calls: u64) -> anyhow::Result<()> {
-    let length = Length::Calls(calls);
-    let work = Work { bodies, order: Order::InTurn, length, seed: 0, time_max: RUN_TIME_MAX };
+async fn send(fleet: &ConnectionPool, bodies: Arc<Bodies>, calls: u64) -> anyhow::Result<()> {
+    let length = RunLength::Calls(calls);
+    let work =
+        RunSpec { bodies, order: Order::RoundRobin, length, seed: 0, time_max: RUN_TIME_MAX };
     check(&fleet.run(&work).await?, Code::Ok)
 }

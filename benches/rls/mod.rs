@@ -21,20 +21,20 @@ use anyhow::Context;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use tollgate_benches::machine::Machine;
-use tollgate_benches::{extent, pair, run};
+use tollgate_benches::{pair, run, settings};
 
 use self::cases::{Case, NAMES};
 use self::report::Report;
-use self::servers::Starter;
+use self::servers::Launcher;
 
-/// Balance means nothing on fewer.
+/// Balance needs at least two cores.
 const CORES_MIN: NonZeroUsize = NonZeroUsize::MIN.saturating_add(1);
 
 /// Measures rate-limit decisions of Tollgate beside those of a server that decides nothing.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    extent: extent::Options,
+    extent: settings::Options,
     #[command(flatten)]
     pair: pair::Options,
     /// Print one JSON object; the table goes to standard error.
@@ -65,40 +65,40 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
-    // Read first: afterwards the load average tells of this run itself.
+    // Read first: afterwards the load average reflects this run itself.
     let machine = Machine::read();
-    let extent = arguments.extent.extent();
+    let extent = arguments.extent.settings();
     let (floor, tollgate) = (arguments.floor_bin.as_deref(), arguments.server_bin.as_deref());
-    let starter = Starter::new(floor, tollgate, arguments.extent.workers)?;
+    let launcher = Launcher::new(floor, tollgate, arguments.extent.workers)?;
     let mut report = Report::new(machine, extent.clone());
-    for name in NAMES.into_iter().filter(|name| arguments.wants(name)) {
+    for name in NAMES.into_iter().filter(|name| arguments.is_selected(name)) {
         let case = Case::named(name).with_context(|| format!("no case {name}"))?;
-        report.rows.extend(rounds::measure(&case, &starter, &extent).await?);
+        report.rows.extend(rounds::measure(&case, &launcher, &extent).await?);
     }
-    if arguments.wants(in_process::NAME) {
+    if arguments.is_selected(in_process::NAME) {
         // As in a node, whose counters are real ones.
         tollgate_telemetry::metrics::install();
         for name in NAMES {
             report.in_process.push(in_process::measure(name)?);
         }
     }
-    if arguments.wants(balance::NAME) {
+    if arguments.is_selected(balance::NAME) {
         let case = Case::named(NAMES[0]).context("no case")?;
         let cores = std::thread::available_parallelism()?.max(CORES_MIN);
-        let starter = Starter::new(floor, tollgate, cores)?;
-        report.balances = balance::measure(&case, &starter, cores, &extent).await?;
+        let launcher = Launcher::new(floor, tollgate, cores)?;
+        report.balances = balance::measure(&case, &launcher, cores, &extent).await?;
     }
-    if arguments.wants(memory::NAME) {
+    if arguments.is_selected(memory::NAME) {
         for rule in ["remote_address", "bucket", "sliding"] {
-            report.memories.push(memory::measure(rule, &starter).await?);
+            report.memories.push(memory::measure(rule, &launcher).await?);
         }
     }
     Ok(report)
 }
 
 impl Arguments {
-    fn wants(&self, case: &str) -> bool {
-        self.cases.is_empty() || self.cases.iter().any(|wanted| wanted == case)
+    fn is_selected(&self, case: &str) -> bool {
+        self.cases.is_empty() || self.cases.iter().any(|selected| selected == case)
     }
 }
 

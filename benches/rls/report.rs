@@ -1,15 +1,15 @@
 //! The report: one object, and the table made from it.
 //!
-//! Every figure is the median of the rounds; where a spread matters, least and most stand beside
-//! it. The ratio is taken within a round and only then over the rounds.
+//! Every figure is the median of the rounds; where a spread matters, with minimum and maximum. The
+//! ratio is taken within a round and only then over the rounds.
 
 use std::fmt;
 
 use serde::Serialize;
 use tollgate_benches::drive::Shape;
-use tollgate_benches::extent::Extent;
 use tollgate_benches::machine::Machine;
-use tollgate_benches::reading::Figures;
+use tollgate_benches::measurement::SampleStats;
+use tollgate_benches::settings::BenchSettings;
 use tollgate_benches::spread::Spread;
 
 use super::balance::Balance;
@@ -22,7 +22,7 @@ use super::rounds::Pair;
 pub(crate) struct Report {
     pub(crate) machine: Machine,
     #[serde(flatten)]
-    pub(crate) extent: Extent,
+    pub(crate) extent: BenchSettings,
     pub(crate) rows: Vec<Row>,
     pub(crate) in_process: Vec<InProcess>,
     pub(crate) balances: Vec<Balance>,
@@ -35,15 +35,15 @@ pub(crate) struct Row {
     case: &'static str,
     connections: usize,
     streams: usize,
-    floor: Figures,
-    tollgate: Figures,
+    floor: SampleStats,
+    tollgate: SampleStats,
     /// CPU per decision of Tollgate, divided by the floor's of the same round.
     ratio_to_floor: Spread,
 }
 
 impl Report {
-    /// A report without figures so far.
-    pub(crate) fn new(machine: Machine, extent: Extent) -> Self {
+    /// An empty report.
+    pub(crate) fn new(machine: Machine, extent: BenchSettings) -> Self {
         Self {
             machine,
             extent,
@@ -57,16 +57,16 @@ impl Report {
 
 impl Row {
     /// Sums the rounds up.
-    pub(crate) fn of(case: &'static str, shape: Shape, pairs: &[Pair]) -> Self {
+    pub(crate) fn new(case: &'static str, shape: Shape, pairs: &[Pair]) -> Self {
         let ratio =
             |pair: &Pair| pair.tollgate.cpu_us_per_decision / pair.floor.cpu_us_per_decision;
         Self {
             case,
             connections: shape.connections,
             streams: shape.streams,
-            floor: Figures::of(pairs.iter().map(|pair| pair.floor)),
-            tollgate: Figures::of(pairs.iter().map(|pair| pair.tollgate)),
-            ratio_to_floor: Spread::of(pairs.iter().map(ratio)),
+            floor: SampleStats::from_samples(pairs.iter().map(|pair| pair.floor)),
+            tollgate: SampleStats::from_samples(pairs.iter().map(|pair| pair.tollgate)),
+            ratio_to_floor: Spread::from_values(pairs.iter().map(ratio)),
         }
     }
 }
@@ -87,7 +87,11 @@ impl Report {
             return Ok(());
         }
         let [case, shape, server, ratio] = ["case", "shape", "server", "÷ floor (CPU)"];
-        writeln!(out, "\n{case:<17} {shape:>5} {server:<8} {} {ratio:>18}", Figures::HEAD)?;
+        writeln!(
+            out,
+            "\n{case:<17} {shape:>5} {server:<8} {} {ratio:>18}",
+            SampleStats::TABLE_HEADER
+        )?;
         for row in &self.rows {
             write_line(out, row, "floor", &row.floor, "1")?;
             write_line(out, row, "tollgate", &row.tollgate, &row.ratio_to_floor.to_string())?;
@@ -137,16 +141,16 @@ fn write_line(
     out: &mut fmt::Formatter<'_>,
     row: &Row,
     server: &str,
-    figures: &Figures,
+    stats: &SampleStats,
     ratio: &str,
 ) -> fmt::Result {
     let shape = format!("{}x{}", row.connections, row.streams);
-    writeln!(out, "{:<17} {shape:>5} {server:<8} {figures} {ratio:>18}", row.case)
+    writeln!(out, "{:<17} {shape:>5} {server:<8} {stats} {ratio:>18}", row.case)
 }
 
 #[cfg(test)]
 mod tests {
-    use tollgate_benches::reading::Sample;
+    use tollgate_benches::measurement::Sample;
 
     use super::*;
 
@@ -159,11 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_is_taken_within_a_round() {
-        // The second round lies in a slow spell that both sides meet.
+    fn ratio_is_computed_per_round() {
+        // The second round is slow for both sides.
         let pairs = [(7.0, 7.7), (14.0, 15.4), (7.0, 8.4)]
             .map(|(floor, tollgate)| Pair { floor: sample(floor), tollgate: sample(tollgate) });
-        let row = Row::of("case", Shape { connections: 8, streams: 16 }, &pairs);
+        let row = Row::new("case", Shape { connections: 8, streams: 16 }, &pairs);
         assert_eq!(row.ratio_to_floor, spread(1.1, 1.1, 1.2));
         assert!(row.tollgate.to_string().contains("8.40 (7.70-15.40)"), "{}", row.tollgate);
     }

@@ -1,23 +1,22 @@
-//! The measuring: both servers in the same round, one after the other, taking turns in going
-//! first.
+//! Measures both servers in each round, alternating which goes first.
 //!
-//! A machine has slow spells; what both sides meet alike cancels out in the ratio of one round.
+//! Slow periods of the machine affect both, and cancel out in a round's ratio.
 
 use anyhow::{Context, ensure};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
-use tollgate_benches::drive::{Fleet, Length, Order, Shape, Work};
-use tollgate_benches::extent::Extent;
+use tollgate_benches::drive::{ConnectionPool, Order, RunLength, RunSpec, Shape};
+use tollgate_benches::measurement::{RUN_TIME_MAX, Sample, check, rotation};
 use tollgate_benches::method::RLS;
 use tollgate_benches::process::ServerProcess;
-use tollgate_benches::reading::{RUN_TIME_MAX, Sample, check, rotation};
+use tollgate_benches::settings::BenchSettings;
 use tollgate_proto::rls::RateLimitResponse;
 
 use super::cases::Case;
 use super::report::Row;
-use super::servers::{Servers, Side, Starter};
+use super::servers::{Launcher, Servers, Side};
 
 /// The connections over which every request goes once.
-const TOUCH: Shape = Shape { connections: 8, streams: 16 };
+const PREFILL_SHAPE: Shape = Shape { connections: 8, streams: 16 };
 
 /// The readings of one round, taken side by side.
 #[derive(Clone, Copy, Debug)]
@@ -29,13 +28,13 @@ pub(crate) struct Pair {
 /// Measures one case in all shapes, with servers of its own so that the memory is the case's.
 pub(crate) async fn measure(
     case: &Case,
-    starter: &Starter,
-    extent: &Extent,
+    launcher: &Launcher,
+    extent: &BenchSettings,
 ) -> anyhow::Result<Vec<Row>> {
-    let servers = starter.start()?;
+    let servers = launcher.start()?;
     for side in [Side::Floor, Side::Tollgate] {
-        verify(case, side, servers.of(side)).await?;
-        touch(case, side, servers.of(side)).await?;
+        verify(case, side, servers.get(side)).await?;
+        prefill(case, side, servers.get(side)).await?;
     }
     let mut pairs: Vec<_> = extent.shapes.iter().map(|_| Vec::new()).collect();
     for round in 0..extent.rounds {
@@ -45,47 +44,47 @@ pub(crate) async fn measure(
         }
     }
     let rows = extent.shapes.iter().zip(&pairs);
-    Ok(rows.map(|(shape, pairs)| Row::of(case.name, *shape, pairs)).collect())
+    Ok(rows.map(|(shape, pairs)| Row::new(case.name, *shape, pairs)).collect())
 }
 
-/// One whole answer, looked at before anything is timed.
+/// Checks one full response before timing anything.
 pub(crate) async fn verify(case: &Case, side: Side, server: &ServerProcess) -> anyhow::Result<()> {
     let shape = Shape { connections: 1, streams: 1 };
-    let fleet = Fleet::connect(server.address(), RLS, shape).await?;
-    let answer: RateLimitResponse = fleet
-        .ask(case.bodies.first(), RUN_TIME_MAX)
+    let fleet = ConnectionPool::connect(server.address(), RLS, shape).await?;
+    let response: RateLimitResponse = fleet
+        .call_once(case.bodies.first(), RUN_TIME_MAX)
         .await
         .with_context(|| format!("{}: the first call to {side:?}", case.name))?;
     let expected = expected(case, side);
     ensure!(
-        answer.overall_code() == expected && answer.statuses.len() == case.descriptors,
+        response.overall_code() == expected && response.statuses.len() == case.descriptors,
         "{}: {side:?} answered {:?} with {} statuses where {expected:?} with {} was due",
         case.name,
-        answer.overall_code(),
-        answer.statuses.len(),
+        response.overall_code(),
+        response.statuses.len(),
         case.descriptors,
     );
     Ok(())
 }
 
-/// Every request once, so that no reading makes buckets: what is measured is a key that comes back.
-pub(crate) async fn touch(case: &Case, side: Side, server: &ServerProcess) -> anyhow::Result<()> {
-    ask(case, side, server, TOUCH, case.bodies.count()).await
+/// Sends every request once, so that measurements hit existing buckets.
+pub(crate) async fn prefill(case: &Case, side: Side, server: &ServerProcess) -> anyhow::Result<()> {
+    send(case, side, server, PREFILL_SHAPE, case.bodies.count()).await
 }
 
-/// So many calls, from the first request on.
-pub(crate) async fn ask(
+/// Sends `calls` requests in order.
+pub(crate) async fn send(
     case: &Case,
     side: Side,
     server: &ServerProcess,
     shape: Shape,
     calls: u64,
 ) -> anyhow::Result<()> {
-    let fleet = Fleet::connect(server.address(), RLS, shape).await?;
-    let work = Work {
+    let fleet = ConnectionPool::connect(server.address(), RLS, shape).await?;
+    let work = RunSpec {
         bodies: case.bodies.clone(),
-        order: Order::InTurn,
-        length: Length::Calls(calls),
+        order: Order::RoundRobin,
+        length: RunLength::Calls(calls),
         seed: 0,
         time_max: RUN_TIME_MAX,
     };
@@ -97,11 +96,11 @@ async fn pair(
     shape: Shape,
     round: u32,
     servers: &Servers,
-    length: Length,
+    length: RunLength,
 ) -> anyhow::Result<Pair> {
     let reading = case.reading(shape, round, length);
     let read = async |side| {
-        reading.of(servers.of(side), expected(case, side)).await.with_context(|| {
+        reading.run(servers.get(side), expected(case, side)).await.with_context(|| {
             format!("{}: {side:?}, {}x{}", case.name, shape.connections, shape.streams)
         })
     };

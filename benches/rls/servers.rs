@@ -29,7 +29,7 @@ pub(crate) enum Side {
 
 /// How to start both; keeps Tollgate's configuration on disk as long as it lives.
 #[derive(Debug)]
-pub(crate) struct Starter {
+pub(crate) struct Launcher {
     floor: PathBuf,
     tollgate: PathBuf,
     workers: NonZeroUsize,
@@ -43,7 +43,7 @@ pub(crate) struct Servers {
     tollgate: ServerProcess,
 }
 
-impl Starter {
+impl Launcher {
     /// Writes the configuration; without a given path the binaries are those built beside this
     /// one.
     pub(crate) fn new(
@@ -74,12 +74,12 @@ impl Starter {
         Ok(floor::start(&self.floor, self.workers.get(), None)?)
     }
 
-    /// Tollgate, as it was chosen.
+    /// The path of the Tollgate binary.
     pub(crate) fn tollgate(&self) -> &Path {
         &self.tollgate
     }
 
-    /// What starts this binary of Tollgate.
+    /// The command that starts this Tollgate binary.
     pub(crate) fn command(&self, binary: &Path) -> Command {
         node::command(binary, &config_path(&self.files))
     }
@@ -92,7 +92,7 @@ impl Starter {
 
 impl Servers {
     /// The one of that side.
-    pub(crate) fn of(&self, side: Side) -> &ServerProcess {
+    pub(crate) fn get(&self, side: Side) -> &ServerProcess {
         match side {
             Side::Floor => &self.floor,
             Side::Tollgate => &self.tollgate,
@@ -105,7 +105,8 @@ fn config_path(files: &TempDir) -> PathBuf {
 }
 
 fn config(workers: NonZeroUsize, limits: &Path) -> String {
-    // Debug quotes the path; a YAML double-quoted scalar has the same escapes for what a path holds.
+    // Debug quotes the path; a YAML double-quoted scalar has the same escapes for what a path
+    // holds.
     format!(
         "node: {{workers: {workers}, drain_notice: 0s}}\n\
          listeners:\n  \
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_configuration_names_the_workers_and_the_limits() {
+    fn config_sets_workers_and_limits() {
         let text = config(NonZeroUsize::new(3).unwrap(), Path::new("/a b/limits"));
         assert!(
             text.starts_with("node: {workers: 3, drain_notice: 0s}\nlisteners:\n  decide: {"),

@@ -1,7 +1,7 @@
-//! `bench-start`: what a node alone needs to start again when it has many API keys.
+//! `bench-start`: the cost of restarting a single node with many API keys.
 //!
-//! The keys are imported, each of which is two records. Then the node ends in order, and after that it is
-//! killed; each time it starts again. CPU time is until it is ready.
+//! The keys are imported, each of which is two records. Then the node shuts down gracefully, and
+//! after that it is killed; each time it starts again. CPU time is until it is ready.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -13,14 +13,15 @@ use tollgate_benches::machine::Machine;
 use tollgate_benches::usage;
 use tollgate_tests::tollgate::Tollgate;
 
-/// Of no meaning: keys of others are kept under a pepper only.
+/// Arbitrary: imported keys require a pepper.
 const PEPPER: &str = "0123456789abcdef0123456789abcdef";
 
 const SECTIONS: &str = "authorization: {api_keys: {peppers: [\"${file:pepper}\"]}}";
 
 const KEYS_FILE: &str = "keys.csv";
 
-/// An odd constant of no meaning: the fraction of the golden ratio. Keys are nowhere near each other.
+/// An odd constant of no meaning: the fraction of the golden ratio. Keys are nowhere near each
+/// other.
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Measures the CPU time and the memory of starts with many API keys.
@@ -76,21 +77,21 @@ async fn measure(keys: u64) -> anyhow::Result<[Start; 2]> {
     let node = Tollgate::builder().node("data_dir: data").sections(SECTIONS);
     let mut node = node.file("pepper", PEPPER).file(KEYS_FILE, &csv(keys)?).start().await?;
     if keys > 0 {
-        let file = node.folder().join(KEYS_FILE);
+        let file = node.dir().join(KEYS_FILE);
         let imported = node.command_line()?.args(["keys", "import"]).arg(file).output()?;
         ensure!(imported.status.success(), "{}", String::from_utf8_lossy(&imported.stderr));
     }
     let running_bytes = usage::resident_bytes(node.process().pid())?;
     node.stop().await?;
     node.start_again().await?;
-    let in_order = started(&mut node, keys, "SIGTERM", running_bytes)?;
+    let graceful = sample_start(&mut node, keys, "SIGTERM", running_bytes)?;
     let running_bytes = usage::resident_bytes(node.process().pid())?;
     node.kill()?;
     node.start_again().await?;
-    Ok([in_order, started(&mut node, keys, "SIGKILL", running_bytes)?])
+    Ok([graceful, sample_start(&mut node, keys, "SIGKILL", running_bytes)?])
 }
 
-fn started(
+fn sample_start(
     node: &mut Tollgate,
     keys: u64,
     after: &'static str,

@@ -1,4 +1,4 @@
-//! A service with a limit before it.
+//! A rate-limited axum service.
 //!
 //! ```console
 //! $ cargo run -p tollgate-client --example axum -- http://127.0.0.1:8081 127.0.0.1:3000
@@ -43,9 +43,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Those without a name share one key, which no name has: if they had none, leaving the header out
-/// would be the way past the limit. The header has to come from what knows the caller, such as a
-/// gateway: callers that write it themselves get a new limit with every new name.
+/// Requests without the header share one key, or omitting it would bypass the limit. A trusted
+/// gateway must set the header: callers that set it themselves get a new limit for each name.
 fn by_client(request: &Parts) -> Option<Check> {
     let client = request.headers.get("x-client").and_then(|name| name.to_str().ok());
     Some(Check::limit("hello").value("client", client.unwrap_or("")))

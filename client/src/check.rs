@@ -1,11 +1,11 @@
-//! What is asked: a named limit, descriptors of a domain, or a limit that the caller brings along.
+//! Rate limit checks: a named limit, descriptors of a domain, or an inline limit.
 
 use std::time::Duration;
 
 use tollgate_proto::v1;
 use tollgate_proto::v1::subject::Kind;
 
-/// One question: may this pass?
+/// One rate limit check.
 ///
 /// ```
 /// use std::time::Duration;
@@ -29,35 +29,38 @@ pub struct Check {
 }
 
 impl Check {
-    /// Asks a limit of `tollgate.yaml` by its name. An unknown name is an error, so that nothing
+    /// Checks a limit of `tollgate.yaml` by its name. An unknown name is an error, so that nothing
     /// passes for want of a limit.
     pub fn limit(name: impl Into<String>) -> Self {
-        Self::of(Kind::Limit(v1::NamedLimit { name: name.into(), ..v1::NamedLimit::default() }))
+        Self::from_kind(Kind::Limit(v1::NamedLimit {
+            name: name.into(),
+            ..v1::NamedLimit::default()
+        }))
     }
 
-    /// Asks with descriptors of a domain, as a rate-limit file has them. At least one.
+    /// Checks descriptors of a domain, as a rate-limit file has them. At least one.
     pub fn descriptors(
         domain: impl Into<String>,
         descriptors: impl IntoIterator<Item = Descriptor>,
     ) -> Self {
         let descriptors = descriptors.into_iter().map(|Descriptor(wire)| wire).collect();
-        Self::of(Kind::Descriptors(v1::Descriptors { domain: domain.into(), descriptors }))
+        Self::from_kind(Kind::Descriptors(v1::Descriptors { domain: domain.into(), descriptors }))
     }
 
-    /// Brings a limit along. The caller needs the permission `inline_limits`.
+    /// Checks an inline limit. The caller needs the permission `inline_limits`.
     pub fn inline(limit: Inline) -> Self {
-        Self::of(Kind::Inline(limit.0))
+        Self::from_kind(Kind::Inline(limit.0))
     }
 
-    fn of(kind: Kind) -> Self {
+    fn from_kind(kind: Kind) -> Self {
         let subject = Some(v1::Subject { kind: Some(kind) });
         let request = v1::CheckRequest { subject, ..v1::CheckRequest::default() };
         Self { request, timeout: None, hold_for: None }
     }
 
     /// Gives the value of a key that the limit counts by. Each key of the limit needs one, and no
-    /// other key may have one. Descriptors have their entries already: there it adds an entry to the
-    /// last of them.
+    /// other key may have one. Descriptors have their entries already: there it adds an entry to
+    /// the last of them.
     #[must_use]
     pub fn value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         let (key, value) = (key.into(), value.into());
@@ -73,7 +76,7 @@ impl Check {
         self
     }
 
-    /// How many hits it stands for. Default 1; 0 looks without spending; at most 1 000 000 000.
+    /// How many hits it stands for. Default 1; 0 peeks without spending; at most 1 000 000 000.
     #[must_use]
     pub fn hits(mut self, hits: u64) -> Self {
         self.request.hits = Some(hits);
@@ -98,7 +101,7 @@ impl Check {
         self
     }
 
-    /// When a reservation ends by itself: 1 second to 1 hour, default 60 seconds. Only
+    /// When a reservation expires: 1 second to 1 hour, default 60 seconds. Only
     /// [`Decide::reserve`](crate::Decide::reserve) looks at it.
     #[must_use]
     pub fn hold_for(mut self, hold_for: Duration) -> Self {
@@ -132,7 +135,7 @@ impl Descriptor {
     }
 }
 
-/// A limit that the caller brings along.
+/// A limit defined by the caller.
 ///
 /// Its counters are those of its name, its values, its algorithm and its window; the numbers may
 /// change from call to call.
@@ -141,7 +144,7 @@ pub struct Inline(v1::InlineLimit);
 
 impl Inline {
     /// A limit of so many hits in each `window` (1 ms to 365 days), counted in fixed windows. The
-    /// name has 1 to 64 of a-z, 0-9, _ and -, and never meets a named limit's counters.
+    /// name has 1 to 64 of a-z, 0-9, _ and -, and never shares a named limit's counters.
     pub fn new(name: impl Into<String>, limit: u32, window: Duration) -> Self {
         let window = Some(wire_duration(window));
         Self(v1::InlineLimit { name: name.into(), limit, window, ..v1::InlineLimit::default() })
@@ -205,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_goes_where_the_subject_counts() {
+    fn value_is_added_to_subject() {
         let kind = |check: Check| check.request.subject.unwrap().kind.unwrap();
         let Kind::Limit(limit) = kind(Check::limit("l").value("a", "b")) else { panic!() };
         assert_eq!(limit.values["a"], "b");
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absurd_duration_is_cut_to_what_the_wire_has() {
+    fn huge_duration_is_clamped() {
         let cut = wire_duration(Duration::MAX);
         assert_eq!(cut.seconds, WIRE_SECONDS_MAX as i64);
         assert_eq!(wire_duration(Duration::from_millis(1500)).nanos, 500_000_000);

@@ -1,4 +1,4 @@
-//! Who decides: a node over the network, one in this process, or a fake in a test.
+//! The decision interface: a remote node, an in-process one, or a test fake.
 
 use std::future::Future;
 
@@ -6,8 +6,8 @@ use crate::{Check, Decision, Error, Reservation, Settled, Ticket};
 
 /// Decides and counts.
 ///
-/// A value of it is a handle: a clone asks the same. Write services against this trait, run them
-/// with a [`Client`](crate::Client), and test them with a [`Fake`](crate::testing::Fake).
+/// Values are handles: clones share one decider. Write services against this trait, run them with a
+/// [`Client`](crate::Client), and test them with a [`Fake`](crate::testing::Fake).
 ///
 /// Dropping a call's future cancels the call; whether it was executed is then unknown.
 ///
@@ -31,8 +31,8 @@ use crate::{Check, Decision, Error, Reservation, Settled, Ticket};
 /// # }
 /// ```
 pub trait Decide: Clone + Send + Sync + 'static {
-    /// Spends the check's hits if every limit allows them; otherwise spends nothing (but a domain of
-    /// descriptors may charge each limit by itself: that is the domain's own option).
+    /// Spends the check's hits if every limit allows them; otherwise spends nothing (but a domain
+    /// of descriptors may charge each limit by itself: that is the domain's own option).
     fn check(&self, check: &Check) -> impl Future<Output = Result<Decision, Error>> + Send;
 
     /// Several checks, each decided by itself, in order.
@@ -41,7 +41,7 @@ pub trait Decide: Clone + Send + Sync + 'static {
         checks: &[Check],
     ) -> impl Future<Output = Result<Vec<Result<Decision, Error>>, Error>> + Send;
 
-    /// What the check would be told now. Spends nothing.
+    /// The decision that the check would get now. Spends nothing.
     fn peek(&self, check: &Check) -> impl Future<Output = Result<Decision, Error>> + Send;
 
     /// Holds the check's hits until the cost is known. Holds of all limits or of none; one that is

@@ -1,10 +1,10 @@
-//! The answer: may it pass, and what is left?
+//! Decisions and remaining quota.
 
 use std::time::Duration;
 
 use crate::{Algorithm, Error};
 
-/// The answer to a check.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use = "a decision that nobody looks at limits nothing"]
 pub struct Decision {
@@ -34,7 +34,7 @@ impl Decision {
         self.exceeds_limit
     }
 
-    /// What each descriptor was told, in the order of the check; one for a named or inline limit.
+    /// The status of each descriptor, in the order of the check; one for a named or inline limit.
     pub fn statuses(&self) -> &[Status] {
         &self.statuses
     }
@@ -61,7 +61,7 @@ impl Decision {
         self.local.as_ref()
     }
 
-    /// What the client answers by itself.
+    /// A fallback decision made by the client.
     pub(crate) fn local(allowed: bool, error: Error) -> Self {
         let retry_after = error.retry_after().filter(|_| !allowed);
         Self {
@@ -75,13 +75,13 @@ impl Decision {
     }
 }
 
-/// What one descriptor was told.
+/// The status of one descriptor.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Status {
     /// Whether it passes by itself.
     pub allowed: bool,
-    /// The limit that was counted; absent where no rule was met or the rule has no bound.
+    /// The limit that was counted; absent where no rule matched or the rule has no bound.
     pub limit: Option<CountedLimit>,
     /// Hits left now, also where it is denied: then fewer than were asked for.
     pub remaining: u32,
@@ -107,15 +107,15 @@ pub struct CountedLimit {
     pub burst: u32,
 }
 
-/// What became of a reservation.
+/// The result of settling a reservation.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Settled {
     /// Hits that were spent.
     pub charged: u64,
-    /// Hits that were needed beyond that and found no room: more than was reserved, or a limit that
+    /// Hits that were needed beyond that and did not fit: more than was reserved, or a limit that
     /// was lowered since. Never spent, so that no limit is ever exceeded.
     pub uncharged: u64,
-    /// What each descriptor would be told now.
+    /// The current status of each descriptor.
     pub statuses: Vec<Status>,
 }

@@ -1,4 +1,4 @@
-//! Why there is no decision. A denial is none of these: it is an answer.
+//! Errors: calls that got no decision. A denial is not an error.
 
 use std::time::Duration;
 
@@ -11,24 +11,24 @@ pub enum Error {
     Refused {
         /// Its reason.
         reason: Reason,
-        /// A sentence for people.
+        /// A human-readable message.
         message: String,
         /// Whether it may have counted something.
         executed: Executed,
         /// When to come back, where that is known.
         retry_after: Option<Duration>,
     },
-    /// No node could be asked, or the connection broke before the answer.
+    /// No node was reachable, or the connection broke before the response.
     #[error("no answer from {endpoint}: {message}")]
     Unavailable {
-        /// Who was asked last.
+        /// The last endpoint tried.
         endpoint: String,
-        /// What the connection said.
+        /// The connection error.
         message: String,
         /// Whether it may have counted something.
         executed: Executed,
     },
-    /// The time to wait for an answer was over.
+    /// The call timed out.
     #[error("no answer within {timeout:?}")]
     DeadlineExceeded {
         /// The time that all attempts had together.
@@ -36,25 +36,25 @@ pub enum Error {
         /// Whether it may have counted something.
         executed: Executed,
     },
-    /// As many calls are in flight as may be; nothing was sent.
+    /// The in-flight limit is reached; nothing was sent.
     #[error("{in_flight_max} calls are in flight, which is the maximum")]
     Overloaded {
-        /// The bound that was met.
+        /// The limit.
         in_flight_max: usize,
     },
-    /// An answer that is none: without a verdict, with one that does not exist, or for something
-    /// else than was asked. Never read as allowed.
+    /// An invalid response: its verdict is missing or unknown, or it does not match the request.
+    /// Never read as allowed.
     #[error("invalid response: {what}")]
     BadAnswer {
         /// What is wrong with it.
         what: &'static str,
     },
-    /// The client was told something that cannot be: an address, a token, a number.
+    /// A client setting is invalid: an address, a token or a number.
     #[error("{what}: {why}")]
     Misconfigured {
-        /// What it was told.
+        /// The setting.
         what: String,
-        /// Why it cannot be.
+        /// Why it is invalid.
         why: String,
     },
 }
@@ -213,11 +213,11 @@ reasons! {
     StaleTokens = "stale_tokens", "STALE_TOKENS";
     /// The node's cluster did not answer in time.
     TimedOut = "timed_out", "TIMED_OUT";
-    /// The node has no right configuration yet.
+    /// The node has no valid configuration yet.
     NotLoaded = "not_loaded", "NOT_LOADED";
     /// A fault of the node.
     Internal = "internal", "INTERNAL";
-    /// The node drains, or nothing was asked for too long; nothing was executed.
+    /// The node drains, or the stream was idle for too long; nothing was executed.
     StreamEnded = "stream_ended", "STREAM_ENDED";
 }
 
@@ -248,14 +248,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_is_read_in_either_spelling() {
+    fn reason_parses_in_either_case() {
         assert_eq!(Reason::of_word("UNKNOWN_LIMIT"), Reason::UnknownLimit);
         assert_eq!(Reason::of_word("unknown_limit"), Reason::UnknownLimit);
         assert_eq!(Reason::of_word("FROM_THE_FUTURE").word(), "from_the_future");
     }
 
     #[test]
-    fn only_what_passes_by_itself_counts_as_unavailable() {
+    fn only_transient_errors_are_unavailable() {
         for reason in [Reason::BadRequest, Reason::UnknownLimit, Reason::Other("x".into())] {
             assert!(!Error::refused(reason, "").is_unavailable());
         }
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_callers_cause_is_no_outage() {
+    fn caller_errors_are_not_outages() {
         for reason in [Reason::AddressFull, Reason::BadRequest, Reason::PermissionDenied] {
             assert!(!Error::refused(reason, "").is_outage());
         }

@@ -1,4 +1,4 @@
-//! Asks a Tollgate whether a request may pass.
+//! The Rust client for Tollgate's rate limit decisions.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -15,14 +15,15 @@
 //! # }
 //! ```
 //!
-//! - [`Decide`] is what services are written against: check, batch, peek, reserve and commit, refund.
+//! - [`Decide`] is what services are written against: check, batch, peek, reserve and commit,
+//!   refund.
 //! - [`Client`] asks nodes over the network.
 //! - [`layer::RateLimitLayer`] puts a limit before any `tower` service of HTTP requests.
-//! - [`testing::Fake`] decides in the test's own process, with the node's own algorithms and a clock
-//!   that the test turns.
+//! - [`testing::Fake`] decides in the test's own process, with the node's own algorithms and a
+//!   clock that the test turns.
 //!
-//! A denial is an answer, not an error. What is no answer is an [`Error`], which says whether the
-//! call may have counted something; nothing that is not surely allowed reads as allowed.
+//! A denial is a decision, not an error. Without a decision there is an [`Error`], which tells
+//! whether the call may have been counted. Nothing reads as allowed unless it certainly is.
 //!
 //! Features: `tls` (https endpoints), `metrics` (counts through the `metrics` facade).
 

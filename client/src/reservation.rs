@@ -56,18 +56,18 @@ impl Ticket {
         &self.id
     }
 
-    /// The same, made for the subject by an endpoint of the client.
-    pub(crate) fn made_by(self, endpoint: usize, subject: Option<&Subject>) -> Self {
+    /// Records the endpoint and subject that created it.
+    pub(crate) fn with_origin(self, endpoint: usize, subject: Option<&Subject>) -> Self {
         Self { endpoint: Some(endpoint), subject: subject.cloned().map(Arc::new), ..self }
     }
 
-    /// When the reservation ends by itself, counted from when it was made.
+    /// When the reservation expires, counted from when it was made.
     pub fn ends_after(&self) -> Duration {
         self.ends_after
     }
 }
 
-/// The answer to [`Decide::reserve`]: a decision, and where it allows, hits that are held.
+/// The result of [`Decide::reserve`]: a decision, and where it allows, hits that are held.
 ///
 /// Commit what was really needed, or cancel. Dropped without either it changes nothing: all of it
 /// is given back at the reservation's end, and until then nobody else gets those hits.
@@ -116,7 +116,7 @@ impl<D: Decide> Reservation<D> {
         &self.decision
     }
 
-    /// What names it; absent where nothing is held: it was denied, or no node decided it.
+    /// Its ticket; absent where nothing is held: it was denied, or no node decided it.
     pub fn ticket(&self) -> Option<&Ticket> {
         self.ticket.as_ref()
     }
@@ -176,7 +176,7 @@ mod tests {
     fn tickets_of_one_reservation_are_equal() {
         let minute = Duration::from_secs(60);
         let ticket = |digit: &str| Ticket::new(digit.repeat(ID_DIGITS), minute).unwrap();
-        assert_eq!(ticket("a"), ticket("a").timeout(Duration::from_secs(1)).made_by(2, None));
+        assert_eq!(ticket("a"), ticket("a").timeout(Duration::from_secs(1)).with_origin(2, None));
         assert_ne!(ticket("a"), ticket("b"));
     }
 }

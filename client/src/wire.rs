@@ -1,4 +1,4 @@
-//! Answers as the wire has them, read with suspicion: what is not surely allowed is not allowed.
+//! Builds wire requests and strictly parses responses: nothing is allowed unless it certainly is.
 //!
 //! Public for those who implement [`Decide`](crate::Decide) over the protocol's own messages.
 
@@ -10,26 +10,26 @@ use crate::error::{Error, Executed, Reason};
 use crate::reservation::Ticket;
 use crate::{Algorithm, Check, CountedLimit, Decision, Settled, Status};
 
-/// The message that asks a check; `timeout` is how long the answer is waited for.
+/// The check request; `timeout` bounds the wait for the response.
 pub fn check_request(check: &Check, timeout: Option<Duration>) -> v1::CheckRequest {
     let timeout = timeout.or(check.timeout).map(crate::check::wire_duration);
     v1::CheckRequest { timeout, ..check.request.clone() }
 }
 
-/// The message that looks without spending.
+/// The peek request.
 pub fn peek_request(check: &Check) -> v1::PeekRequest {
     let v1::CheckRequest { subject, hits, .. } = check.request.clone();
     v1::PeekRequest { subject, hits }
 }
 
-/// The message that reserves.
+/// The reserve request.
 pub fn reserve_request(check: &Check) -> v1::ReserveRequest {
     let v1::CheckRequest { subject, hits, idempotency_key, .. } = check.request.clone();
     let hold_for = check.hold_for.map(crate::check::wire_duration);
     v1::ReserveRequest { subject, hits, hold_for, idempotency_key }
 }
 
-/// The message that gives hits back.
+/// The refund request.
 pub fn refund_request(check: &Check) -> v1::RefundRequest {
     let v1::CheckRequest { subject, hits, idempotency_key, .. } = check.request.clone();
     v1::RefundRequest { subject, hits, idempotency_key }
@@ -48,7 +48,7 @@ pub fn cancel_request(ticket: &Ticket) -> v1::CancelRequest {
     v1::CancelRequest { idempotency_key: format!("cancel-{reservation}"), reservation }
 }
 
-/// Reads the answer to a check, a peek or a refund.
+/// Parses the response to a check, a peek or a refund.
 ///
 /// # Errors
 /// [`Error::BadAnswer`] without a verdict, or with one that does not exist.
@@ -63,7 +63,7 @@ pub fn decision(response: v1::CheckResponse) -> Result<Decision, Error> {
     })
 }
 
-/// Reads the answer to one check among several.
+/// Parses the response to one check among several.
 ///
 /// # Errors
 /// The check's own error, or as of [`decision`].
@@ -76,22 +76,21 @@ pub fn result(result: v1::CheckResult) -> Result<Decision, Error> {
     }
 }
 
-/// Reads the answers to a batch of `asked` checks.
+/// Parses the response to a batch of `count` checks.
 ///
 /// # Errors
 /// [`Error::BadAnswer`] if there are not as many answers as checks.
 pub fn results(
     response: v1::CheckBatchResponse,
-    asked: usize,
+    count: usize,
 ) -> Result<Vec<Result<Decision, Error>>, Error> {
-    if response.results.len() != asked {
+    if response.results.len() != count {
         return Err(Error::BadAnswer { what: "not as many answers as checks" });
     }
     Ok(response.results.into_iter().map(result).collect())
 }
 
-/// Reads the answer to a reservation: the decision, and what names the reservation where it was
-/// allowed.
+/// Parses a reserve response: the decision and, if allowed, the ticket.
 ///
 /// # Errors
 /// [`Error::BadAnswer`] as of [`decision`], and if it is allowed without a name.
@@ -107,7 +106,7 @@ pub fn reserved(response: v1::ReserveResponse) -> Result<(Decision, Option<Ticke
     Ok((decision, Some(ticket)))
 }
 
-/// Reads the answer to a commit.
+/// Parses the response to a commit.
 ///
 /// # Errors
 /// As of [`decision`].
@@ -116,7 +115,7 @@ pub fn committed(response: v1::CommitResponse) -> Result<Settled, Error> {
     Ok(Settled { charged, uncharged, statuses: statuses(all)? })
 }
 
-/// Reads the answer to a cancellation.
+/// Parses the response to a cancellation.
 ///
 /// # Errors
 /// As of [`decision`].
@@ -178,22 +177,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_that_says_nothing_is_an_error_and_never_allowed() {
-        let bad = |error: Error| matches!(error, Error::BadAnswer { .. });
-        assert!(bad(decision(v1::CheckResponse::default()).unwrap_err()));
-        assert!(
-            bad(decision(v1::CheckResponse { verdict: 77, ..Default::default() }).unwrap_err())
-        );
+    fn empty_response_is_an_error() {
+        let is_invalid = |error: Error| matches!(error, Error::BadAnswer { .. });
+        assert!(is_invalid(decision(v1::CheckResponse::default()).unwrap_err()));
+        assert!(is_invalid(
+            decision(v1::CheckResponse { verdict: 77, ..Default::default() }).unwrap_err()
+        ));
         let statuses = vec![v1::LimitStatus::default()];
         let response = v1::CheckResponse { verdict: 1, statuses, ..Default::default() };
-        assert!(bad(decision(response).unwrap_err()));
-        assert!(bad(result(v1::CheckResult::default()).unwrap_err()));
-        assert!(bad(results(v1::CheckBatchResponse::default(), 1).unwrap_err()));
-        assert!(bad(reserved(v1::ReserveResponse::default()).unwrap_err()));
+        assert!(is_invalid(decision(response).unwrap_err()));
+        assert!(is_invalid(result(v1::CheckResult::default()).unwrap_err()));
+        assert!(is_invalid(results(v1::CheckBatchResponse::default(), 1).unwrap_err()));
+        assert!(is_invalid(reserved(v1::ReserveResponse::default()).unwrap_err()));
     }
 
     #[test]
-    fn a_denial_says_whether_a_wait_helps() {
+    fn denial_reports_exceeds_limit() {
         for exceeds_limit in [false, true] {
             let response = v1::CheckResponse { verdict: 2, exceeds_limit, ..Default::default() };
             let decision = decision(response).unwrap();
@@ -206,9 +205,12 @@ mod tests {
         let allowed = v1::CheckResponse { verdict: 1, ..Default::default() };
         let mut response =
             v1::ReserveResponse { decision: Some(allowed), ..v1::ReserveResponse::default() };
-        for wrong in ["", "abc", &"g".repeat(32)] {
-            response.reservation = wrong.to_owned();
-            assert!(matches!(reserved(response.clone()), Err(Error::BadAnswer { .. })), "{wrong}");
+        for invalid in ["", "abc", &"g".repeat(32)] {
+            response.reservation = invalid.to_owned();
+            assert!(
+                matches!(reserved(response.clone()), Err(Error::BadAnswer { .. })),
+                "{invalid}"
+            );
         }
         response.reservation = "0123456789abcdef".repeat(2);
         let (decision, ticket) = reserved(response).unwrap();

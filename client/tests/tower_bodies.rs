@@ -1,4 +1,4 @@
-//! The layer among others: every response body comes through, and a denial is JSON in each.
+//! The layer stacked with others: every body type passes through, and denials are JSON.
 
 use std::convert::Infallible;
 use std::time::Duration;

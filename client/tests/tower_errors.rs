@@ -1,4 +1,4 @@
-//! The layer without a decision: which errors let a request pass, and what callers get for others.
+//! The layer's error handling: which errors fail open, and the responses to the others.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -75,18 +75,18 @@ async fn a_request_at_fault_never_passes() {
         (Reason::IdempotencyConflict, StatusCode::CONFLICT, false),
         (Reason::AddressFull, StatusCode::TOO_MANY_REQUESTS, true),
     ];
-    for (reason, status, helps_to_wait) in faults {
+    for (reason, status, is_retryable) in faults {
         let error = refused(reason);
         for on_error in BOTH {
             let response = response(&error, on_error).await;
             assert_refused(&response, status, &error);
-            assert_eq!(response.headers().contains_key("retry-after"), helps_to_wait, "{error}");
+            assert_eq!(response.headers().contains_key("retry-after"), is_retryable, "{error}");
         }
     }
 }
 
 #[tokio::test]
-async fn floods_and_wrong_settings_never_pass() {
+async fn overload_and_misconfiguration_never_pass() {
     let errors = [
         Error::Overloaded { in_flight_max: 1 },
         Error::BadAnswer { what: "no verdict" },

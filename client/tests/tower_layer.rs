@@ -1,4 +1,4 @@
-//! The layer before a service: what callers get, to the header.
+//! The tower layer's responses and headers.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -11,7 +11,7 @@ use axum::body::Body;
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use tollgate_client::layer::{HeaderStyle, RateLimitLayer};
-use tollgate_client::testing::{Asked, Fake};
+use tollgate_client::testing::{Fake, RecordedCall};
 use tollgate_client::{Check, Error, Reason};
 use tower::{Layer as _, Service, ServiceExt as _};
 
@@ -62,7 +62,7 @@ fn fake() -> Fake {
     fake
 }
 
-async fn answer(
+async fn send(
     layer: &RateLimitLayer<Fake, fn(&http::request::Parts) -> Option<Check>>,
     client: Option<&str>,
 ) -> (StatusCode, HeaderMap, String) {
@@ -77,40 +77,40 @@ fn layer(fake: &Fake) -> RateLimitLayer<Fake, fn(&http::request::Parts) -> Optio
 }
 
 #[tokio::test]
-async fn what_passes_is_told_what_is_left_and_what_does_not_when_to_come_back() {
+async fn responses_report_remaining_and_retry_after() {
     let layer = layer(&fake());
-    let (status, headers, body) = answer(&layer, Some("alice")).await;
+    let (status, headers, body) = send(&layer, Some("alice")).await;
     assert_eq!((status, body.as_str()), (StatusCode::OK, "inner"));
     assert_eq!(headers["ratelimit-policy"], "\"api\";q=2;w=60");
     assert_eq!(headers["ratelimit"], "\"api\";r=1;t=41");
     assert!(!headers.contains_key("retry-after"));
 
-    assert_eq!(answer(&layer, Some("alice")).await.0, StatusCode::OK);
-    let (status, headers, body) = answer(&layer, Some("alice")).await;
+    assert_eq!(send(&layer, Some("alice")).await.0, StatusCode::OK);
+    let (status, headers, body) = send(&layer, Some("alice")).await;
     assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(headers["retry-after"], "41");
     assert_eq!(headers["ratelimit"], "\"api\";r=0;t=41");
     assert_eq!(headers["content-type"], "application/json");
     let message = "too many requests; the next one passes in 41 s";
     assert_eq!(body, format!("{{\"error\":\"over_limit\",\"message\":\"{message}\"}}"));
-    assert_eq!(answer(&layer, Some("bob")).await.0, StatusCode::OK);
+    assert_eq!(send(&layer, Some("bob")).await.0, StatusCode::OK);
 }
 
 #[tokio::test]
-async fn the_other_headers_on_request() {
+async fn header_style_is_configurable() {
     let (status, headers, _) =
-        answer(&layer(&fake()).headers(HeaderStyle::XRateLimit), Some("alice")).await;
+        send(&layer(&fake()).headers(HeaderStyle::XRateLimit), Some("alice")).await;
     assert_eq!(status, StatusCode::OK);
     assert_eq!(headers["x-ratelimit-limit"], "2");
     assert_eq!(headers["x-ratelimit-remaining"], "1");
     assert_eq!(headers["x-ratelimit-reset"], "41");
     assert!(!headers.contains_key("ratelimit"));
-    let (_, headers, _) = answer(&layer(&fake()).headers(HeaderStyle::Off), Some("alice")).await;
+    let (_, headers, _) = send(&layer(&fake()).headers(HeaderStyle::Off), Some("alice")).await;
     assert!(headers.is_empty());
 }
 
 #[tokio::test]
-async fn no_wait_helps_beyond_the_limit() {
+async fn oversized_request_omits_retry_after() {
     let key = |_: &http::request::Parts| Some(Check::limit("api").hits(3));
     let service = RateLimitLayer::new(fake(), key).layer(Inner::default());
     let response = service.oneshot(request(None)).await.unwrap();
@@ -122,14 +122,14 @@ async fn no_wait_helps_beyond_the_limit() {
 }
 
 #[tokio::test]
-async fn an_errors_own_words_do_not_reach_the_caller() {
+async fn error_message_is_not_leaked() {
     let fake = fake();
     let reason = Reason::Other("\"}, {".into());
     let message = "secret \"quoted\"".to_owned();
     let executed = tollgate_client::Executed::Maybe;
     let retry_after = Some(Duration::from_millis(1200));
     fake.fail_next(Error::Refused { reason, message, executed, retry_after });
-    let (_, headers, body) = answer(&layer(&fake), Some("alice")).await;
+    let (_, headers, body) = send(&layer(&fake), Some("alice")).await;
     assert_eq!(headers["retry-after"], "2");
     assert!(
         body.starts_with("{\"error\":\"\",\"message\":\"") && !body.contains("secret"),
@@ -138,24 +138,24 @@ async fn an_errors_own_words_do_not_reach_the_caller() {
 }
 
 #[tokio::test]
-async fn without_a_key_nothing_is_asked() {
+async fn missing_key_skips_the_check() {
     let fake = fake();
-    let (status, headers, _) = answer(&layer(&fake), None).await;
+    let (status, headers, _) = send(&layer(&fake), None).await;
     assert_eq!((status, headers.is_empty()), (StatusCode::OK, true));
     assert!(fake.calls().is_empty());
-    let _ = answer(&layer(&fake), Some("alice")).await;
-    assert_eq!(fake.calls(), [Asked::Check(Check::limit("api").value("client", "alice"))]);
+    let _ = send(&layer(&fake), Some("alice")).await;
+    assert_eq!(fake.calls(), [RecordedCall::Check(Check::limit("api").value("client", "alice"))]);
 }
 
-/// [`Inner`] itself fails if another than the ready one is called.
+/// [`Inner`] panics if an instance that was not polled ready is called.
 #[tokio::test]
-async fn the_service_that_was_found_ready_is_the_one_that_is_called() {
+async fn ready_service_instance_is_called() {
     let inner = Inner::default();
     let calls = Arc::clone(&inner.calls);
     let mut service = layer(&fake()).layer(inner);
     for client in [Some("alice"), None, Some("alice")] {
-        let answer = service.ready().await.unwrap().call(request(client));
-        assert_eq!(answer.await.unwrap().status(), StatusCode::OK);
+        let response = service.ready().await.unwrap().call(request(client));
+        assert_eq!(response.await.unwrap().status(), StatusCode::OK);
     }
     let denied = service.ready().await.unwrap().call(request(Some("alice"))).await.unwrap();
     assert_eq!(denied.status(), StatusCode::TOO_MANY_REQUESTS);

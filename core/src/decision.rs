@@ -1,4 +1,4 @@
-//! The answer: a status for each descriptor and one code for the request.
+//! The decision: a status for each descriptor and one code for the request.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,39 +8,39 @@ use crate::bucket::Outcome;
 use crate::limit::{Limit, Quota};
 use crate::plan::{Item, Operation, Plan};
 
-/// May it pass?
+/// Whether a request may pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
-    /// It may.
+    /// Allowed.
     Ok,
-    /// A limit says no.
+    /// Denied by a limit.
     OverLimit,
 }
 
-/// What one descriptor was told.
+/// The result for one descriptor.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Status<'a> {
     /// The descriptor's own code. A shadowed limit says [`Code::Ok`] even when it is over.
     pub code: Code,
     /// The limit that was counted; absent where none was.
-    pub current: Option<Current<'a>>,
-    /// Hits left in the window as Envoy's protocol tells them: zero where it is over, `u32::MAX` for
-    /// an unlimited rule.
+    pub current: Option<CurrentLimit<'a>>,
+    /// Hits left in the window as Envoy's protocol reports them: zero where it is over, `u32::MAX`
+    /// for an unlimited rule.
     pub remaining: u32,
-    /// The same, but where it is over what is really left, which is less than was wanted.
-    pub left: u32,
+    /// Like `remaining`, but the true count even when over the limit.
+    pub available: u32,
     /// Does not reject by itself.
     pub quota_mode: bool,
 }
 
 /// The limit behind a status.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Current<'a> {
-    /// Its numbers.
+pub struct CurrentLimit<'a> {
+    /// The limit's quota.
     pub quota: Quota,
     /// Its name, if it has one.
     pub name: Option<&'a Arc<str>>,
-    /// Time until nothing is spent any more; for a denied request, until it would pass.
+    /// Time until the bucket has fully reset; for a denied request, until it would pass.
     pub reset_after: Duration,
 }
 
@@ -53,31 +53,30 @@ pub struct Modes {
     pub quota: bool,
 }
 
-/// The answer to a request.
+/// The result for a whole request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision<'a> {
     /// One code for the request.
     pub overall: Code,
     /// The request was over and passes only because [`Modes::shadow`] is on.
     pub shadowed: bool,
-    /// One status a descriptor, in the request's order.
+    /// One status per descriptor, in request order.
     pub statuses: Vec<Status<'a>>,
-    /// When the request would pass if it is left alone: the longest wait of the limits that are
-    /// enforced and over. Absent where none is.
+    /// Time until the request would pass without further hits: the longest wait among the enforced
+    /// limits that are over, if any.
     pub retry_after: Option<Duration>,
-    /// The request is over and stays so, however long it waits: it wants more hits than a limit ever
-    /// allows at once.
+    /// The request can never pass: it needs more hits than a limit allows at once.
     pub exceeds_limit: bool,
 }
 
 impl<'a> Decision<'a> {
-    /// Combines what the ledger answered. `outcomes` belong to the plan's operations, in order; an
+    /// Combines the ledger's outcomes. `outcomes` belong to the plan's operations, in order; an
     /// operation without an outcome counts as over, so that a fault never reads as allowed.
-    pub fn of(plan: &Plan<'a>, outcomes: &[Outcome], modes: Modes) -> Self {
-        let behind = |range: Range<usize>| {
-            plan.operations.get(range).unwrap_or_default().iter().map(Behind::from)
+    pub fn new(plan: &Plan<'a>, outcomes: &[Outcome], modes: Modes) -> Self {
+        let limits = |range: Range<usize>| {
+            plan.operations.get(range).unwrap_or_default().iter().map(LimitInfo::from)
         };
-        let status = |item: &Item<'a>| status(&item.into(), behind, outcomes, modes);
+        let status = |item: &Item<'a>| status(&item.into(), limits, outcomes, modes);
         let statuses: Vec<_> = plan.items.iter().map(status).collect();
         let over = is_over(statuses.iter().copied());
         let overall = if over && !modes.shadow { Code::OverLimit } else { Code::Ok };
@@ -96,12 +95,12 @@ fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
         let is_enforced = operation.limit.is_none_or(|limit| !limit.shadow);
         is_enforced && operation.quota.is_exceeded_by(operation.charge)
     };
-    let of = |item: &Item<'_>| match item {
+    let operations = |item: &Item<'_>| match item {
         Item::Counted(range) => plan.operations.get(range.clone()),
         Item::Unmatched | Item::Unlimited(_) | Item::Replaced => None,
     };
     is_over(plan.items.iter().zip(statuses).map(|(item, status)| {
-        let is_exceeded = of(item).is_some_and(|all| all.iter().any(never_passes));
+        let is_exceeded = operations(item).is_some_and(|all| all.iter().any(never_passes));
         let over = status.code == Code::OverLimit && is_exceeded;
         Status { code: if over { Code::OverLimit } else { Code::Ok }, ..*status }
     }))
@@ -123,20 +122,20 @@ impl Status<'_> {
     }
 
     fn without_limit(quota_mode: bool) -> Self {
-        Self { code: Code::Ok, current: None, remaining: 0, left: 0, quota_mode }
+        Self { code: Code::Ok, current: None, remaining: 0, available: 0, quota_mode }
     }
 }
 
-/// What a status tells of the limit behind it.
+/// The properties of a limit that a status reports.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Behind<'a> {
+pub(crate) struct LimitInfo<'a> {
     pub(crate) quota: Quota,
     pub(crate) name: Option<&'a Arc<str>>,
     pub(crate) shadow: bool,
     pub(crate) quota_mode: bool,
 }
 
-impl<'a> From<&Operation<'a>> for Behind<'a> {
+impl<'a> From<&Operation<'a>> for LimitInfo<'a> {
     fn from(operation: &Operation<'a>) -> Self {
         let limit: Option<&'a Limit> = operation.limit;
         Self {
@@ -148,35 +147,35 @@ impl<'a> From<&Operation<'a>> for Behind<'a> {
     }
 }
 
-/// The status of the descriptor that `shown` stands for; `behind` knows the limits of a range.
-pub(crate) fn status<'a, I: Iterator<Item = Behind<'a>>>(
-    shown: &Shown,
-    behind: impl FnOnce(Range<usize>) -> I,
+/// Computes one descriptor's status. The closure returns the limits for a range of operations.
+pub(crate) fn status<'a, I: Iterator<Item = LimitInfo<'a>>>(
+    matched: &DescriptorMatch,
+    limits: impl FnOnce(Range<usize>) -> I,
     outcomes: &[Outcome],
     modes: Modes,
 ) -> Status<'a> {
-    match shown {
-        Shown::Unmatched => Status::without_limit(modes.quota),
-        Shown::Unlimited => {
-            Status { remaining: u32::MAX, left: u32::MAX, ..Status::without_limit(false) }
+    match matched {
+        DescriptorMatch::Unmatched => Status::without_limit(modes.quota),
+        DescriptorMatch::Unlimited => {
+            Status { remaining: u32::MAX, available: u32::MAX, ..Status::without_limit(false) }
         }
-        Shown::Counted(range) => {
+        DescriptorMatch::Counted(range) => {
             let outcomes = outcomes.get(range.clone()).unwrap_or_default();
-            tightest(behind(range.clone()), outcomes, modes)
+            tightest(limits(range.clone()), outcomes, modes)
         }
     }
 }
 
-/// The status of a descriptor with one or several limits: of those that are over the one with the
-/// longest wait, else the one with the least left.
+/// Picks the status of a descriptor with several limits: the exceeded limit with the longest wait,
+/// else the one with the least remaining.
 fn tightest<'a>(
-    limits: impl Iterator<Item = Behind<'a>>,
+    limits: impl Iterator<Item = LimitInfo<'a>>,
     outcomes: &[Outcome],
     modes: Modes,
 ) -> Status<'a> {
     let mut tightest: Option<Status<'a>> = None;
     for (index, limit) in limits.enumerate() {
-        let status = status_of(limit, outcomes.get(index), modes);
+        let status = limit_status(limit, outcomes.get(index), modes);
         let is_tighter = tightest.as_ref().is_none_or(|so_far| match (so_far.code, status.code) {
             (Code::Ok, Code::OverLimit) => true,
             (Code::OverLimit, Code::Ok) => false,
@@ -190,18 +189,19 @@ fn tightest<'a>(
     tightest.unwrap_or(Status { code: Code::OverLimit, ..Status::without_limit(false) })
 }
 
-fn status_of<'a>(limit: Behind<'a>, outcome: Option<&Outcome>, modes: Modes) -> Status<'a> {
-    let Behind { quota, name, shadow, quota_mode } = limit;
+fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Modes) -> Status<'a> {
+    let LimitInfo { quota, name, shadow, quota_mode } = limit;
     let over = outcome.is_none_or(|outcome| outcome.over);
     let reset_after = outcome
         .map_or(Duration::ZERO, |outcome| outcome.retry_after.unwrap_or(outcome.reset_after));
     // A bucket of a limit of zero holds hits that nobody gets.
-    let left = outcome.map_or(0, |outcome| if quota.limit == 0 { 0 } else { outcome.remaining });
+    let available =
+        outcome.map_or(0, |outcome| if quota.limit == 0 { 0 } else { outcome.remaining });
     Status {
         code: if over && !shadow { Code::OverLimit } else { Code::Ok },
-        current: Some(Current { quota, name, reset_after }),
+        current: Some(CurrentLimit { quota, name, reset_after }),
         remaining: if over { 0 } else { outcome.map_or(0, |outcome| outcome.remaining) },
-        left,
+        available,
         quota_mode: modes.quota || quota_mode,
     }
 }
@@ -220,9 +220,9 @@ pub(crate) fn is_over<'a>(statuses: impl IntoIterator<Item = Status<'a>>) -> boo
     quotas > 0 && quotas == quotas_over
 }
 
-/// What stands for one descriptor of a request.
+/// What one descriptor of a request matched.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shown {
+pub enum DescriptorMatch {
     /// No rule, or only limits that others replace.
     Unmatched,
     /// A rule without bound.
@@ -231,7 +231,7 @@ pub enum Shown {
     Counted(Range<usize>),
 }
 
-impl From<&Item<'_>> for Shown {
+impl From<&Item<'_>> for DescriptorMatch {
     fn from(item: &Item<'_>) -> Self {
         match item {
             Item::Unmatched | Item::Replaced => Self::Unmatched,

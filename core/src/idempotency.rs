@@ -1,9 +1,9 @@
-//! What was answered a moment ago: an operation that is sent twice counts once.
+//! Idempotency cache: an operation that is sent twice counts once.
 //!
-//! A caller that does not know whether its operation was executed sends it again with the same key.
-//! Within [`REMEMBERED`] it gets the first answer, and nothing is executed. Bounded in keys and
-//! bytes: where no more can be remembered, an operation with a key is refused before it is executed,
-//! because forgetting early would count it twice. What failed changed nothing and is not remembered.
+//! A caller unsure whether its operation ran resends it with the same key. Within [`RETENTION`] it
+//! gets the first response, and nothing is executed. The cache is bounded in keys and bytes. When
+//! it is full, keyed operations are refused before execution, because early eviction would count
+//! them twice. Failures change nothing and are not cached.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,38 +12,38 @@ use std::time::Duration;
 use crate::key::Fingerprint;
 use crate::time::LogTime;
 
-/// How long an answer is remembered, from its execution on.
-pub const REMEMBERED: Duration = Duration::from_secs(10);
+/// How long a response is cached after execution.
+pub const RETENTION: Duration = Duration::from_secs(10);
 
 /// The longest key, in bytes.
 pub const KEY_BYTES_MAX: usize = 128;
 
-/// What an answer costs beside its key's text and what the answer itself keeps on the heap: both
-/// entries, and the tree's and allocator's share.
-const FIXED_BYTES: usize = 160;
+/// Cost of a cached response beyond its key text and heap data: both index entries, plus tree and
+/// allocator overhead.
+const OVERHEAD_BYTES: usize = 160;
 
-/// Ended answers that are dropped with each operation: more than the one that it may add, so that
-/// the memory does not grow with what has ended, and few, so that none waits for all.
-const DROPPED_EACH: usize = 4;
+/// Expired responses purged per operation: more than the one it may add, so they do not accumulate,
+/// but few enough to keep it fast.
+const PURGE_PER_CALL: usize = 4;
 
-/// A word of the caller's by which a repeated operation is known.
+/// A caller-chosen string that identifies a repeated operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdempotencyKey<'a>(&'a str);
 
-/// A text that is no idempotency key.
+/// The text is not a valid idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an idempotency key is 1 to 128 printable ASCII characters")]
-pub struct NotAKey;
+pub struct InvalidKeyError;
 
 impl<'a> IdempotencyKey<'a> {
     /// A key of 1 to [`KEY_BYTES_MAX`] printable ASCII characters (space to tilde).
     ///
     /// # Errors
-    /// [`NotAKey`] for any other text.
-    pub fn parse(text: &'a str) -> Result<Self, NotAKey> {
+    /// [`InvalidKeyError`] for any other text.
+    pub fn parse(text: &'a str) -> Result<Self, InvalidKeyError> {
         let is_printable = text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
         let fits = (1..=KEY_BYTES_MAX).contains(&text.len());
-        if fits && is_printable { Ok(Self(text)) } else { Err(NotAKey) }
+        if fits && is_printable { Ok(Self(text)) } else { Err(InvalidKeyError) }
     }
 
     /// The text.
@@ -52,25 +52,24 @@ impl<'a> IdempotencyKey<'a> {
     }
 }
 
-/// How much may be remembered.
+/// Capacity of the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Answers.
+    /// Number of responses.
     pub keys_max: usize,
-    /// Bytes of keys and answers.
+    /// Bytes of keys and responses.
     pub bytes_max: usize,
-    /// Bytes that one answer takes at most beside its own size; so much must be free before its
-    /// operation is executed.
-    pub answer_bytes_max: usize,
+    /// Maximum heap bytes of one response. This much must be free before an operation is executed.
+    pub response_bytes_max: usize,
 }
 
-/// Why an operation with a key has no answer.
+/// Why a keyed operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unanswered<E> {
-    /// The key was used for another request within [`REMEMBERED`]. Nothing was executed.
+pub enum IdempotencyError<E> {
+    /// The key was used for another request within [`RETENTION`]. Nothing was executed.
     #[error("the idempotency key was used for another request in the last 10 seconds")]
     Conflict,
-    /// No more can be remembered. Nothing was executed.
+    /// The cache is full. Nothing was executed.
     #[error("no more idempotency keys can be remembered")]
     Full,
     /// The operation itself failed.
@@ -78,181 +77,185 @@ pub enum Unanswered<E> {
     Failed(E),
 }
 
-/// The answers of the last [`REMEMBERED`].
+/// The responses of the last [`RETENTION`].
 #[derive(Clone, Debug)]
-pub struct Recent<A> {
-    by_key: BTreeMap<Arc<str>, Remembered<A>>,
-    /// In the order of their ends.
-    by_end: VecDeque<(LogTime, Arc<str>)>,
+pub struct ResponseCache<A> {
+    by_key: BTreeMap<Arc<str>, CachedResponse<A>>,
+    /// Ordered by expiry.
+    by_expiry: VecDeque<(LogTime, Arc<str>)>,
     bytes: usize,
     bounds: Bounds,
     weigh: fn(&A) -> usize,
-    /// Threads read the clock before they wait their turn; what comes late is judged at the latest
-    /// time, so that ends are in order.
+    /// The latest time seen. Threads read the clock before they take the lock, so earlier times are
+    /// clamped to keep expiries ordered.
     latest: LogTime,
 }
 
 #[derive(Clone, Debug)]
-struct Remembered<A> {
+struct CachedResponse<A> {
     fingerprint: Fingerprint,
-    end: LogTime,
-    answer: A,
+    expiry: LogTime,
+    response: A,
 }
 
-/// What a memory holds of one use of a key, to be written down.
+/// One use of a key, exported for a snapshot.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry<A> {
     /// The key.
     pub key: Arc<str>,
-    /// When its answer is forgotten.
-    pub end: LogTime,
-    /// The request and its answer; absent where the key was used again since, which is an entry of
-    /// its own. It has its turn in what is dropped with each operation, and so matters.
-    pub answer: Option<(Fingerprint, A)>,
+    /// When the response expires.
+    pub expiry: LogTime,
+    /// The request and its response; `None` if a later entry reuses the key. Such an entry still
+    /// counts toward each operation's purge budget, so it must be preserved.
+    pub response: Option<(Fingerprint, A)>,
 }
 
-impl<A: Clone> Recent<A> {
-    /// An empty memory. `weigh` tells the bytes that an answer keeps beside its own size.
+impl<A: Clone> ResponseCache<A> {
+    /// Creates an empty cache. `weigh` returns a response's heap bytes.
     pub fn new(bounds: Bounds, weigh: fn(&A) -> usize) -> Self {
-        let (by_key, by_end) = (BTreeMap::new(), VecDeque::new());
-        Self { by_key, by_end, bytes: 0, bounds, weigh, latest: LogTime::default() }
+        let (by_key, by_expiry) = (BTreeMap::new(), VecDeque::new());
+        Self { by_key, by_expiry, bytes: 0, bounds, weigh, latest: LogTime::default() }
     }
 
-    /// The answer to this operation: the one that is remembered, or else that of `execute`, which is
-    /// remembered from then on.
+    /// Returns the cached response, or runs `execute` and caches its result.
     ///
     /// # Errors
-    /// [`Unanswered`]; nothing is remembered then.
-    pub fn once<E>(
+    /// [`IdempotencyError`]; nothing is cached then.
+    pub fn get_or_execute<E>(
         &mut self,
         key: IdempotencyKey<'_>,
         fingerprint: Fingerprint,
         now: LogTime,
         execute: impl FnOnce() -> Result<A, E>,
-    ) -> Result<A, Unanswered<E>> {
+    ) -> Result<A, IdempotencyError<E>> {
         self.latest = self.latest.max(now);
-        self.drop_ended(DROPPED_EACH);
-        if let Some(known) = self.by_key.get(key.0)
-            && known.end > self.latest
+        self.purge_expired(PURGE_PER_CALL);
+        if let Some(cached) = self.by_key.get(key.0)
+            && cached.expiry > self.latest
         {
-            let is_same = known.fingerprint == fingerprint;
-            return if is_same { Ok(known.answer.clone()) } else { Err(Unanswered::Conflict) };
+            let is_same = cached.fingerprint == fingerprint;
+            return if is_same {
+                Ok(cached.response.clone())
+            } else {
+                Err(IdempotencyError::Conflict)
+            };
         }
-        if !self.has_room(key) {
-            self.drop_ended(usize::MAX);
+        if !self.has_capacity(key) {
+            self.purge_expired(usize::MAX);
         }
-        if !self.has_room(key) {
-            return Err(Unanswered::Full);
+        if !self.has_capacity(key) {
+            return Err(IdempotencyError::Full);
         }
-        let answer = execute().map_err(Unanswered::Failed)?;
-        self.remember(key, fingerprint, answer.clone());
-        Ok(answer)
+        let response = execute().map_err(IdempotencyError::Failed)?;
+        self.insert(key, fingerprint, response.clone());
+        Ok(response)
     }
 
-    /// Drops every answer that has ended.
+    /// Drops all expired responses.
     pub fn sweep(&mut self, now: LogTime) {
         self.latest = self.latest.max(now);
-        self.drop_ended(usize::MAX);
+        self.purge_expired(usize::MAX);
     }
 
-    /// Answers that are remembered, and ended ones that were not dropped yet.
+    /// Number of cached responses, including expired ones not yet purged.
     pub fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Whether nothing is remembered.
+    /// Whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }
 
-    /// Bytes that they account for.
+    /// Accounted size in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// When the first of the answers ends.
-    pub fn ends_next(&self) -> Option<LogTime> {
-        self.by_end.front().map(|(end, _)| *end)
+    /// The earliest expiry.
+    pub fn next_expiry(&self) -> Option<LogTime> {
+        self.by_expiry.front().map(|(expiry, _)| *expiry)
     }
 
-    /// The latest time that it was told.
+    /// The latest time seen.
     pub fn latest(&self) -> LogTime {
         self.latest
     }
 
-    /// All that it holds, in the order of the ends.
+    /// All entries, ordered by expiry.
     pub fn entries(&self) -> impl Iterator<Item = Entry<A>> {
-        self.by_end.iter().map(|(end, key)| {
-            let known = self.by_key.get(key).filter(|known| known.end == *end);
-            let answer = known.map(|known| (known.fingerprint, known.answer.clone()));
-            Entry { key: Arc::clone(key), end: *end, answer }
+        self.by_expiry.iter().map(|(expiry, key)| {
+            let cached = self.by_key.get(key).filter(|cached| cached.expiry == *expiry);
+            let response = cached.map(|cached| (cached.fingerprint, cached.response.clone()));
+            Entry { key: Arc::clone(key), expiry: *expiry, response }
         })
     }
 
-    /// The memory whose entries these are; `None` if they are nobody's: out of order, or of a key
-    /// that has two answers or is none.
+    /// Rebuilds a cache. Returns `None` if the entries are out of order, or a key is invalid or has
+    /// two responses.
     pub fn from_entries(
         bounds: Bounds,
         weigh: fn(&A) -> usize,
         latest: LogTime,
         entries: impl IntoIterator<Item = Entry<A>>,
     ) -> Option<Self> {
-        let mut recent = Self { latest, ..Self::new(bounds, weigh) };
-        for Entry { key, end, answer } in entries {
+        let mut cache = Self { latest, ..Self::new(bounds, weigh) };
+        for Entry { key, expiry, response } in entries {
             IdempotencyKey::parse(&key).ok()?;
-            if recent.by_end.back().is_some_and(|(last, _)| *last > end) {
+            if cache.by_expiry.back().is_some_and(|(last, _)| *last > expiry) {
                 return None;
             }
-            recent.by_end.push_back((end, Arc::clone(&key)));
-            if let Some((fingerprint, answer)) = answer {
-                recent.bytes += recent.cost(&key, &answer);
-                let known = Remembered { fingerprint, end, answer };
-                if recent.by_key.insert(key, known).is_some() {
+            cache.by_expiry.push_back((expiry, Arc::clone(&key)));
+            if let Some((fingerprint, response)) = response {
+                cache.bytes += cache.cost(&key, &response);
+                let cached = CachedResponse { fingerprint, expiry, response };
+                if cache.by_key.insert(key, cached).is_some() {
                     return None;
                 }
             }
         }
-        Some(recent)
+        Some(cache)
     }
 
-    fn has_room(&self, key: IdempotencyKey<'_>) -> bool {
-        let wanted = FIXED_BYTES + size_of::<A>() + key.0.len() + self.bounds.answer_bytes_max;
-        let fits = self.bytes.saturating_add(wanted) <= self.bounds.bytes_max;
-        // The key itself may be there still, ended: it gives up its own place.
+    fn has_capacity(&self, key: IdempotencyKey<'_>) -> bool {
+        let required =
+            OVERHEAD_BYTES + size_of::<A>() + key.0.len() + self.bounds.response_bytes_max;
+        let fits = self.bytes.saturating_add(required) <= self.bounds.bytes_max;
+        // An expired entry for the same key is replaced in place.
         fits && (self.by_key.len() < self.bounds.keys_max || self.by_key.contains_key(key.0))
     }
 
-    fn remember(&mut self, key: IdempotencyKey<'_>, fingerprint: Fingerprint, answer: A) {
-        self.forget(key.0);
-        let end = self.latest.plus(REMEMBERED);
-        self.bytes += self.cost(key.0, &answer);
+    fn insert(&mut self, key: IdempotencyKey<'_>, fingerprint: Fingerprint, response: A) {
+        self.remove(key.0);
+        let expiry = self.latest.plus(RETENTION);
+        self.bytes += self.cost(key.0, &response);
         let text: Arc<str> = key.0.into();
-        self.by_end.push_back((end, Arc::clone(&text)));
-        self.by_key.insert(text, Remembered { fingerprint, end, answer });
+        self.by_expiry.push_back((expiry, Arc::clone(&text)));
+        self.by_key.insert(text, CachedResponse { fingerprint, expiry, response });
     }
 
-    fn forget(&mut self, key: &str) {
-        if let Some(Remembered { answer, .. }) = self.by_key.remove(key) {
-            self.bytes = self.bytes.saturating_sub(self.cost(key, &answer));
+    fn remove(&mut self, key: &str) {
+        if let Some(CachedResponse { response, .. }) = self.by_key.remove(key) {
+            self.bytes = self.bytes.saturating_sub(self.cost(key, &response));
         }
     }
 
-    fn drop_ended(&mut self, most: usize) {
-        for _ in 0..most {
-            let Some((end, _)) = self.by_end.front() else { break };
-            if *end > self.latest {
+    fn purge_expired(&mut self, max: usize) {
+        for _ in 0..max {
+            let Some((expiry, _)) = self.by_expiry.front() else { break };
+            if *expiry > self.latest {
                 break;
             }
-            let Some((end, key)) = self.by_end.pop_front() else { break };
-            // One that was used again since lives on under its later end.
-            if self.by_key.get(&key).is_some_and(|known| known.end == end) {
-                self.forget(&key);
+            let Some((expiry, key)) = self.by_expiry.pop_front() else { break };
+            // A reused key stays cached until its later expiry.
+            if self.by_key.get(&key).is_some_and(|cached| cached.expiry == expiry) {
+                self.remove(&key);
             }
         }
     }
 
-    fn cost(&self, key: &str, answer: &A) -> usize {
-        FIXED_BYTES + size_of::<A>() + key.len() + (self.weigh)(answer)
+    fn cost(&self, key: &str, response: &A) -> usize {
+        OVERHEAD_BYTES + size_of::<A>() + key.len() + (self.weigh)(response)
     }
 }
 

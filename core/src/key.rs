@@ -38,7 +38,7 @@ impl Key {
     }
 }
 
-/// Names a reservation to the caller that made it: 32 hexadecimal digits.
+/// Identifies a reservation to the caller that made it: 32 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReservationId {
     high: u64,
@@ -61,8 +61,8 @@ impl ReservationId {
         self.low
     }
 
-    /// The groups that hold something for it: bit 0 for group 1. Means nothing in an id that
-    /// [`KeySecret::reservation_id`] made.
+    /// Bit mask of the groups that have holds for it (bit 0 is group 1). Meaningless for ids from
+    /// [`KeySecret::reservation_id`].
     pub const fn groups(self) -> u8 {
         self.low.to_le_bytes()[0]
     }
@@ -74,26 +74,26 @@ impl std::fmt::Display for ReservationId {
     }
 }
 
-/// A text that is no reservation's id.
+/// The text is not a valid reservation id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a reservation's id is 32 hexadecimal digits, 0-9 and a-f")]
-pub struct NotAnId;
+pub struct InvalidIdError;
 
 impl std::str::FromStr for ReservationId {
-    type Err = NotAnId;
+    type Err = InvalidIdError;
 
-    fn from_str(text: &str) -> Result<Self, NotAnId> {
+    fn from_str(text: &str) -> Result<Self, InvalidIdError> {
         let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         if text.len() != 32 || !text.bytes().all(is_digit) {
-            return Err(NotAnId);
+            return Err(InvalidIdError);
         }
         let (high, low) = text.split_at(16);
-        let half = |digits| u64::from_str_radix(digits, 16).map_err(|_| NotAnId);
+        let half = |digits| u64::from_str_radix(digits, 16).map_err(|_| InvalidIdError);
         Ok(Self { high: half(high)?, low: half(low)? })
     }
 }
 
-/// Tells one request from another: see [`KeySecret::fingerprint`].
+/// Identifies a request's content: see [`KeySecret::fingerprint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint {
     high: u64,
@@ -128,29 +128,29 @@ impl KeySecret {
     }
 
     /// Starts a key in `domain`.
-    pub fn begin(&self, domain: &str) -> KeyHasher {
+    pub fn hasher(&self, domain: &str) -> KeyHasher {
         let mut hasher = KeyHasher(SipHasher13::new_with_key(&self.0));
         hasher.text(domain);
         hasher
     }
 
-    /// Starts the key of an inline limit. No domain is without a name, and nothing else that is
-    /// hashed without one starts with this text.
-    pub fn begin_inline(&self) -> KeyHasher {
-        let mut hasher = self.begin("");
+    /// Starts the key of an inline limit. Cannot collide: no domain is empty, and no other hash
+    /// with an empty domain has this prefix.
+    pub fn inline_hasher(&self) -> KeyHasher {
+        let mut hasher = self.hasher("");
         hasher.text("inline");
         hasher
     }
 
     /// A short tag of a domain, for accounting only: two domains may share one.
     pub fn domain_tag(&self, domain: &str) -> DomainTag {
-        let key = self.begin(domain).finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
+        let key = self.hasher(domain).finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
         DomainTag((key.high >> 32) as u32)
     }
 
-    /// The same of one limit of a domain. Equal on every node and after every reload.
+    /// The tag of one limit of a domain. Equal on every node and after every reload.
     pub fn limit_tag(&self, domain: &str, limit: &str) -> DomainTag {
-        let mut hasher = self.begin("");
+        let mut hasher = self.hasher("");
         hasher.text("limit");
         hasher.text(domain);
         hasher.text(limit);
@@ -160,10 +160,10 @@ impl KeySecret {
 }
 
 impl KeySecret {
-    /// The id of the `number`th reservation. Nobody guesses another's from his own.
+    /// The id of the `number`th reservation. It cannot be guessed from other ids.
     pub fn reservation_id(&self, number: u64) -> ReservationId {
-        // No bucket is in the domain without a name.
-        let mut hasher = self.begin("");
+        // No bucket has the empty domain.
+        let mut hasher = self.hasher("");
         hasher.text("reservation");
         hasher.0.write_u64(number);
         let Key { high, low } = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
@@ -171,10 +171,10 @@ impl KeySecret {
     }
 
     /// The id of the `number`th reservation of the process `node`, held by these groups (bit 0 for
-    /// group 1; kept in the last byte). Nobody guesses another's from his own: the rest are 120 bits
+    /// group 1; kept in the last byte). It cannot be guessed from other ids: the rest are 120 bits
     /// of a keyed hash.
     pub fn replicated_reservation_id(&self, node: u64, number: u64, groups: u8) -> ReservationId {
-        let mut hasher = self.begin("");
+        let mut hasher = self.hasher("");
         hasher.text("replicated reservation");
         hasher.0.write_u64(node);
         hasher.0.write_u64(number);
@@ -182,21 +182,21 @@ impl KeySecret {
         ReservationId { high, low: low & !0xff | u64::from(groups) }
     }
 
-    /// The slot of the keys in `domain` whose first entry is this one, or that have none. Keyed, so
-    /// that no client can crowd a slot.
-    pub fn key_slot(&self, domain: &str, first: Option<Entry<'_>>) -> KeySlot {
-        let mut hasher = self.begin("");
+    /// The hash slot for keys in `domain` with this first entry. Keyed, so that no client can
+    /// overload a slot.
+    pub fn hash_slot(&self, domain: &str, first: Option<Entry<'_>>) -> HashSlot {
+        let mut hasher = self.hasher("");
         hasher.text("slot");
         hasher.text(domain);
         first.into_iter().for_each(|entry| hasher.entry(entry));
         let key = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
-        KeySlot((key.high % u64::from(SLOTS)) as u16)
+        HashSlot((key.high % u64::from(SLOTS)) as u16)
     }
 
-    /// A keyed hash of a request's bytes: equal for equal requests, and no two different ones can be
-    /// made to share it.
+    /// A keyed hash of a request's bytes: equal for equal requests, and no two different ones can
+    /// be made to share it.
     pub fn fingerprint(&self, request: &[u8]) -> Fingerprint {
-        let mut hasher = self.begin("");
+        let mut hasher = self.hasher("");
         hasher.text("fingerprint");
         hasher.0.write(request);
         let Key { high, low } = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index: 0 });
@@ -210,8 +210,8 @@ impl std::fmt::Debug for KeySecret {
     }
 }
 
-/// Which share of the store a bucket counts against: that of its limit, or of the whole domain where the
-/// caller brought it, or where a member of the cluster does not know shares of limits yet.
+/// The share of the store that a bucket counts against: its limit's, or its domain's if the caller
+/// supplied the limit or a cluster member does not support per-limit shares yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DomainTag(pub u32);
 
@@ -226,7 +226,7 @@ pub struct Shape {
     pub index: u8,
 }
 
-/// A key in the making: entries in order, then the shape.
+/// Builds a key from the entries in order, then the shape.
 #[derive(Clone, Debug)]
 pub struct KeyHasher(SipHasher13);
 
@@ -251,15 +251,16 @@ impl KeyHasher {
     }
 }
 
-/// Slots that keys are spread over; each belongs to one group.
+/// Hash slots that keys are spread over; each belongs to one group.
 pub const SLOTS: u16 = 4_096;
 
-/// Which of the [`SLOTS`] a key is in: chosen by the domain and the first entry of its descriptor, so
-/// that the limits of one principal meet in one group.
+/// Which of the [`SLOTS`] a key is in: chosen by the domain and the first entry of its descriptor,
+/// so that the limits of one principal land in one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct KeySlot(pub u16);
+pub struct HashSlot(pub u16);
 
-/// Identifies the holds of one reservation. Ordered by expiry first, so that expired holds come first in an index.
+/// Identifies the holds of one reservation. Ordered by expiry first, so that expired holds come
+/// first in an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HoldKey {
     /// When the reservation expires.
@@ -276,7 +277,7 @@ mod tests {
     const SHAPE: Shape = Shape { algorithm: 1, window_nanos: 60, index: 0 };
 
     fn key(domain: &str, entries: &[(&str, &str)], shape: Shape) -> Key {
-        let mut hasher = SECRET.begin(domain);
+        let mut hasher = SECRET.hasher(domain);
         for &(key, value) in entries {
             hasher.entry(Entry { key, value });
         }
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn moving_a_byte_between_neighbours_changes_the_key() {
+    fn field_boundaries_affect_the_key() {
         let all = [
             key("d", &[("a", "b_c")], SHAPE),
             key("d", &[("a_b", "c")], SHAPE),
@@ -300,31 +301,31 @@ mod tests {
     }
 
     #[test]
-    fn the_shape_and_the_secret_are_part_of_the_key() {
+    fn shape_and_secret_affect_the_key() {
         let base = key("d", &[("a", "b")], SHAPE);
         assert_ne!(base, key("d", &[("a", "b")], Shape { window_nanos: 61, ..SHAPE }));
         assert_ne!(base, key("d", &[("a", "b")], Shape { algorithm: 2, ..SHAPE }));
         assert_ne!(base, key("d", &[("a", "b")], Shape { index: 1, ..SHAPE }));
-        let mut other = KeySecret::new([0; 16]).begin("d");
+        let mut other = KeySecret::new([0; 16]).hasher("d");
         other.entry(Entry { key: "a", value: "b" });
         assert_ne!(base, other.finish(SHAPE));
     }
 
     #[test]
-    fn a_reservations_id_is_read_as_it_is_shown() {
+    fn reservation_id_round_trips_as_text() {
         let (one, two) = (SECRET.reservation_id(1), SECRET.reservation_id(2));
         assert_ne!(one, two);
         assert_ne!(one, KeySecret::new([0; 16]).reservation_id(1));
-        let shown = one.to_string();
-        assert_eq!((shown.len(), shown.parse()), (32, Ok(one)));
-        let wrong = [&shown[1..], &shown.to_uppercase(), "", &format!("+{}", &shown[1..])];
-        for text in wrong.into_iter().filter(|text| **text != shown) {
-            assert_eq!(text.parse::<ReservationId>(), Err(NotAnId), "{text}");
+        let printed = one.to_string();
+        assert_eq!((printed.len(), printed.parse()), (32, Ok(one)));
+        let invalid = [&printed[1..], &printed.to_uppercase(), "", &format!("+{}", &printed[1..])];
+        for text in invalid.into_iter().filter(|text| **text != printed) {
+            assert_eq!(text.parse::<ReservationId>(), Err(InvalidIdError), "{text}");
         }
     }
 
     #[test]
-    fn a_replicated_reservations_id_names_its_groups_and_is_nobody_elses() {
+    fn replicated_ids_are_unique_with_groups() {
         let id = |node, number, groups| SECRET.replicated_reservation_id(node, number, groups);
         let one = id(1, 2, 0b101);
         assert_eq!(one.groups(), 0b101);
@@ -337,21 +338,21 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_spread_evenly_and_chosen_by_domain_and_first_entry() {
+    fn hash_slots_are_evenly_distributed() {
         let slot = |domain: &str, value: &str| {
-            SECRET.key_slot(domain, Some(Entry { key: "client", value })).0
+            SECRET.hash_slot(domain, Some(Entry { key: "client", value })).0
         };
-        let mut met = vec![0_u32; usize::from(SLOTS)];
+        let mut counts = vec![0_u32; usize::from(SLOTS)];
         for number in 0..u32::from(SLOTS) * 16 {
-            met[usize::from(slot("d", &number.to_string()))] += 1;
+            counts[usize::from(slot("d", &number.to_string()))] += 1;
         }
-        assert!(met.iter().all(|count| (1..48).contains(count)), "{met:?}");
+        assert!(counts.iter().all(|count| (1..48).contains(count)), "{counts:?}");
         assert_ne!(slot("d", "1"), slot("e", "1"));
-        assert_ne!(SECRET.key_slot("d", None), SECRET.key_slot("e", None));
+        assert_ne!(SECRET.hash_slot("d", None), SECRET.hash_slot("e", None));
     }
 
     #[test]
-    fn a_fingerprint_tells_requests_apart() {
+    fn different_requests_have_different_fingerprints() {
         assert_eq!(SECRET.fingerprint(b"one"), SECRET.fingerprint(b"one"));
         assert_ne!(SECRET.fingerprint(b"one"), SECRET.fingerprint(b"two"));
     }

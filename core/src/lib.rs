@@ -1,11 +1,11 @@
-//! The pure heart of Tollgate: what a request is charged against, and whether it may pass.
+//! Tollgate's pure core: which buckets a request is charged against, and whether it may pass.
 //!
 //! Nothing here does IO, reads a clock, draws a random number, awaits, locks or logs: time, the
 //! hash secret and the configuration are arguments. So the same code runs behind one node's ledger
-//! and in a replicated state machine, and every rule can be held against a model.
+//! and in a replicated state machine, and every rule can be tested against a model.
 //!
-//! Read in this order: [`descriptor`] (what is asked), [`limit`] (what is configured), [`plan`]
-//! (what will be charged), [`store`] (the charge), [`decision`] (the answer).
+//! Read in this order: [`descriptor`] (the request), [`limit`] (the configuration), [`plan`] (what
+//! will be charged), [`store`] (the charge), [`decision`] (the response).
 
 pub mod bucket;
 mod charge;
@@ -13,11 +13,12 @@ pub mod command;
 pub mod decision;
 pub mod descriptor;
 mod entry;
+pub mod hit_stats;
 pub mod idempotency;
 pub mod key;
 pub mod limit;
 pub mod metadata;
-pub mod names;
+pub mod name_set;
 mod operands;
 pub mod path;
 pub mod plan;
@@ -26,6 +27,5 @@ pub mod replica;
 pub mod reservation;
 pub mod route;
 pub mod store;
-pub mod tally;
 pub mod time;
 pub mod traffic;

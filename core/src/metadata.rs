@@ -1,11 +1,11 @@
-//! What an operator attached to a limit, for answers to carry: values as JSON has them.
+//! JSON-like metadata that an operator attaches to a limit and responses carry.
 
 use std::collections::BTreeMap;
 
 /// Values by name.
 pub type Map = BTreeMap<Box<str>, Value>;
 
-/// A value as JSON has it.
+/// A JSON value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// Nothing.
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_value_wins_and_maps_are_merged() {
+    fn deep_merge_keeps_first_value() {
         let mut into =
             map(&[("a", Value::Number(1.0)), ("m", Value::Map(map(&[("x", Value::Null)])))]);
         let inner = map(&[("x", Value::Boolean(true)), ("y", Value::Boolean(true))]);

@@ -1,25 +1,25 @@
 //! The operands of replicated commands: owned charges and holds, and how their outcomes combine.
 //!
-//! The store and reservations consume them, and commands return results of both, so they are defined below all
-//! three. Their public path is in [`command`](crate::command).
+//! The store and reservations consume them, and commands return results of both, so they are
+//! defined below all three. Their public path is in [`command`](crate::command).
 
 use std::sync::Arc;
 
-use crate::decision::{Modes, Shown};
+use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
-use crate::key::{DomainTag, Key, KeySlot};
+use crate::key::{DomainTag, HashSlot, Key};
 use crate::limit::Quota;
 
 /// One charge of one bucket.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Charging {
+pub struct ChargeOp {
     /// Which bucket.
     pub key: Key,
     /// Where its group is found.
-    pub slot: KeySlot,
-    /// The numbers that judge it.
+    pub slot: HashSlot,
+    /// The quota to enforce.
     pub quota: Quota,
-    /// What to spend, look at or give back.
+    /// Hits to spend, peek or refund.
     pub charge: Charge,
     /// Whose share of the store a new bucket counts against.
     pub domain: DomainTag,
@@ -33,20 +33,20 @@ pub struct Charging {
 
 /// A charge that is held until its cost is known.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Holding {
+pub struct HoldOp {
     /// What is held; never a refund.
-    pub charging: Charging,
-    /// Its cost is what it holds, whatever the commit says.
+    pub op: ChargeOp,
+    /// The cost is the held amount, whatever the commit reports.
     pub is_fixed: bool,
     /// The limit's name, if it has one.
     pub name: Option<Arc<str>>,
 }
 
-/// How outcomes combine into one answer: may the request pass?
+/// How outcomes combine into the decision for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Combining {
+pub struct Combiner {
     /// One for each descriptor.
-    pub items: Vec<Shown>,
+    pub items: Vec<DescriptorMatch>,
     /// Modes of combining.
     pub modes: Modes,
 }

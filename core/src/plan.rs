@@ -1,4 +1,4 @@
-//! What a request will be charged against: one item a descriptor, and the operations behind them.
+//! Plans a request's charges: one item per descriptor, and the operations for each.
 //!
 //! Planning spends nothing and knows no time, so `explain` and the decision share it.
 
@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
-use crate::limit::{Bound, Domain, Found, Limit, LimitSet, NAMED_DOMAIN, Named, Quota};
+use crate::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, NamedLimitRef, Quota, RuleMatch};
 
-/// The most bytes of a key's printable text that are kept.
+/// Maximum length of a stored label, in bytes.
 pub const LABEL_BYTES_MAX: usize = 256;
 
-/// What labels of inline limits say instead of a domain.
+/// Replaces the domain in the labels of inline limits.
 pub const INLINE_LABEL: &str = "(inline)";
 
 /// One charge of one bucket.
@@ -20,13 +20,13 @@ pub const INLINE_LABEL: &str = "(inline)";
 pub struct Operation<'a> {
     /// Which bucket.
     pub key: Key,
-    /// The numbers that judge it.
+    /// The quota to enforce.
     pub quota: Quota,
-    /// What to spend, look at or give back.
+    /// Hits to spend, peek or refund.
     pub charge: Charge,
     /// Whose share of the store a new bucket counts against.
     pub domain: DomainTag,
-    /// The configured limit; absent where the caller brought its own.
+    /// The configured limit; absent where the caller supplied its own.
     pub limit: Option<&'a Limit>,
     /// What the key stands for.
     pub label: Label<'a>,
@@ -34,28 +34,27 @@ pub struct Operation<'a> {
     pub first_shared: Option<&'a str>,
 }
 
-/// What a key stands for; turned into text only when a bucket is made.
+/// The readable form of a key; rendered only when a bucket is created.
 #[derive(Clone, Copy, Debug)]
 pub struct Label<'a> {
     /// The domain.
     pub domain: &'a str,
     /// The entries as the caller sent them.
     pub entries: &'a [Entry<'a>],
-    /// The named limit whose bucket it is; its own descriptor is then what is told.
-    pub named: Option<&'a Named>,
+    /// The named limit that owns the bucket. If set, its descriptor is rendered instead.
+    pub named: Option<&'a NamedLimitRef>,
 }
 
-/// Stands before each entry of a label's text.
+/// Precedes each entry in a label.
 const ENTRY: char = '\u{1e}';
-/// Stands between an entry's key and value.
+/// Separates an entry's key and value.
 const VALUE: char = '\u{1f}';
-/// Ends a text that does not say all of its label.
-const CUT: char = '\u{18}';
+/// Terminates an incomplete label.
+const TRUNCATED: char = '\u{18}';
 
 impl<'a> Label<'a> {
-    /// A text of at most [`LABEL_BYTES_MAX`] bytes, from which [`Label::parse`] reads the label.
-    /// One that is longer, or that holds the separators itself, is cut or marked, and is then only
-    /// good to look at.
+    /// Renders at most [`LABEL_BYTES_MAX`] bytes for [`Label::parse`]. A label that is longer or
+    /// contains separators is truncated or marked, and can then only be displayed.
     pub fn to_text(&self) -> Box<str> {
         let mut text = String::with_capacity(64);
         let entries = match self.named {
@@ -69,17 +68,17 @@ impl<'a> Label<'a> {
             }
         };
         let separators = text.bytes().filter(|byte| matches!(byte, 0x18 | 0x1e | 0x1f)).count();
-        let is_whole = text.len() < LABEL_BYTES_MAX && separators == 2 * entries;
-        if !is_whole {
-            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX - CUT.len_utf8()));
-            text.push(CUT);
+        let is_complete = text.len() < LABEL_BYTES_MAX && separators == 2 * entries;
+        if !is_complete {
+            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8()));
+            text.push(TRUNCATED);
         }
         text.into_boxed_str()
     }
 
-    /// Domain and entries of a text that says all of its label.
+    /// Parses a complete label into domain and entries.
     pub fn parse(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
-        if text.ends_with(CUT) {
+        if text.ends_with(TRUNCATED) {
             return None;
         }
         let mut parts = text.split(ENTRY);
@@ -91,37 +90,37 @@ impl<'a> Label<'a> {
         Some((domain, parts.map(entry).collect::<Option<Vec<_>>>()?))
     }
 
-    /// The domain of a label's text, or its beginning where the text is cut within it.
+    /// The label's domain, or a prefix of it if truncated.
     pub fn domain_of(text: &str) -> &str {
-        text.split([ENTRY, CUT]).next().unwrap_or_default()
+        text.split([ENTRY, TRUNCATED]).next().unwrap_or_default()
     }
 
-    /// Whether a label's text is one of this domain, or may be where the text is cut within it.
-    pub fn is_in(text: &str, domain: &str) -> bool {
-        let kept = domain.floor_char_boundary(LABEL_BYTES_MAX - CUT.len_utf8());
-        let rest = text.strip_prefix(&domain[..kept]);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([ENTRY, CUT]))
+    /// Whether a label belongs to `domain`. A truncated domain matches by prefix.
+    pub fn is_in_domain(text: &str, domain: &str) -> bool {
+        let prefix_len = domain.floor_char_boundary(LABEL_BYTES_MAX - TRUNCATED.len_utf8());
+        let rest = text.strip_prefix(&domain[..prefix_len]);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([ENTRY, TRUNCATED]))
     }
 
     /// A label's text for people: `domain key=value key=value`, with `…` where something is cut.
     pub fn printable(text: &str) -> String {
-        let shown = |c: char| match c {
+        let render = |c: char| match c {
             ENTRY => ' ',
             VALUE => '=',
-            CUT => '…',
+            TRUNCATED => '…',
             c if is_unprintable(c) => char::REPLACEMENT_CHARACTER,
             c => c,
         };
-        text.chars().map(shown).collect()
+        text.chars().map(render).collect()
     }
 }
 
-/// A character that a terminal may obey instead of showing it: control characters, those that end a
-/// line, and those that turn the direction of what follows.
+/// Whether a terminal may interpret the character: controls, line separators and bidirectional
+/// formatting.
 pub fn is_unprintable(c: char) -> bool {
-    let turns = matches!(c,
+    let is_bidi = matches!(c,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') || turns
+    c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') || is_bidi
 }
 
 /// Adds entries until the text is full; returns how many it added.
@@ -140,12 +139,12 @@ fn push_entries<'e>(text: &mut String, entries: impl Iterator<Item = Entry<'e>>)
     count
 }
 
-/// What one descriptor meets.
+/// What one descriptor matched.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item<'a> {
     /// No rule: it passes, uncounted.
     Unmatched,
-    /// A rule without bound.
+    /// An unlimited rule.
     Unlimited(&'a Limit),
     /// Only limits that another limit of this request replaces.
     Replaced,
@@ -158,7 +157,7 @@ pub enum Item<'a> {
 pub struct Plan<'a> {
     /// The domain, if it is known.
     pub domain: Option<&'a Domain>,
-    /// One item a descriptor, in the request's order.
+    /// One item per descriptor, in request order.
     pub items: Vec<Item<'a>>,
     /// What to charge, in the request's order.
     pub operations: Vec<Operation<'a>>,
@@ -166,7 +165,7 @@ pub struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     /// Looks up every descriptor of `request`.
-    pub fn of(set: &'a LimitSet, request: &Request<'a>) -> Self {
+    pub fn new(set: &'a LimitSet, request: &Request<'a>) -> Self {
         if request.domain == INLINE_DOMAIN {
             return Self::inline(set, request);
         }
@@ -191,7 +190,7 @@ impl<'a> Plan<'a> {
         plan
     }
 
-    /// Every descriptor meets the limit that it brings along; one that brings none is denied.
+    /// Plans each descriptor against its inline limit; one without a limit is denied.
     fn inline(set: &LimitSet, request: &Request<'a>) -> Self {
         let mut plan = Self::default();
         for descriptor in request.descriptors {
@@ -201,7 +200,7 @@ impl<'a> Plan<'a> {
                 continue;
             };
             let quota = Quota { counts_refused: false, ..quota };
-            let (mut key, domain) = set.begin_inline_key();
+            let (mut key, domain) = set.inline_key_hasher();
             descriptor.entries.iter().for_each(|entry| key.entry(*entry));
             let key = key.finish(quota.shape(0));
             let charge = request.charge_of(descriptor);
@@ -235,24 +234,24 @@ impl<'a> Plan<'a> {
             self.operations.push(operation);
             return Item::Counted(start..start + 1);
         }
-        let Some(found) = domain.rules.find(entries, |_| ()) else {
+        let Some(matched) = domain.rules.find(entries, |_| ()) else {
             return Item::Unmatched;
         };
-        for (index, limit) in found.node.limits.iter().enumerate() {
+        for (index, limit) in matched.node.limits.iter().enumerate() {
             replaced.extend(limit.replaces.iter());
             let Bound::Limited(quota) = limit.bound else { return Item::Unlimited(limit) };
             let quota = match descriptor.limit_override {
-                Some(Override::Numbers(other)) if other.shape(0) == quota.shape(0) => other,
+                Some(Override::Tier(other)) if other.shape(0) == quota.shape(0) => other,
                 _ => quota,
             };
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
             let (key, label, first_shared) = match &limit.named {
                 None => {
-                    let key = bucket_key(domain, entries, Some(&found), &quota, index as u8);
-                    (key, label, found.shared(0))
+                    let key = bucket_key(domain, entries, Some(&matched), &quota, index as u8);
+                    (key, label, matched.shared(0))
                 }
                 Some(named) => {
-                    let mut key = set.begin_named_key();
+                    let mut key = set.named_key_hasher();
                     named.entries(entries).for_each(|entry| key.entry(entry));
                     let key = key.finish(quota.shape(0));
                     (key, Label { named: Some(named), ..label }, None)
@@ -274,36 +273,36 @@ impl<'a> Plan<'a> {
         let is_replaced = |limit: Option<&Limit>| {
             limit.and_then(|limit| limit.name.as_ref()).is_some_and(|name| names.contains(&name))
         };
-        let mut kept = Vec::with_capacity(self.operations.len());
+        let mut retained = Vec::with_capacity(self.operations.len());
         for item in &mut self.items {
             match item {
                 Item::Counted(range) => {
-                    let start = kept.len();
+                    let start = retained.len();
                     let all = &self.operations[range.clone()];
-                    kept.extend(all.iter().filter(|operation| !is_replaced(operation.limit)));
-                    *item = if kept.len() == start {
+                    retained.extend(all.iter().filter(|operation| !is_replaced(operation.limit)));
+                    *item = if retained.len() == start {
                         Item::Replaced
                     } else {
-                        Item::Counted(start..kept.len())
+                        Item::Counted(start..retained.len())
                     };
                 }
                 Item::Unmatched | Item::Unlimited(_) | Item::Replaced => {}
             }
         }
-        self.operations = kept;
+        self.operations = retained;
     }
 }
 
 fn bucket_key(
     domain: &Domain,
     entries: &[Entry<'_>],
-    found: Option<&Found<'_>>,
+    matched: Option<&RuleMatch<'_>>,
     quota: &Quota,
     index: u8,
 ) -> Key {
-    let mut key = domain.begin_key();
+    let mut key = domain.key_hasher();
     for (at, entry) in entries.iter().enumerate() {
-        key.entry(found.map_or(*entry, |found| found.identity(at, *entry)));
+        key.entry(matched.map_or(*entry, |matched| matched.identity(at, *entry)));
     }
     key.finish(quota.shape(index))
 }

@@ -1,4 +1,4 @@
-//! Planning: which operations a request stands for, and which buckets they meet.
+//! Tests of which operations and buckets a request maps to.
 
 use super::*;
 use crate::descriptor::Override;
@@ -26,7 +26,7 @@ fn set(nodes: Vec<Node>) -> LimitSet {
 }
 
 fn plan<'a>(set: &'a LimitSet, domain: &'a str, descriptors: &'a [Descriptor<'a>]) -> Plan<'a> {
-    Plan::of(set, &Request { domain, descriptors, hits_addend: 0 })
+    Plan::new(set, &Request { domain, descriptors, hits_addend: 0 })
 }
 
 const fn descriptor<'a>(entries: &'a [Entry<'a>]) -> Descriptor<'a> {
@@ -38,22 +38,22 @@ const A2: &[Entry<'_>] = &[Entry { key: "a", value: "2" }];
 const B: &[Entry<'_>] = &[Entry { key: "b", value: "1" }];
 
 #[test]
-fn an_unknown_domain_counts_nothing_even_with_an_override() {
+fn unknown_domain_ignores_overrides() {
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
-    let brought = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
-    let descriptors = [Descriptor { limit_override: brought, ..descriptor(A) }];
+    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
+    let descriptors = [Descriptor { limit_override: custom, ..descriptor(A) }];
     let plan = plan(&set, "other", &descriptors);
     assert!(plan.domain.is_none());
     assert_eq!(plan.items, [Item::Unmatched]);
 }
 
 #[test]
-fn an_override_replaces_the_rules_of_a_known_domain() {
+fn override_replaces_domain_rules() {
     let set = set(vec![node("a", "", vec![limit("x", &[])])]);
-    let brought = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
+    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
     let descriptors = [
-        Descriptor { limit_override: brought, ..descriptor(A) },
-        Descriptor { limit_override: brought, ..descriptor(B) },
+        Descriptor { limit_override: custom, ..descriptor(A) },
+        Descriptor { limit_override: custom, ..descriptor(B) },
     ];
     let plan = plan(&set, "d", &descriptors);
     assert_eq!(plan.items, [Item::Counted(0..1), Item::Counted(1..2)]);
@@ -64,18 +64,18 @@ fn an_override_replaces_the_rules_of_a_known_domain() {
 }
 
 #[test]
-fn an_override_of_the_same_window_shares_the_rules_bucket() {
+fn same_window_override_shares_bucket() {
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
-    let brought = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
+    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
     let descriptors =
-        [descriptor(A), Descriptor { limit_override: brought, ..descriptor(A) }, descriptor(A2)];
+        [descriptor(A), Descriptor { limit_override: custom, ..descriptor(A) }, descriptor(A2)];
     let plan = plan(&set, "d", &descriptors);
     assert_eq!(plan.operations[0].key, plan.operations[1].key);
     assert_ne!(plan.operations[0].key, plan.operations[2].key);
 }
 
 #[test]
-fn several_limits_on_one_rule_are_counted_apart() {
+fn limits_of_one_rule_count_separately() {
     let set = set(vec![node("a", "", vec![limit("", &[]), limit("", &[])])]);
     let descriptors = [descriptor(A)];
     let plan = plan(&set, "d", &descriptors);
@@ -95,7 +95,7 @@ fn a_replaced_limit_is_not_counted() {
 }
 
 #[test]
-fn mutual_replacement_drops_both_and_an_unlimited_rule_replaces_too() {
+fn mutual_and_unlimited_replacements_apply() {
     let both =
         set(vec![node("a", "", vec![limit("a", &["b"])]), node("b", "", vec![limit("b", &["a"])])]);
     let descriptors = [descriptor(A), descriptor(B)];
@@ -119,7 +119,7 @@ fn a_label_can_be_read_back() {
 }
 
 #[test]
-fn a_label_that_lost_something_is_not_read_back() {
+fn incomplete_label_does_not_parse() {
     let long = "ü".repeat(1_000);
     let entries = [Entry { key: "key", value: &long }];
     let text = Label { domain: "d", entries: &entries, named: None }.to_text();
@@ -133,12 +133,12 @@ fn a_label_that_lost_something_is_not_read_back() {
 }
 
 #[test]
-fn each_limit_has_a_share_of_its_own() {
+fn each_limit_has_its_own_share() {
     let other = Limit { path: Arc::from("d.other"), ..limit("", &[]) };
     let set = set(vec![node("a", "", vec![limit("", &[])]), node("b", "", vec![other])]);
-    let brought = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
-    let brought = Descriptor { limit_override: brought, ..descriptor(A) };
-    let descriptors = [descriptor(A), descriptor(A2), descriptor(B), brought];
+    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
+    let custom = Descriptor { limit_override: custom, ..descriptor(A) };
+    let descriptors = [descriptor(A), descriptor(A2), descriptor(B), custom];
     let plan = plan(&set, "d", &descriptors);
     let tags: Vec<_> = plan.operations.iter().map(|operation| operation.domain).collect();
     assert_eq!(tags[0], tags[1]);
@@ -147,18 +147,18 @@ fn each_limit_has_a_share_of_its_own() {
 }
 
 #[test]
-fn a_cut_label_keeps_its_domain() {
+fn truncated_label_keeps_its_domain() {
     let long = "x".repeat(300);
     let entries = [Entry { key: "k", value: &long }];
     for domain in ["d", "a domain", &long, &long[..LABEL_BYTES_MAX - 1]] {
         let text = Label { domain, entries: &entries, named: None }.to_text();
-        assert!(Label::is_in(&text, domain) && domain.starts_with(Label::domain_of(&text)));
-        assert!(!Label::is_in(&text, "x") && !Label::is_in(&text, ""), "{domain}");
+        assert!(Label::is_in_domain(&text, domain) && domain.starts_with(Label::domain_of(&text)));
+        assert!(!Label::is_in_domain(&text, "x") && !Label::is_in_domain(&text, ""), "{domain}");
     }
 }
 
 #[test]
-fn a_rule_may_count_in_a_named_limits_bucket() {
+fn rule_can_share_named_limit_bucket() {
     let own = Limit { named: None, ..limit("plan", &[]) };
     let mut inner = Rules::default();
     inner.add(node("user", "", vec![own])).unwrap();
@@ -166,7 +166,7 @@ fn a_rule_may_count_in_a_named_limits_bucket() {
     named_rules
         .add(Node { rules: inner, ..node(crate::limit::NAMED_KEY, "plan", vec![]) })
         .unwrap();
-    let named = Named { name: Arc::from("plan"), by: Box::new([Arc::from("user")]) };
+    let named = NamedLimitRef { name: Arc::from("plan"), by: Box::new([Arc::from("user")]) };
     let borrowed = Limit { named: Some(named), ..limit("plan", &[]) };
     let mut path = Rules::default();
     path.add(node("user", "", vec![borrowed])).unwrap();
@@ -193,13 +193,13 @@ fn a_rule_may_count_in_a_named_limits_bucket() {
 }
 
 #[test]
-fn no_character_of_a_label_turns_or_breaks_the_line_that_shows_it() {
+fn printable_label_replaces_control_characters() {
     let text = "d\u{1e}a\u{1f}1\u{202e}2\u{2028}3\u{2029}4\u{2066}5\u{2069}6\u{200e}7\u{200f}8\u{1b}é\u{18}";
     assert_eq!(Label::printable(text), "d a=1�2�3�4�5�6�7�8�é…");
 }
 
 #[test]
-fn an_inline_limit_has_buckets_that_no_domain_reaches() {
+fn inline_buckets_are_isolated_from_domains() {
     let five = Quota::per_unit(5, Unit::Minute);
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
     let inline = |entries, quota| Descriptor {
@@ -212,7 +212,7 @@ fn an_inline_limit_has_buckets_that_no_domain_reaches() {
     let keys: Vec<_> = planned.operations.iter().map(|operation| operation.key).collect();
     assert_eq!(keys[0], keys[3]);
     assert!(keys[0] != keys[1] && keys[0] != keys[2]);
-    let mut named = set.begin_named_key();
+    let mut named = set.named_key_hasher();
     named.entry(A[0]);
     let own = [descriptor(A)];
     let own = plan(&set, "d", &own);
@@ -224,10 +224,10 @@ fn an_inline_limit_has_buckets_that_no_domain_reaches() {
 }
 
 #[test]
-fn an_inline_request_without_its_limit_is_denied() {
+fn inline_request_without_limit_is_denied() {
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
     let descriptors = [descriptor(A)];
     let plan = plan(&set, INLINE_DOMAIN, &descriptors);
-    let decision = crate::decision::Decision::of(&plan, &[], Default::default());
+    let decision = crate::decision::Decision::new(&plan, &[], Default::default());
     assert_eq!(decision.overall, crate::decision::Code::OverLimit);
 }

@@ -1,10 +1,10 @@
-//! Names and values of a query, as whoever is asked reads them.
+//! Percent-decoding of query names and values.
 
 use std::borrow::Cow;
 
-/// A name or a value of a query without its encoding; `+` is a space, as forms have it. What is no encoding stays as
-/// it is, and what is no UTF-8 becomes U+FFFD. In a path `+` is itself: this is not for paths.
-pub fn decoded(text: &str) -> Cow<'_, str> {
+/// Decodes a query name or value; `+` is a space, as in forms. Invalid escapes are left as they
+/// are, and invalid UTF-8 becomes U+FFFD. Not for paths, where `+` is literal.
+pub fn decode(text: &str) -> Cow<'_, str> {
     if !text.contains(['%', '+']) {
         return Cow::Borrowed(text);
     }
@@ -29,8 +29,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_encoding_is_taken_away_once_and_a_plus_is_a_space() {
-        for (text, read) in [
+    fn decodes_once_with_plus_as_space() {
+        for (text, expected) in [
             ("", ""),
             ("a_b", "a_b"),
             ("a%5Fb", "a_b"),
@@ -42,7 +42,7 @@ mod tests {
             ("%4", "%4"),
             ("%+1%zz", "% 1%zz"),
         ] {
-            assert_eq!(decoded(text), read, "{text}");
+            assert_eq!(decode(text), expected, "{text}");
         }
     }
 }

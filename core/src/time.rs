@@ -1,4 +1,5 @@
-//! Time as values: three kinds of instant that cannot be mixed up, and the clock that joins them.
+//! Time as values: three kinds of instant that cannot be mixed up, and the clock that combines
+//! them.
 //!
 //! All are unsigned nanoseconds. Nothing here reads a clock; `tollgate-runtime` owns the real one
 //! and tests own a [`ManualClock`].
@@ -14,14 +15,13 @@ pub const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// It bounds how much faster than real time an epoch-aligned window can turn: 0.05 %.
 pub const SLEW_PPM_MAX: u64 = 500;
 
-/// Time that counts for one correction, at most: twice what lies between two. After an hour in which
-/// the machine slept, the correction for all of it would come at once, and end a window early that
-/// has just begun.
+/// Caps the elapsed time credited to one correction, at twice the usual interval. Otherwise the
+/// whole correction for an hour's suspend would apply at once and end a new window early.
 const SLEW_SPAN_MAX: Duration = Duration::from_secs(2);
 
-/// [`LogClock::resume`] leaves out one part in so many of the time that it carries over: two clocks of
-/// sound machines drift apart by a tenth of that at most.
-pub const CARRIED_PART: u64 = 1_000;
+/// [`LogClock::resume`] discards 1/N of the time it carries over. Healthy clocks drift apart by at
+/// most a tenth of that.
+pub const DRIFT_DIVISOR: u64 = 1_000;
 
 macro_rules! instant {
     ($(#[$doc:meta])* $name:ident) => {
@@ -40,7 +40,7 @@ macro_rules! instant {
                 self.0
             }
 
-            /// This instant moved forward; stays at the greatest instant instead of overflowing.
+            /// Adds a duration, saturating on overflow.
             pub fn plus(self, duration: Duration) -> Self {
                 Self(self.0.saturating_add(saturating_nanos(duration)))
             }
@@ -81,7 +81,7 @@ pub struct Now {
     pub epoch: Wall,
 }
 
-/// Where instants come from.
+/// A time source.
 pub trait Clock: Send + Sync {
     /// The monotonic clock now.
     fn monotonic(&self) -> Monotonic;
@@ -89,20 +89,20 @@ pub trait Clock: Send + Sync {
     fn wall(&self) -> Wall;
 }
 
-/// Joins the monotonic and the wall clock into [`Now`] so that neither direction of a wall clock's
-/// step can open a window twice.
+/// Combines the monotonic and wall clocks into [`Now`], so that a wall clock step in either
+/// direction cannot open a window twice.
 ///
 /// Log time starts at the wall clock of the moment of creation and advances with the monotonic
 /// clock. The offset to the wall clock is corrected by [`LogClock::discipline`], at most
-/// [`SLEW_PPM_MAX`] of the elapsed time a call, and a millisecond at most. A correction backwards makes epoch time stand still
-/// until it is reached again, so it never runs backwards.
+/// [`SLEW_PPM_MAX`] of the elapsed time a call, and a millisecond at most. A correction backwards
+/// makes epoch time stand still until it is reached again, so it never runs backwards.
 #[derive(Debug)]
 pub struct LogClock {
     origin: Monotonic,
     origin_log: LogTime,
     offset_nanos: AtomicI64,
     disciplined_at: AtomicU64,
-    /// Epoch time was here before the latest correction backwards.
+    /// Epoch time just before the latest backward correction.
     floor_nanos: AtomicU64,
 }
 
@@ -118,17 +118,16 @@ impl LogClock {
         }
     }
 
-    /// A clock that goes on where another one was: `last` is the latest time that it told, and `elapsed`
-    /// the time since, as this process measured it by its own monotonic clock, which reads `monotonic`
-    /// now.
+    /// Continues another clock. `last` is its latest reading, and `elapsed` the time since then by
+    /// this process's monotonic clock, which now reads `monotonic`.
     ///
-    /// It starts at `last` and `elapsed`, less a part in [`CARRIED_PART`] for clocks that do not run
-    /// alike, and keeps the offset of epoch time: so neither time has passed faster than it really did,
-    /// and neither is ever behind `last`, whose two times are less than 292 years apart.
-    /// [`Self::discipline`] closes what is left to the wall clock.
+    /// Starts at `last` plus `elapsed`, less 1/[`DRIFT_DIVISOR`] for drift, and keeps the epoch
+    /// offset. So neither time runs faster than real time or falls behind `last`, whose two times
+    /// must be less than 292 years apart. [`Self::discipline`] closes the remaining gap to the wall
+    /// clock.
     pub fn resume(last: Now, elapsed: Duration, monotonic: Monotonic) -> Self {
         let elapsed = saturating_nanos(elapsed);
-        let carried = Duration::from_nanos(elapsed - elapsed.div_ceil(CARRIED_PART));
+        let carried = Duration::from_nanos(elapsed - elapsed.div_ceil(DRIFT_DIVISOR));
         let offset = i128::from(last.epoch.0) - i128::from(last.log.0);
         let bound = |limit: i64| i64::try_from(offset).unwrap_or(limit);
         Self {
@@ -143,7 +142,7 @@ impl LogClock {
     /// The time of a decision taken at `monotonic`.
     pub fn now(&self, monotonic: Monotonic) -> Now {
         let log = self.origin_log.plus(monotonic.since(self.origin));
-        // Acquire: whoever sees a correction backwards sees the floor that was set before it.
+        // Acquire: a reader that sees a backward correction also sees the floor set before it.
         let offset = self.offset_nanos.load(Ordering::Acquire);
         let floor = self.floor_nanos.load(Ordering::Relaxed);
         Now { log, epoch: Wall(log.0.saturating_add_signed(offset).max(floor)) }
@@ -166,7 +165,7 @@ impl LogClock {
     }
 }
 
-/// A clock that moves only when told to.
+/// A manually advanced clock.
 #[derive(Debug, Default)]
 pub struct ManualClock {
     monotonic: AtomicU64,

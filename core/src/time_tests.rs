@@ -1,4 +1,4 @@
-//! The clock that joins two clocks, against steps of either and against its successors.
+//! Tests of the log clock under clock steps and leader changes.
 
 use proptest::prelude::*;
 
@@ -6,21 +6,21 @@ use super::*;
 
 const START: Wall = Wall(1_700_000_003 * NANOS_PER_SECOND);
 
-fn started() -> (ManualClock, LogClock) {
+fn clocks() -> (ManualClock, LogClock) {
     let clock = ManualClock::starting_at(START);
     let log = LogClock::new(clock.monotonic(), clock.wall());
     (clock, log)
 }
 
 #[test]
-fn agrees_with_the_wall_clock_at_the_start() {
-    let (clock, log) = started();
+fn starts_at_wall_clock_time() {
+    let (clock, log) = clocks();
     assert_eq!(log.now(clock.monotonic()).epoch, START);
 }
 
 #[test]
-fn a_backward_step_of_the_wall_clock_never_moves_epoch_time_back() {
-    let (clock, log) = started();
+fn epoch_time_never_moves_backward() {
+    let (clock, log) = clocks();
     let mut last = log.now(clock.monotonic()).epoch;
     clock.step_wall_to(Wall(0));
     for pause in [1_000, 1, 250, 3_600_000, 1].into_iter().cycle().take(500) {
@@ -34,8 +34,8 @@ fn a_backward_step_of_the_wall_clock_never_moves_epoch_time_back() {
 }
 
 #[test]
-fn a_forward_step_is_followed_by_at_most_500_ppm() {
-    let (clock, log) = started();
+fn forward_step_slews_at_500_ppm() {
+    let (clock, log) = clocks();
     clock.step_wall_to(START.plus(Duration::from_secs(3600)));
     for _ in 0..100 {
         clock.advance(Duration::from_secs(1));
@@ -46,8 +46,8 @@ fn a_forward_step_is_followed_by_at_most_500_ppm() {
 }
 
 #[test]
-fn an_hour_without_correction_earns_none_that_would_end_a_window_early() {
-    let (clock, log) = started();
+fn correction_after_suspend_is_capped() {
+    let (clock, log) = clocks();
     clock.step_wall_to(START.plus(Duration::from_secs(3_600)));
     clock.advance(Duration::from_secs(3_600));
     let before = log.now(clock.monotonic()).epoch;
@@ -56,8 +56,8 @@ fn an_hour_without_correction_earns_none_that_would_end_a_window_early() {
 }
 
 #[test]
-fn a_small_error_is_corrected_in_full() {
-    let (clock, log) = started();
+fn small_error_is_fully_corrected() {
+    let (clock, log) = clocks();
     clock.step_wall_to(START.plus(Duration::from_micros(300)));
     clock.advance(Duration::from_secs(1));
     log.discipline(clock.monotonic(), clock.wall());
@@ -69,25 +69,25 @@ fn now(log: u64, epoch: u64) -> Now {
 }
 
 #[test]
-fn a_clock_that_goes_on_leaves_out_a_thousandth_of_the_time_between() {
+fn resume_discounts_elapsed_time_for_drift() {
     let last = now(5_000, 9_000);
     let clock = LogClock::resume(last, Duration::from_nanos(2_000), Monotonic(70));
     assert_eq!(clock.now(Monotonic(70)), now(6_998, 10_998));
     assert_eq!(clock.now(Monotonic(80)), now(7_008, 11_008));
-    // What cannot be halved is not carried.
+    // The discount rounds up.
     let clock = LogClock::resume(last, Duration::from_nanos(1), Monotonic(70));
     assert_eq!(clock.now(Monotonic(70)), last);
     assert_eq!(LogClock::resume(last, Duration::ZERO, Monotonic(0)).now(Monotonic(0)), last);
 }
 
 #[test]
-fn a_clock_that_goes_on_behind_the_wall_clock_comes_nearer_by_at_most_500_ppm() {
+fn resumed_clock_slews_at_500_ppm() {
     let last = now(START.0, START.0);
     let clock = LogClock::resume(last, Duration::ZERO, Monotonic(0));
     let ahead = START.plus(Duration::from_secs(3_600));
     for second in 1..=100 {
-        let passed = Duration::from_secs(second);
-        clock.discipline(Monotonic(0).plus(passed), ahead.plus(passed));
+        let elapsed = Duration::from_secs(second);
+        clock.discipline(Monotonic(0).plus(elapsed), ahead.plus(elapsed));
     }
     let then = clock.now(Monotonic(100 * NANOS_PER_SECOND));
     assert_eq!(then.log.since(last.log), Duration::from_secs(100));
@@ -95,10 +95,10 @@ fn a_clock_that_goes_on_behind_the_wall_clock_comes_nearer_by_at_most_500_ppm() 
 }
 
 proptest! {
-    /// Leaders come and go, their wall clocks anywhere; what is stamped is held against the real time
-    /// that passed. Their own clocks measure it up to a thousandth wrong.
+    /// Compares timestamps with real time across leaders with arbitrary wall clocks and up to 0.1 %
+    /// drift.
     #[test]
-    fn from_leader_to_leader_time_never_goes_back_nor_faster_than_real_time(
+    fn failover_never_rewinds_or_accelerates_time(
         start in (0..1_u64 << 63, 0..1_u64 << 63),
         leaders in proptest::collection::vec(
             (0..5_000_000_000_u64, any::<bool>(), 0..1_u64 << 63, any::<u64>(),
@@ -112,10 +112,10 @@ proptest! {
             let origin = Monotonic(origin);
             let measured = between + if is_fast { between / 1_000 } else { 0 };
             let clock = LogClock::resume(last, Duration::from_nanos(measured), origin);
-            let mut passed = 0;
+            let mut elapsed = 0;
             for (pause, disciplines) in steps {
-                (passed, real) = (passed + pause, real + pause);
-                let monotonic = origin.plus(Duration::from_nanos(passed));
+                (elapsed, real) = (elapsed + pause, real + pause);
+                let monotonic = origin.plus(Duration::from_nanos(elapsed));
                 if disciplines {
                     clock.discipline(monotonic, Wall(wall));
                 }

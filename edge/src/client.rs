@@ -7,55 +7,57 @@ use http::StatusCode;
 use tollgate_core::route::HostPattern;
 use tollgate_runtime::connections;
 
-use crate::failure::Failure;
-use crate::proxies::Proxies;
+use crate::failure::EdgeError;
+use crate::proxies::TrustedProxies;
 
-/// Who is at the other end, and how.
+/// The downstream peer and its connection properties.
 #[derive(Clone, Debug, Default)]
-pub struct Client {
+pub struct Downstream {
     /// Its address; nothing for a Unix socket.
     pub peer: Option<IpAddr>,
     /// Whether it speaks TLS.
     pub is_secure: bool,
     /// The port that it connected to.
     pub port: u16,
-    /// Whom its certificate belongs to, if it showed one that counts.
+    /// The principal of its verified client certificate, if any.
     pub principal: Option<Arc<str>>,
-    /// Which hosts it may ask for; nothing: all.
-    pub names: Option<Names>,
-    /// Proxies whose requests say whom they come from, on the address that it connected to; nothing: those of the
-    /// [`Table`](crate::Table).
-    pub trusted_proxies: Option<Arc<Proxies>>,
-    /// Where it is sent if it has to speak TLS; nothing: it need not.
-    pub to_https: Option<ToHttps>,
-    /// Its connection, whose use is marked there.
-    pub own: connections::Connection,
+    /// The hosts that it may request; `None` means all.
+    pub names: Option<CertificateHosts>,
+    /// Proxies whose requests say whom they come from, on the address that it connected to;
+    /// nothing: those of the [`RouteTable`](crate::RouteTable).
+    pub trusted_proxies: Option<Arc<TrustedProxies>>,
+    /// The HTTPS redirect, if TLS is required.
+    pub to_https: Option<HttpsRedirect>,
+    /// The handle that marks its connection as in use.
+    pub handle: connections::Connection,
 }
 
-/// What the certificates of a listener with several are for.
+/// The hosts covered by a listener with several certificates.
 #[derive(Clone, Debug)]
-pub struct Names {
-    /// The one that this client was shown.
-    pub shown: Arc<[HostPattern]>,
+pub struct CertificateHosts {
+    /// Those of the certificate presented to this client.
+    pub presented: Arc<[HostPattern]>,
     /// All of them.
     pub all: Arc<[HostPattern]>,
 }
 
-impl Client {
+impl Downstream {
     pub(crate) const fn scheme(&self) -> &'static str {
         if self.is_secure { "https" } else { "http" }
     }
 
-    /// Refuses a host that another certificate is for: the client has taken this connection for that one's
-    /// (RFC 9110 §7.4).
-    pub(crate) fn speaks_for(&self, host: &str) -> Result<(), Failure> {
-        let fits = |names: &[HostPattern]| names.iter().any(|name| name.fits(host));
+    /// Refuses a host that another certificate is for: the client has taken this connection for
+    /// that one's (RFC 9110 §7.4).
+    pub(crate) fn check_host(&self, host: &str) -> Result<(), EdgeError> {
+        let fits = |names: &[HostPattern]| names.iter().any(|name| name.matches(host));
         match &self.names {
-            Some(Names { shown, all }) if !fits(shown) && fits(all) => Err(Failure::new(
-                StatusCode::MISDIRECTED_REQUEST,
-                "misdirected",
-                "this connection is for another host",
-            )),
+            Some(CertificateHosts { presented, all }) if !fits(presented) && fits(all) => {
+                Err(EdgeError::new(
+                    StatusCode::MISDIRECTED_REQUEST,
+                    "misdirected",
+                    "this connection is for another host",
+                ))
+            }
             _ => Ok(()),
         }
     }
@@ -65,16 +67,16 @@ pub(crate) const HTTPS_PORT: u16 = 443;
 
 /// Which port clients are sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ToHttps {
-    /// The same for all, if it is known.
+pub struct HttpsRedirect {
+    /// A fixed port for all clients, if configured.
     pub port: Option<u16>,
-    /// The port of TLS here, for clients that name the port of the address that they came to. Between others and
-    /// this edge ports are mapped, and to them `https` has the port that it has everywhere.
-    pub here: u16,
+    /// The local TLS port, for clients that name the port they connected to. Other clients are
+    /// behind a port mapping and get the default port.
+    pub local_port: u16,
 }
 
-impl Default for ToHttps {
+impl Default for HttpsRedirect {
     fn default() -> Self {
-        Self { port: None, here: HTTPS_PORT }
+        Self { port: None, local_port: HTTPS_PORT }
     }
 }

@@ -1,4 +1,4 @@
-//! A client's connection, from its first byte to its last.
+//! Serves one downstream connection.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -6,17 +6,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::patience;
-use tollgate_runtime::patience::Patient;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::io_timeout;
+use tollgate_runtime::io_timeout::TimeoutStream;
 
-use crate::begun::Begun;
-use crate::client::Client;
-use crate::connection_context::Line;
+use crate::client::Downstream;
+use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
+use crate::detect::DetectStream;
 use crate::exchange::Edge;
-use crate::framing::{Patience, Waiting};
-use crate::headers::forwarded::Came;
+use crate::framing::{ReadTimeouts, ReadTimer};
+use crate::headers::forwarded::ForwardedInfo;
 use crate::http2::{PING_INTERVAL, PING_TIMEOUT};
 use crate::protocol::Protocol;
 use crate::{http1, http2};
@@ -24,90 +24,91 @@ use crate::{http1, http2};
 /// How connections are served.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// How long clients are waited for.
-    pub patience: Patience,
-    /// Bytes of a request's head, at most: its first line and its headers. One header may have nearly all of them.
+    /// Client read timeouts.
+    pub timeouts: ReadTimeouts,
+    /// Bytes of a request's head, at most: its first line and its headers. One header may have
+    /// nearly all of them.
     pub head_bytes_max: usize,
-    /// How long a client of HTTP/2 may send nothing, not even the answer to a ping, and take nothing of its
-    /// answers.
-    pub http2: patience::Patience,
-    /// How long a client of HTTP/2 may send nothing of a body, but for calls of gRPC.
-    pub silence: Duration,
+    /// HTTP/2 timeouts for a client that sends nothing, not even a ping ack, or reads nothing.
+    pub http2: io_timeout::IoTimeouts,
+    /// The HTTP/2 request body idle timeout, except for gRPC.
+    pub body_timeout: Duration,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        let (read, write) = (PING_INTERVAL + PING_TIMEOUT * 2, STALLED.write);
-        let http2 = patience::Patience { read, write };
-        let patience = Patience::default();
-        Self { patience, head_bytes_max: 32 * 1024, http2, silence: SILENCE_MAX }
+        let (read, write) = (PING_INTERVAL + PING_TIMEOUT * 2, STALL_TIMEOUTS.write);
+        let http2 = io_timeout::IoTimeouts { read, write };
+        let timeouts = ReadTimeouts::default();
+        Self { timeouts, head_bytes_max: 32 * 1024, http2, body_timeout: BODY_TIMEOUT }
     }
 }
 
-/// How long a client of HTTP/2 may send nothing of a body: as long as one of HTTP/1.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The HTTP/2 request body idle timeout; the same as for HTTP/1.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a client may take nothing of its answer. When it owes something itself, the framing knows: whoever
-/// listens to events for days sends nothing meanwhile.
-const STALLED: patience::Patience = patience::Patience {
+/// The write stall timeout. Read timeouts are left to the framing layer, since an event stream
+/// client may send nothing for days.
+const STALL_TIMEOUTS: io_timeout::IoTimeouts = io_timeout::IoTimeouts {
     read: Duration::from_secs(365 * 24 * 60 * 60),
     write: Duration::from_secs(30),
 };
 
-/// Serves a connection to its end; once the drain starts, until its requests are answered. Where no protocol was
-/// agreed upon before, its first bytes tell which one is spoken.
+/// Serves a connection until it closes or, during a drain, until its requests finish. Without a
+/// negotiated protocol, detects it from the first bytes.
 pub async fn serve<D: Decide>(
     edge: Rc<Edge<D>>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    client: Client,
-    agreed: Option<Protocol>,
+    client: Downstream,
+    negotiated: Option<Protocol>,
     settings: Settings,
-    draining: Draining,
+    draining: DrainSignal,
 ) {
-    let (mut stream, mut waiting) = (Begun::new(stream), Waiting::new(settings.patience));
-    let protocol = match agreed {
+    let (mut stream, mut timer) = (DetectStream::new(stream), ReadTimer::new(settings.timeouts));
+    let protocol = match negotiated {
         Some(protocol) => protocol,
-        None => match begun(&mut stream, &mut waiting, &draining).await {
+        None => match detect_protocol(&mut stream, &mut timer, &draining).await {
             Some(protocol) => protocol,
             None => return,
         },
     };
-    let came = Came::of(&client);
-    let silence = (protocol == Protocol::Http2).then_some(settings.silence);
+    let forwarded = ForwardedInfo::new(&client);
+    let body_timeout = (protocol == Protocol::Http2).then_some(settings.body_timeout);
     let (head_bytes_max, tunnel) = (settings.head_bytes_max, RefCell::default());
-    let line = Rc::new(Line { client, came, silence, head_bytes_max, tunnel });
-    let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALLED };
-    let stream = Patient::new(stream, stalled);
-    let ended = match protocol {
-        Protocol::Http1 => http1::serve(edge, stream, &line, waiting, &draining).await,
-        Protocol::Http2 => http2::serve(edge, stream, &line, stalled.write, &draining).await,
+    let conn =
+        Rc::new(ConnectionContext { client, forwarded, body_timeout, head_bytes_max, tunnel });
+    let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };
+    let stream = TimeoutStream::new(stream, stalled);
+    let result = match protocol {
+        Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &draining).await,
+        Protocol::Http2 => http2::serve(edge, stream, &conn, stalled.write, &draining).await,
     };
-    let tunnel = line.tunnel.take();
-    let ended = match (ended, tunnel) {
+    let tunnel = conn.tunnel.take();
+    let result = match (result, tunnel) {
         (Ok(()), Some(tunnel)) => {
-            let _in_use = line.client.own.begin();
+            let _in_use = conn.client.handle.start_request();
             tunnel.run().await.map_err(|error| error.to_string())
         }
-        (ended, _) => ended.map_err(|error| error.to_string()),
+        (result, _) => result.map_err(|error| error.to_string()),
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(event = "connection_failed", listener = "edge", error);
     }
 }
 
-/// What the client has begun with; nothing, if it has left, or has not said enough once the drain has started.
-async fn begun(
-    stream: &mut Begun<impl AsyncRead + Unpin>,
-    waiting: &mut Waiting,
-    draining: &Draining,
+/// Detects the protocol; `None` if the client disconnects or is still silent during a drain.
+async fn detect_protocol(
+    stream: &mut DetectStream<impl AsyncRead + Unpin>,
+    timer: &mut ReadTimer,
+    draining: &DrainSignal,
 ) -> Option<Protocol> {
-    let late = async {
+    let drained = async {
         draining.started().await;
-        draining.courtesy(http1::LAST_WORD).await;
+        draining.grace_period(http1::DRAIN_GRACE).await;
     };
     tokio::select! {
         biased;
-        protocol = poll_fn(|cx| stream.poll_protocol(cx, waiting)) => protocol.ok(),
-        () = late => None,
+        protocol = poll_fn(|cx| stream.poll_protocol(cx, timer)) => protocol.ok(),
+        () = drained => None,
     }
 }

@@ -1,4 +1,4 @@
-//! What browsers may do with answers on behalf of other sites (Fetch, "CORS protocol").
+//! CORS handling (Fetch, "CORS protocol").
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use tollgate_core::limit::headers;
 
 use crate::header_value::value;
 
-/// What scripts may read of every answer: without these, none learns when to come back.
+/// Headers always exposed, so that scripts can learn when to retry.
 static ALWAYS_EXPOSED: LazyLock<String> = LazyLock::new(|| {
     format!("{}, x-request-id, x-partial", headers::ALL.join(", ").to_ascii_lowercase())
 });
 
-/// Headers by which an upstream would say the same, in its own way.
-const OF_UPSTREAMS: [HeaderName; 6] = [
+/// CORS headers removed from upstream responses.
+const CORS_HEADERS: [HeaderName; 6] = [
     ACCESS_CONTROL_ALLOW_CREDENTIALS,
     ACCESS_CONTROL_ALLOW_HEADERS,
     ACCESS_CONTROL_ALLOW_METHODS,
@@ -32,33 +32,34 @@ const OF_UPSTREAMS: [HeaderName; 6] = [
 /// Which sites may use a route from a browser.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cors {
-    /// Those whose scripts may ask.
+    /// Allowed origins.
     pub origins: Vec<Origin>,
-    /// Methods beside `GET`, `HEAD` and `POST`, which need no leave; `*` is every one.
+    /// Allowed methods besides the safelisted `GET`, `HEAD` and `POST`; `*` allows all.
     pub methods: Vec<Box<str>>,
     /// Headers that a script may set; `*` is every one.
     pub headers: Vec<Box<str>>,
-    /// Headers of answers that it may read, beside those that tell of limits.
+    /// Exposed response headers, besides the rate limit headers.
     pub expose: Vec<Box<str>>,
     /// Whether the browser sends cookies and the like.
     pub credentials: bool,
-    /// How long it may remember the answer.
+    /// How long a browser may cache a preflight.
     pub max_age: Duration,
 }
 
-/// A site, or several.
+/// An origin pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// Every one.
     Any,
     /// This one: scheme, host, and port if it is not the scheme's own.
     Exact(Box<str>),
-    /// Those that begin and end so: `https://*.shop.example` has `https://a.b.shop.example`.
-    Between(Box<str>, Box<str>),
+    /// A prefix and a suffix: `https://*.shop.example` matches `https://a.b.shop.example`.
+    Wildcard(Box<str>, Box<str>),
 }
 
 impl Origin {
-    /// Reads `*`, `SCHEME://HOST[:PORT]` or the same with one `*` in it. Nothing, if it is none of these.
+    /// Reads `*`, `SCHEME://HOST[:PORT]` or the same with one `*` in it. Nothing, if it is none of
+    /// these.
     pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(Self::Any);
@@ -71,20 +72,20 @@ impl Origin {
             return None;
         }
         match text.split_once('*') {
-            Some((_, behind)) if behind.contains('*') => None,
-            Some((before, behind)) => Some(Self::Between(before.into(), behind.into())),
+            Some((_, suffix)) if suffix.contains('*') => None,
+            Some((before, suffix)) => Some(Self::Wildcard(before.into(), suffix.into())),
             None if host.is_empty() => None,
             None => Some(Self::Exact(text.into())),
         }
     }
 
-    fn fits(&self, origin: &str) -> bool {
+    fn matches(&self, origin: &str) -> bool {
         match self {
             Self::Any => true,
             Self::Exact(one) => **one == *origin,
-            Self::Between(before, behind) => {
+            Self::Wildcard(before, suffix) => {
                 let middle = origin.strip_prefix(&**before);
-                let middle = middle.and_then(|rest| rest.strip_suffix(&**behind));
+                let middle = middle.and_then(|rest| rest.strip_suffix(&**suffix));
                 middle.is_some_and(|middle| !middle.is_empty())
             }
         }
@@ -92,41 +93,41 @@ impl Origin {
 }
 
 impl Cors {
-    /// The answer to a browser that asks whether it may ask.
-    pub(crate) fn leave(&self, asked: &HeaderMap) -> Response<bytes::Bytes> {
+    /// The response to a preflight.
+    pub(crate) fn preflight_response(&self, requested: &HeaderMap) -> Response<bytes::Bytes> {
         let mut response = Response::new(bytes::Bytes::new());
         *response.status_mut() = StatusCode::NO_CONTENT;
         let headers = response.headers_mut();
         for name in [ACCESS_CONTROL_REQUEST_METHOD, ACCESS_CONTROL_REQUEST_HEADERS] {
             headers.append(VARY, name.into());
         }
-        if !self.has(asked.get(ORIGIN)) {
+        if !self.allows(requested.get(ORIGIN)) {
             return response;
         }
-        let methods = list(&self.methods, asked.get(ACCESS_CONTROL_REQUEST_METHOD));
+        let methods = allow_list(&self.methods, requested.get(ACCESS_CONTROL_REQUEST_METHOD));
         headers.extend(methods.map(|methods| (ACCESS_CONTROL_ALLOW_METHODS, methods)));
-        let may = list(&self.headers, asked.get(ACCESS_CONTROL_REQUEST_HEADERS));
-        headers.extend(may.map(|may| (ACCESS_CONTROL_ALLOW_HEADERS, may)));
+        let names = allow_list(&self.headers, requested.get(ACCESS_CONTROL_REQUEST_HEADERS));
+        headers.extend(names.map(|names| (ACCESS_CONTROL_ALLOW_HEADERS, names)));
         headers.insert(ACCESS_CONTROL_MAX_AGE, self.max_age.as_secs().into());
         // No browser needs it here, but Gateway API has it so.
-        let exposed = list(&self.expose, None);
+        let exposed = allow_list(&self.expose, None);
         headers.extend(exposed.map(|exposed| (ACCESS_CONTROL_EXPOSE_HEADERS, exposed)));
         response
     }
 
-    /// Tells a browser who may read an answer, also one that says no.
-    pub(crate) fn tell(
+    /// Adds CORS headers to a response, including denials.
+    pub(crate) fn apply_headers(
         &self,
         headers: &mut HeaderMap,
         origin: Option<&HeaderValue>,
         is_preflight: bool,
     ) {
         if !is_preflight {
-            OF_UPSTREAMS.iter().for_each(|name| drop(headers.remove(name)));
+            CORS_HEADERS.iter().for_each(|name| drop(headers.remove(name)));
         }
-        // Also where nobody is let in: whoever keeps the answer must not give it to another site.
+        // Also for refused origins: a cache must not serve the response to another origin.
         headers.append(VARY, ORIGIN.into());
-        let Some(origin) = origin.filter(|_| self.has(origin)) else { return };
+        let Some(origin) = origin.filter(|_| self.allows(origin)) else { return };
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
         if self.credentials {
             headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
@@ -138,20 +139,20 @@ impl Cors {
         }
     }
 
-    /// Whether whoever asks may.
-    pub(crate) fn has(&self, origin: Option<&HeaderValue>) -> bool {
+    /// Whether the origin is allowed.
+    pub(crate) fn allows(&self, origin: Option<&HeaderValue>) -> bool {
         let text = origin.and_then(|origin| origin.to_str().ok());
         // A page that has no origin can be anybody's.
         let text = text.filter(|text| *text != "null").map(str::to_ascii_lowercase);
-        text.is_some_and(|text| self.origins.iter().any(|one| one.fits(&text)))
+        text.is_some_and(|text| self.origins.iter().any(|one| one.matches(&text)))
     }
 }
 
-/// What may be, as a browser reads it: `*` would mean the character itself to one that sends credentials, so
-/// it is told what it asked for.
-fn list(known: &[Box<str>], asked: Option<&HeaderValue>) -> Option<HeaderValue> {
-    if known.iter().any(|one| **one == *"*") {
-        return asked.cloned();
+/// An allow-list header value. `*` echoes the request, since browsers take it literally with
+/// credentials.
+fn allow_list(configured: &[Box<str>], requested: Option<&HeaderValue>) -> Option<HeaderValue> {
+    if configured.iter().any(|one| **one == *"*") {
+        return requested.cloned();
     }
-    (!known.is_empty()).then(|| value(known.join(", ")))
+    (!configured.is_empty()).then(|| value(configured.join(", ")))
 }

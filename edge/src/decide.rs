@@ -1,4 +1,4 @@
-//! Who decides: in this process, or somewhere else.
+//! The edge's interface to a local or remote decider.
 
 use std::net::IpAddr;
 use std::ops::Deref;
@@ -6,97 +6,97 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
-use tollgate_core::names::Names;
+use tollgate_core::name_set::NameSet;
 
-use crate::Table;
+use crate::RouteTable;
 
 /// Decides about requests. A clone is another handle to the same.
 pub trait Decide: 'static {
-    /// One configuration: its routes, and what judges requests on them. No reload changes it.
-    type Snapshot: Deref<Target = Table>;
+    /// An immutable configuration: routes and their authorization rules.
+    type Snapshot: Deref<Target = RouteTable>;
 
-    /// The configuration of now. Each request takes one, and is routed, judged, charged and forwarded by it: a
-    /// reload meanwhile cannot send it to one configuration's upstream by another one's rule.
+    /// The current configuration. Each request uses one snapshot throughout, so a reload cannot
+    /// combine one configuration's rule with another's upstream.
     fn snapshot(&self) -> Self::Snapshot;
 
-    /// Whether a request may go on; its limits are charged. Asked once for each request of a client, however
-    /// often that is tried at an upstream.
+    /// Authorizes a request and charges its limits. Called once per client request, regardless of
+    /// retries.
     fn decide(
         &self,
         snapshot: &Self::Snapshot,
-        question: &Question<'_>,
+        request: &DecisionRequest<'_>,
     ) -> impl Future<Output = Verdict>;
 }
 
-/// A request, as its client sent it but for its path, which has its one spelling.
+/// A client request with its path normalized.
 #[derive(Clone, Copy, Debug)]
-pub struct Question<'a> {
+pub struct DecisionRequest<'a> {
     /// The route that it is on.
     pub route: &'a str,
     /// [`Route::hash`](crate::Route::hash) of that route.
     pub route_hash: &'a str,
-    /// Whether its route lets it go on if nobody can be asked.
-    pub passes_undecided: bool,
-    /// To the letter.
+    /// Whether the route allows the request when no node is reachable.
+    pub fails_open: bool,
+    /// The method, verbatim.
     pub method: &'a str,
-    /// `http` or `https`.
+    /// `http` or `https_redirect`.
     pub scheme: &'a str,
     /// The host that was asked for, maybe with a port. Empty, if a client of HTTP/1.0 named none.
     pub host: &'a str,
     /// Path and query.
     pub target: &'a str,
-    /// Without those that were for its connection alone.
+    /// Without hop-by-hop headers.
     pub headers: &'a HeaderMap,
-    /// Whom it comes from, behind all proxies that are believed.
+    /// The client address, resolved through trusted proxies.
     pub client: Option<IpAddr>,
     /// Whom the client's certificate belongs to.
     pub principal: Option<&'a str>,
-    /// What the route has to know of who it is, as `identity.user` and `claims.org.id`.
+    /// Identity attributes that the route needs, such as `identity.user` and `claims.org.id`.
     pub identity: &'a [Arc<str>],
 }
 
-/// What becomes of a request.
+/// The decision on a request.
 #[derive(Debug)]
 pub enum Verdict {
-    /// It goes on.
-    Leave(Leave),
-    /// It does not.
+    /// The request is allowed.
+    Allowed(Allowed),
+    /// The request is denied.
     Denied {
-        /// What its client is told.
+        /// The response for the client.
         response: Response<Bytes>,
-        /// Why, in a word.
+        /// The reason code.
         reason: &'static str,
     },
 }
 
-/// What goes on with a request, and back with its answer.
+/// Mutations and identity for an allowed request and its response.
 #[derive(Debug, Default)]
-pub struct Leave {
-    /// Headers that an upstream is to see only as they are set here, whoever asks.
-    pub reserved: Arc<Names>,
-    /// Further ones that it is not to see as they came.
+pub struct Allowed {
+    /// Reserved headers, which the upstream sees only as set here.
+    pub reserved: Arc<NameSet>,
+    /// Further headers to remove.
     pub remove: Vec<HeaderName>,
-    /// Headers that say who asks, in place of whatever came.
+    /// Identity headers, replacing existing values.
     pub set: Vec<(HeaderName, HeaderValue)>,
-    /// Parameters of the query that showed a credential, spelled as they came.
-    pub hidden_parameters: Vec<String>,
-    /// What the client is told of its limits.
-    pub told: Vec<(HeaderName, HeaderValue)>,
-    /// Whether the answer is for this client alone.
-    pub is_personal: bool,
-    /// Who it is, if somebody vouches for that.
+    /// Credential query parameters to strip, spelled as received.
+    pub stripped_parameters: Vec<String>,
+    /// Rate limit headers for the response.
+    pub limit_headers: Vec<(HeaderName, HeaderValue)>,
+    /// Whether the response is for this client alone.
+    pub is_private: bool,
+    /// The authenticated user, if any.
     pub user: Option<Arc<str>>,
     /// The application or customer that it acts for.
     pub client: Option<Arc<str>>,
-    /// The service that it belongs to before others do, where its route has several versions.
+    /// The service version to which it gets early access, if the route has several.
     pub first: Option<Arc<str>>,
-    /// What is known of [`Question::identity`].
+    /// The available values of [`DecisionRequest::identity`].
     pub identity: Vec<(Arc<str>, Box<str>)>,
 }
 
-impl Leave {
-    /// Whom logs name: the user, or the client that acts for itself.
-    pub(crate) fn who(&self) -> Option<Arc<str>> {
+impl Allowed {
+    /// The subject for logs: the user, or else the client.
+    pub(crate) fn subject(&self) -> Option<Arc<str>> {
         self.user.as_ref().or(self.client.as_ref()).cloned()
     }
 }

@@ -1,7 +1,7 @@
-//! HOT PATH: one request of a client, from its head to its answer's.
+//! HOT PATH: handles one client request, from its head to the response head.
 //!
-//! The steps are always in this order: framing, path, host, client, names, route, what browsers may do, size, one
-//! decision, what the upstream is asked and told, the upstream, what the client is told.
+//! The steps always run in this order: framing, path, host, client address, IDs, route, CORS, body
+//! size, one decision, upstream target and headers, the upstream call, response headers.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -15,161 +15,183 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Versio
 use http_body::Body as _;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
-use tollgate_core::path::canonical;
+use tollgate_core::path::normalize;
 use tollgate_core::route;
 use tollgate_core::time::Clock;
 
-use crate::answer::{Answer, Ending, asterisk_form, version, without_body};
-use crate::asked::{self, Asked, NO_HOST, NO_ROUTE, not_allowed};
-use crate::bodies::Buffers;
-use crate::client::Client;
-use crate::connection_context::Line;
+use crate::access_record::{AccessRecord, RequestObserver};
+use crate::buffer::BufferBudget;
+use crate::client::Downstream;
+use crate::connection_context::ConnectionContext;
 use crate::cors::Cors;
-use crate::decide::{Decide, Leave, Question, Verdict};
-use crate::failure::{Failure, TOO_LONG};
-use crate::framing::{Answering, Refused};
+use crate::decide::{Allowed, Decide, DecisionRequest, Verdict};
+use crate::failure::{BODY_TOO_LONG, EdgeError};
+use crate::framing::{ActiveRequest, FramingError};
 use crate::grpc::{grpc_status, is_grpc};
-use crate::headers::hop;
-use crate::headers::ids::{Ids, is_name};
-use crate::http2_request::{Unread, judge};
+use crate::headers::hop_by_hop;
+use crate::headers::request_id::{IdGenerator, is_valid_id};
+use crate::http2_request::{BodyDiscarder, validate_headers};
 use crate::preflight;
-use crate::proxies::Source;
-use crate::record::{Record, Watch};
+use crate::proxies::ClientSource;
+use crate::request_context::{self, NO_HOST, NO_ROUTE, RequestContext, method_not_allowed};
+use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
+use crate::route_table::{Action, RouteTable};
 use crate::routing::{self, RoutedRequest};
-use crate::table::{Action, Table};
 use crate::upstream::{Upload, Upstreams};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// What every connection of one core is served with.
+/// State shared by all connections of one core.
 pub struct Edge<D> {
     decide: D,
     pub(crate) upstreams: Upstreams,
-    pub(crate) buffers: Buffers,
-    pub(crate) ids: Ids,
+    pub(crate) buffers: BufferBudget,
+    pub(crate) ids: IdGenerator,
     pub(crate) clock: Arc<dyn Clock>,
-    watch: Rc<dyn Watch>,
-    unread: Unread,
+    observer: Rc<dyn RequestObserver>,
+    discarder: BodyDiscarder,
 }
 
-/// What belongs to one request and is used up by it.
-pub(crate) struct Message {
+/// The owned parts of a request, consumed in handling it.
+pub(crate) struct RequestParts {
     pub(crate) headers: HeaderMap,
-    pub(crate) wanted: hop::Wanted,
-    /// The client's connection, for another protocol.
+    pub(crate) hop_options: hop_by_hop::HopOptions,
+    /// The client's pending protocol upgrade.
     pub(crate) upgrade: Option<OnUpgrade>,
     /// The body, if its route has changed it.
     pub(crate) edited: Option<Upload>,
 }
 
-/// What a request is served with, and tells on its way.
-pub(crate) struct Serving<'a, S> {
-    pub(crate) line: &'a Line,
-    /// The one configuration that all of it goes by.
+/// The state of one request/response exchange.
+pub(crate) struct Exchange<'a, S> {
+    pub(crate) conn: &'a ConnectionContext,
+    /// The configuration used for the whole request.
     pub(crate) snapshot: &'a S,
-    pub(crate) answering: Option<&'a Answering>,
-    pub(crate) record: &'a mut Record,
+    pub(crate) active: Option<&'a ActiveRequest>,
+    pub(crate) record: &'a mut AccessRecord,
     pub(crate) upload: &'a mut Option<Upload>,
     /// The request's body, until somebody reads it.
     pub(crate) unread: &'a mut Option<Incoming>,
 }
 
 impl<D: Decide> Edge<D> {
-    /// One for a core. `secret` makes its requests' names, and must be another one on each; `watch` hears of all
-    /// that are over.
-    pub fn new(decide: D, secret: [u8; 16], clock: Arc<dyn Clock>, watch: Rc<dyn Watch>) -> Self {
+    /// Creates one core's edge. `secret` seeds request IDs and must differ per core; the observer
+    /// receives every finished request.
+    pub fn new(
+        decide: D,
+        secret: [u8; 16],
+        clock: Arc<dyn Clock>,
+        observer: Rc<dyn RequestObserver>,
+    ) -> Self {
         let upstreams = Upstreams::new(Arc::clone(&clock));
-        let (unread, buffers) = (Unread::default(), Buffers::default());
-        Self { decide, upstreams, buffers, ids: Ids::new(secret), clock, watch, unread }
+        let (discarder, buffers) = (BodyDiscarder::default(), BufferBudget::default());
+        Self {
+            decide,
+            upstreams,
+            buffers,
+            ids: IdGenerator::new(secret),
+            clock,
+            observer,
+            discarder,
+        }
     }
 
-    /// Whether a client is a proxy, over whose connections many clients come.
-    pub(crate) fn is_trusted_proxy(&self, client: &Client) -> bool {
+    /// Whether the peer is a trusted proxy, whose connections carry many clients.
+    pub(crate) fn is_trusted_proxy(&self, client: &Downstream) -> bool {
         client.is_trusted_proxy(&self.decide.snapshot())
     }
 
-    /// Answers a request, which has a name from here on.
-    pub(crate) async fn answer(
+    /// Assigns a request ID and handles the request.
+    pub(crate) async fn handle(
         &self,
         request: Request<Incoming>,
-        line: &Line,
-        answering: Option<Answering>,
-    ) -> Response<Answer> {
+        conn: &ConnectionContext,
+        active: Option<ActiveRequest>,
+    ) -> Response<ResponseBody> {
         let (mut head, body) = request.into_parts();
         let mut unread = Some(body);
-        let refused_head = answering.as_ref().and_then(Answering::refused_head);
+        let refused_head = active.as_ref().and_then(ActiveRequest::refused_head);
         if let Some(refused) = refused_head {
             (head.version, head.headers) = (refused.version, refused.headers.clone());
         }
         let snapshot = self.decide.snapshot();
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
-        let is_trusted_proxy = line.client.is_trusted_proxy(&snapshot);
-        let named = head.headers.get(REQUEST_ID).filter(|name| is_trusted_proxy && is_name(name));
-        let id = named.cloned().unwrap_or_else(|| self.ids.request(wall));
+        let is_trusted_proxy = conn.client.is_trusted_proxy(&snapshot);
+        let named =
+            head.headers.get(REQUEST_ID).filter(|name| is_trusted_proxy && is_valid_id(name));
+        let id = named.cloned().unwrap_or_else(|| self.ids.request_id(wall));
         head.headers.insert(REQUEST_ID, id.clone());
-        let record = Box::new(Record::new(&head, id.clone(), &line.client, wall, monotonic));
-        let (watch, clock) = (Rc::clone(&self.watch), Arc::clone(&self.clock));
-        let mut ending = Ending { record, upload: None, is_answered: false, watch, clock };
-        let (record, upload) = (&mut *ending.record, &mut ending.upload);
+        let record = Box::new(AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic));
+        let (observer, clock) = (Rc::clone(&self.observer), Arc::clone(&self.clock));
+        let mut guard = RecordGuard { record, upload: None, has_response: false, observer, clock };
+        let (record, upload) = (&mut *guard.record, &mut guard.upload);
         record.refused_head = refused_head.cloned().map(Box::new);
         let is_grpc = is_grpc(&head.headers);
-        let refused = match &answering {
-            Some(answering) => answering.refused(),
-            None => judge(&head.uri, &mut head.headers, line.head_bytes_max),
+        let refused = match &active {
+            Some(active) => active.refused(),
+            None => validate_headers(&head.uri, &mut head.headers, conn.head_bytes_max),
         };
-        let answered = match refused {
+        let result = match refused {
             Some(refused) => Err(refused.into()),
             None => {
-                let serving = Serving {
-                    line,
+                let exchange = Exchange {
+                    conn,
                     snapshot: &snapshot,
-                    answering: answering.as_ref(),
+                    active: active.as_ref(),
                     record,
                     upload,
                     unread: &mut unread,
                 };
-                self.relay(head, serving).await
+                self.relay(head, exchange).await
             }
         };
         // Over HTTP/1 that is the connection's business.
-        unread.filter(|_| answering.is_none()).into_iter().for_each(|body| self.unread.add(body));
-        let mut response = answered.unwrap_or_else(|failure| {
-            // What came of the body may have been refused meanwhile.
-            let refused = answering.as_ref().and_then(Answering::refused);
-            let failure = refused.map_or(failure, Failure::from);
-            record.reason = failure.word;
+        unread.filter(|_| active.is_none()).into_iter().for_each(|body| self.discarder.add(body));
+        let mut response = result.unwrap_or_else(|failure| {
+            // The framing layer may have refused the body meanwhile.
+            let refused = active.as_ref().and_then(ActiveRequest::refused);
+            let failure = refused.map_or(failure, EdgeError::from);
+            record.reason = failure.reason;
             record.status = failure.status;
-            Answer::here(if is_grpc { failure.grpc_answer() } else { failure.answer() })
+            ResponseBody::local(if is_grpc {
+                failure.to_grpc_response()
+            } else {
+                failure.to_response()
+            })
         });
         response.headers_mut().insert(REQUEST_ID, id);
-        *response.version_mut() = version(record.version, response.body());
+        *response.version_mut() = response_version(record.version, response.body());
         if record.reason.is_empty() {
             record.status = response.status();
         }
         if is_grpc {
             record.grpc_status = grpc_status(response.headers());
         }
-        record.answered_after = self.clock.monotonic().since(record.began);
-        ending.is_answered = true;
-        if record.method == Method::HEAD && answering.is_none() {
-            // Over HTTP/1, hyper leaves out what may not be there.
+        record.time_to_headers = self.clock.monotonic().since(record.started);
+        guard.has_response = true;
+        if record.method == Method::HEAD && active.is_none() {
+            // Over HTTP/1, hyper omits the body itself.
             response = without_body(response);
         }
-        response.map(|body| body.until_written(answering, ending))
+        response.map(|body| body.with_guards(active, guard))
     }
 
-    /// Answers a request over HTTP/2 that nobody could read, and tells of it.
-    pub(crate) fn refuse(&self, refused: Refused, line: &Line) -> Response<Bytes> {
+    /// Responds to an unparsable HTTP/2 request and reports it.
+    pub(crate) fn refuse(
+        &self,
+        refused: FramingError,
+        conn: &ConnectionContext,
+    ) -> Response<Bytes> {
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let (mut head, ()) = Request::new(()).into_parts();
         head.version = Version::HTTP_2;
-        let id = self.ids.request(wall);
-        let mut record = Record::new(&head, id.clone(), &line.client, wall, monotonic);
-        let failure = Failure::from(refused);
-        (record.reason, record.status, record.is_whole) = (failure.word, failure.status, true);
+        let id = self.ids.request_id(wall);
+        let mut record = AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic);
+        let failure = EdgeError::from(refused);
+        (record.reason, record.status, record.is_complete) = (failure.reason, failure.status, true);
         record.refused_head = Some(Box::default());
-        self.watch.ended(&record);
-        let mut response = failure.answer();
+        self.observer.on_complete(&record);
+        let mut response = failure.to_response();
         response.headers_mut().insert(REQUEST_ID, id);
         response
     }
@@ -177,200 +199,219 @@ impl<D: Decide> Edge<D> {
     async fn relay(
         &self,
         head: Parts,
-        serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        let Serving { line, snapshot, .. } = serving;
-        let table: &Table = snapshot;
-        let from = &line.client;
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let Exchange { conn, snapshot, .. } = exchange;
+        let table: &RouteTable = snapshot;
+        let downstream = &conn.client;
         let Parts { method, uri, version, mut headers, mut extensions, .. } = head;
         if method == Method::CONNECT || method == Method::TRACE {
-            return Err(not_allowed(Some("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS".into())));
+            return Err(method_not_allowed(Some(
+                "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS".into(),
+            )));
         }
-        let wanted = hop::leave_request(&mut headers).map_err(|hop::Protected| {
-            let message = "Connection names a header that is not for the connection alone";
-            Failure::new(StatusCode::BAD_REQUEST, "connection_header", message)
-        })?;
+        let hop_options =
+            hop_by_hop::strip_hop_by_hop(&mut headers).map_err(|hop_by_hop::ProtectedError| {
+                let message = "Connection names a header that is not for the connection alone";
+                EdgeError::new(StatusCode::BAD_REQUEST, "connection_header", message)
+            })?;
         let target = uri.path_and_query().map_or("/", PathAndQuery::as_str);
         if target == "*" {
             return asterisk_form(&method);
         }
-        let path = canonical(target, table.tolerated).map_err(asked::unclear)?;
-        let authority = asked::authority(&uri, &headers, version)?;
-        let spelled = authority.to_str().map_err(|_| NO_HOST)?;
-        let host = match spelled {
-            // Only routes for all hosts are for whoever names none.
+        let path = normalize(target, table.tolerated).map_err(request_context::ambiguous_path)?;
+        let authority = request_context::authority(&uri, &headers, version)?;
+        let raw_host = authority.to_str().map_err(|_| NO_HOST)?;
+        let host = match raw_host {
+            // A request without a host matches only routes for all hosts.
             "" if version == Version::HTTP_10 => "".into(),
-            _ => route::host(spelled).ok_or(NO_HOST)?,
+            _ => route::normalize_host(raw_host).ok_or(NO_HOST)?,
         };
-        from.speaks_for(&host)?;
-        let found = from.peer.map(|peer| from.trusted_proxies(table).client(peer, &headers));
-        let (client, source) = found.map_or((None, Source::Connection), |(it, by)| (Some(it), by));
-        serving.record.client = client;
-        let found = routing::find(table, &host, &path, &method, &headers, client);
-        if let Some(to_https) = &from.to_https {
+        downstream.check_host(&host)?;
+        let found = downstream
+            .peer
+            .map(|peer| downstream.trusted_proxies(table).resolve_client(peer, &headers));
+        let (client, source) =
+            found.map_or((None, ClientSource::Connection), |(it, by)| (Some(it), by));
+        exchange.record.client = client;
+        let found = routing::find_route(table, &host, &path, &method, &headers, client);
+        if let Some(to_https) = &downstream.to_https {
             let route = found.as_ref().ok().map(|(matches, _)| *matches);
-            let came_by_https = source.came_by_https(&headers);
-            if let Some(answer) = to_https.answer(from, spelled, &path, came_by_https, route) {
-                return Ok(Answer::here(answer));
+            let is_https = source.is_https(&headers);
+            if let Some(response) = to_https.response(downstream, raw_host, &path, is_https, route)
+            {
+                return Ok(ResponseBody::local(response));
             }
         }
         let (matches, route) = found?;
-        serving.record.route = Some(Arc::clone(&route.id));
-        let id = serving.record.id.clone();
+        exchange.record.route = Some(Arc::clone(&route.id));
+        let id = exchange.record.id.clone();
         let (method, path, route_id) = (&method, &path, &route.id);
-        let (host, authority, id, source) = (spelled, &authority, &id, &source);
-        let request =
-            Asked { method, path, host, authority, matches, route_id, client, from, source, id };
-        let asked = RoutedRequest { request, route };
-        // Whoever says something before the other side has agreed asks for no other protocol.
-        let has_body = serving.unread.as_ref().is_some_and(|body| !body.is_end_stream());
-        let is_switching = wanted.websocket && !has_body;
-        let upgrade = extensions.remove::<OnUpgrade>().filter(|_| is_switching);
-        let message = Message { headers, wanted, upgrade, edited: None };
+        let (host, authority, id, source) = (raw_host, &authority, &id, &source);
+        let request = RequestContext {
+            method,
+            path,
+            host,
+            authority,
+            matches,
+            route_id,
+            client,
+            downstream,
+            source,
+            id,
+        };
+        let ctx = RoutedRequest { request, route };
+        // A request with a body is never upgraded.
+        let has_body = exchange.unread.as_ref().is_some_and(|body| !body.is_end_stream());
+        let is_upgrade = hop_options.websocket && !has_body;
+        let upgrade = extensions.remove::<OnUpgrade>().filter(|_| is_upgrade);
+        let parts = RequestParts { headers, hop_options, upgrade, edited: None };
         if route.cors.is_none() && route.errors.is_none() {
-            return self.on_route(&asked, message, serving).await;
+            return self.run_route(&ctx, parts, exchange).await;
         }
-        // In a box: the others stay short.
+        // Boxed to keep the common future small.
         Box::pin(async {
             match &route.cors {
-                Some(cors) => self.for_browsers(cors, &asked, message, serving).await,
-                None => self.formed(&asked, message, serving).await,
+                Some(cors) => self.with_cors(cors, &ctx, parts, exchange).await,
+                None => self.with_error_format(&ctx, parts, exchange).await,
             }
         })
         .await
     }
 
-    /// Tells a browser what it may do, and others the same.
-    async fn for_browsers(
+    /// Answers preflights and adds CORS headers to other responses.
+    async fn with_cors(
         &self,
         cors: &Cors,
-        asked: &RoutedRequest<'_>,
-        message: Message,
-        serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        let headers = &message.headers;
-        if preflight::method(asked.method, headers).is_some() {
-            let mut response = cors.leave(headers);
-            cors.tell(response.headers_mut(), headers.get(ORIGIN), true);
-            return Ok(Answer::here(response));
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let headers = &parts.headers;
+        if preflight::method(ctx.method, headers).is_some() {
+            let mut response = cors.preflight_response(headers);
+            cors.apply_headers(response.headers_mut(), headers.get(ORIGIN), true);
+            return Ok(ResponseBody::local(response));
         }
         let (origin, is_grpc) = (headers.get(ORIGIN).cloned(), is_grpc(headers));
-        let answering = serving.answering;
-        let record = serving.record;
-        let serving = Serving { record: &mut *record, ..serving };
-        let answered = self.formed(asked, message, serving).await;
-        // Also one that says no: without leave to read it, no script learns when to come back.
-        let mut response = match answered {
-            Err(failure) if is_grpc || answering.is_some_and(|it| it.refused().is_some()) => {
+        let active = exchange.active;
+        let record = exchange.record;
+        let exchange = Exchange { record: &mut *record, ..exchange };
+        let result = self.with_error_format(ctx, parts, exchange).await;
+        // Errors get CORS headers too, or scripts could not read when to retry.
+        let mut response = match result {
+            Err(failure) if is_grpc || active.is_some_and(|it| it.refused().is_some()) => {
                 return Err(failure);
             }
-            answered => record.refused(answered),
+            result => record.or_local_reply(result),
         };
-        cors.tell(response.headers_mut(), origin.as_ref(), false);
+        cors.apply_headers(response.headers_mut(), origin.as_ref(), false);
         Ok(response)
     }
 
-    /// What the route of a request makes of it, with errors in the form that it has for them.
-    async fn formed(
+    /// Runs the route, applying its error format if it has one.
+    async fn with_error_format(
         &self,
-        asked: &RoutedRequest<'_>,
-        message: Message,
-        serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        match &asked.route.errors {
-            None => self.on_route(asked, message, serving).await,
-            Some(format) => self.with_format(format, asked, message, serving).await,
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        match &ctx.route.errors {
+            None => self.run_route(ctx, parts, exchange).await,
+            Some(format) => self.format_errors(format, ctx, parts, exchange).await,
         }
     }
 
-    /// What the route of a request makes of it.
-    pub(crate) async fn on_route(
+    /// Gets the decision and runs the route's action.
+    pub(crate) async fn run_route(
         &self,
-        asked: &RoutedRequest<'_>,
-        message: Message,
-        serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        if let Action::None = asked.route.action {
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        if let Action::None = ctx.route.action {
             return Err(NO_ROUTE);
         }
-        if let Some(most) = asked.route.action.body_bytes_max()
-            && declared(&message.headers).is_some_and(|length| length > most)
+        if let Some(max) = ctx.route.action.body_bytes_max()
+            && content_length(&parts.headers).is_some_and(|length| length > max)
         {
-            return Err(TOO_LONG);
+            return Err(BODY_TOO_LONG);
         }
-        let leave = match self.decide(asked, &message.headers, serving.snapshot).await {
-            Verdict::Leave(leave) => leave,
+        let allowed = match self.decide(ctx, &parts.headers, exchange.snapshot).await {
+            Verdict::Allowed(allowed) => allowed,
             Verdict::Denied { response, reason } => {
-                serving.record.reason = reason;
-                serving.record.status = response.status();
-                return Ok(Answer::here(response));
+                exchange.record.reason = reason;
+                exchange.record.status = response.status();
+                return Ok(ResponseBody::local(response));
             }
         };
-        serving.record.who = leave.who();
-        match &asked.route.action {
+        exchange.record.subject = allowed.subject();
+        match &ctx.route.action {
             Action::None => Err(NO_ROUTE),
             Action::Forward(forward) => match &forward.transform {
-                None => self.forward(asked, forward, message, leave, serving).await,
+                None => self.forward(ctx, forward, parts, allowed, exchange).await,
                 Some(transform) => {
-                    Box::pin(self.transform(asked, forward, transform, message, leave, serving))
+                    Box::pin(self.transform(ctx, forward, transform, parts, allowed, exchange))
                         .await
                 }
             },
             Action::Compose(compose) => {
-                Box::pin(self.compose(asked, compose, message, leave, serving)).await
+                Box::pin(self.compose(ctx, compose, parts, allowed, exchange)).await
             }
             Action::Redirect(redirect) => {
-                let response = Answer::here(redirect.answer(asked)?);
-                Ok(told(response, asked, leave))
+                let response = ResponseBody::local(redirect.to_response(ctx)?);
+                Ok(finalize_response(response, ctx, allowed))
             }
-            Action::Reply(reply) => Ok(told(Answer::here(reply.answer()), asked, leave)),
+            Action::Reply(reply) => {
+                Ok(finalize_response(ResponseBody::local(reply.to_response()), ctx, allowed))
+            }
         }
     }
 
     async fn decide(
         &self,
-        asked: &RoutedRequest<'_>,
+        ctx: &RoutedRequest<'_>,
         headers: &HeaderMap,
         snapshot: &D::Snapshot,
     ) -> Verdict {
-        let path = &*asked.path.path;
-        let target = match asked.path.query {
+        let path = &*ctx.path.path;
+        let target = match ctx.path.query {
             Some(query) => Cow::Owned(format!("{path}?{query}")),
             None => Cow::Borrowed(path),
         };
-        let question = Question {
-            route: &asked.route.id,
-            route_hash: &asked.route.hash,
-            passes_undecided: asked.route.passes_undecided,
-            method: asked.method.as_str(),
-            scheme: asked.from.scheme(),
-            host: asked.host,
+        let request = DecisionRequest {
+            route: &ctx.route.id,
+            route_hash: &ctx.route.hash,
+            fails_open: ctx.route.fails_open,
+            method: ctx.method.as_str(),
+            scheme: ctx.downstream.scheme(),
+            host: ctx.host,
             target: &target,
             headers,
-            client: asked.client,
-            principal: asked.from.principal.as_deref(),
-            identity: &asked.route.identity,
+            client: ctx.client,
+            principal: ctx.downstream.principal.as_deref(),
+            identity: &ctx.route.identity,
         };
-        self.decide.decide(snapshot, &question).await
+        self.decide.decide(snapshot, &request).await
     }
 }
 
-fn declared(headers: &HeaderMap) -> Option<u64> {
+fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-/// The answer as the client gets it: with what is left of its limits, and what caches must know of it.
-pub(crate) fn told(
-    mut response: Response<Answer>,
-    asked: &RoutedRequest<'_>,
-    leave: Leave,
-) -> Response<Answer> {
+/// Adds rate limit, caching and route headers to a response.
+pub(crate) fn finalize_response(
+    mut response: Response<ResponseBody>,
+    ctx: &RoutedRequest<'_>,
+    allowed: Allowed,
+) -> Response<ResponseBody> {
     let headers = response.headers_mut();
-    if leave.is_personal && !headers.contains_key(http::header::CACHE_CONTROL) {
+    if allowed.is_private && !headers.contains_key(http::header::CACHE_CONTROL) {
         headers.insert(http::header::CACHE_CONTROL, HeaderValue::from_static("private"));
     }
-    asked.route.response_headers.apply(headers, asked);
-    for (name, value) in leave.told {
+    ctx.route.response_headers.apply(headers, ctx);
+    for (name, value) in allowed.limit_headers {
         headers.insert(name, value);
     }
     response

@@ -1,4 +1,4 @@
-//! HOT PATH: a request that may go on, to its upstream and back.
+//! HOT PATH: forwards an allowed request to its upstream and relays the response.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -9,23 +9,25 @@ use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 
-use crate::answer::Answer;
-use crate::asked::Asked;
-use crate::decide::{Decide, Leave};
-use crate::exchange::{Edge, Message, Serving, told};
-use crate::failure::Failure;
-use crate::framing::Answering;
+use crate::decide::{Allowed, Decide};
+use crate::dispatch::{AttemptGuard, Dispatch};
+use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::failure::EdgeError;
+use crate::framing::ActiveRequest;
 use crate::grpc::is_grpc;
 use crate::header_value::value;
-use crate::headers::forwarded::{self, Came};
-use crate::headers::{hop, leave_out, trace};
-use crate::on_route::{OnRoute, Trying};
+use crate::headers::forwarded::{self, ForwardedInfo};
+use crate::headers::{hop_by_hop, remove_if, trace};
 use crate::protocol::Protocol;
-use crate::rewrite::{UNCLEAR, rewritten};
+use crate::request_context::RequestContext;
+use crate::response::ResponseBody;
+use crate::rewrite::{AMBIGUOUS_TARGET, rewrite_target};
+use crate::route_table::Forward;
 use crate::routing::RoutedRequest;
-use crate::table::Forward;
-use crate::template::Facts;
-use crate::upstream::{Answered, Call, Failed, Head, Tried, Tunnel, Upload};
+use crate::template::TemplateVars;
+use crate::upstream::{
+    AttemptLog, Call, RequestHead, Tunnel, UpgradeResponse, Upload, UpstreamError,
+};
 
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
@@ -34,151 +36,158 @@ struct PendingUpgrade<'a> {
     /// Receives the tunnel once the upstream accepts.
     tunnel: &'a RefCell<Option<Tunnel>>,
     client: OnUpgrade,
-    answering: &'a Answering,
+    answering: &'a ActiveRequest,
 }
 
 impl<D: Decide> Edge<D> {
     pub(crate) async fn forward(
         &self,
-        asked: &RoutedRequest<'_>,
+        ctx: &RoutedRequest<'_>,
         forward: &Forward,
-        message: Message,
-        leave: Leave,
-        serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        let Message { mut headers, wanted, upgrade, edited } = message;
-        let service = self.version(forward, asked, &leave, &headers, &mut serving.record.served);
-        serving.record.service = Some(Arc::clone(&service.name));
-        let target = target(forward, asked, &leave)?;
-        let uri = Uri::try_from(target).map_err(|_| UNCLEAR)?;
+        parts: RequestParts,
+        allowed: Allowed,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let RequestParts { mut headers, hop_options, upgrade, edited } = parts;
+        let service =
+            self.pick_version(forward, ctx, &allowed, &headers, &mut exchange.record.sample);
+        exchange.record.service = Some(Arc::clone(&service.name));
+        let target = upstream_target(forward, ctx, &allowed)?;
+        let uri = Uri::try_from(target).map_err(|_| AMBIGUOUS_TARGET)?;
         let deadline = headers.get(GRPC_TIMEOUT).and_then(grpc_timeout);
-        let on_route =
-            OnRoute { forward, client: asked.client, deadline, trailers: wanted.trailers };
-        self.tell_upstream(&mut headers, asked, &serving.line.came, forward, &leave);
-        let mut head =
-            Head { method: forward.method.as_ref().unwrap_or(asked.method).clone(), uri, headers };
+        let dispatch =
+            Dispatch { forward, client: ctx.client, deadline, trailers: hop_options.trailers };
+        self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
+        let mut head = RequestHead {
+            method: forward.method.as_ref().unwrap_or(ctx.method).clone(),
+            uri,
+            headers,
+        };
         let is_h1 = service.protocol == Protocol::Http1;
-        if let (Some(client), Some(answering), &Method::GET, true) =
-            (upgrade, serving.answering, asked.method, is_h1)
+        if let (Some(client), Some(active), &Method::GET, true) =
+            (upgrade, exchange.active, ctx.method, is_h1)
         {
-            switching(&mut head.headers);
-            let upgrade = PendingUpgrade { tunnel: serving.line.tunnel(), client, answering };
-            let (record, nothing) = (serving.record, Upload::nothing());
-            let mut trying = Trying { record: &mut *record, tried: Tried::default() };
-            let switch = self.switch(on_route.call(service), &head, upgrade, &mut trying.tried);
-            // Seldom, and long: in a box, what waits for answers stays short.
-            let answered = Box::pin(self.guarded(&on_route, service, &nothing, switch)).await;
-            drop(trying);
-            record.judge(&answered, deadline);
-            return Ok(told(answered?, asked, leave));
+            set_upgrade_headers(&mut head.headers);
+            let upgrade =
+                PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active };
+            let (record, empty) = (exchange.record, Upload::empty());
+            let mut guard = AttemptGuard { record: &mut *record, attempts: AttemptLog::default() };
+            let handshake =
+                self.upgrade(dispatch.call(service), &head, upgrade, &mut guard.attempts);
+            // Rare and large: boxed to keep the common future small.
+            let result = Box::pin(self.with_breaker(&dispatch, service, &empty, handshake)).await;
+            drop(guard);
+            record.record_outcome(&result, deadline);
+            return Ok(finalize_response(result?, ctx, allowed));
         }
-        // Streams of gRPC are silent for good reason.
-        let silence = serving.line.silence.filter(|_| !is_grpc(&head.headers));
-        let upload = |body| Upload::new(body, forward.body_bytes_max, &self.clock, silence);
+        // gRPC streams may legitimately be idle.
+        let body_timeout = exchange.conn.body_timeout.filter(|_| !is_grpc(&head.headers));
+        let upload = |body| Upload::new(body, forward.body_bytes_max, &self.clock, body_timeout);
         let upload = match &edited {
-            // Only as long as it may have to be sent again.
+            // Held only while a retry may need it.
             Some(edited) => edited,
             None => {
-                let upload = serving.unread.take().map_or_else(Upload::nothing, upload);
-                &*serving.upload.insert(upload)
+                let upload = exchange.unread.take().map_or_else(Upload::empty, upload);
+                &*exchange.upload.insert(upload)
             }
         };
-        let record = serving.record;
-        let call = on_route.call(service);
-        let answered = if forward.breakers.is_empty() {
-            self.ask(call, &head, upload, record).await
+        let record = exchange.record;
+        let call = dispatch.call(service);
+        let result = if forward.breakers.is_empty() {
+            self.send(call, &head, upload, record).await
         } else {
-            let ask = self.ask(call, &head, upload, record);
-            Box::pin(self.guarded(&on_route, service, upload, ask)).await
+            let send = self.send(call, &head, upload, record);
+            Box::pin(self.with_breaker(&dispatch, service, upload, send)).await
         };
-        record.judge(&answered, deadline);
-        let answered = match (answered, forward.fallback.as_deref()) {
-            (Err(failed), Some(fallback))
-                if failed.is_of_upstream()
-                    && !record.has_reached
-                    && upload.is_kept()
+        record.record_outcome(&result, deadline);
+        let result = match (result, forward.fallback.as_deref()) {
+            (Err(error), Some(fallback))
+                if error.is_upstream_fault()
+                    && !record.reached_upstream
+                    && upload.is_replayable()
                     && !fallback.is(service) =>
             {
-                Box::pin(self.fall_back(&on_route, fallback, failed, &head, upload, record)).await
+                Box::pin(self.fall_back(&dispatch, fallback, error, &head, upload, record)).await
             }
-            (answered, _) => answered,
+            (result, _) => result,
         };
-        Ok(told(answered?, asked, leave))
+        Ok(finalize_response(result?, ctx, allowed))
     }
 
-    /// Asks an upstream to speak WebSocket. Only its word opens the tunnel: until then, whatever else the
-    /// client has sent is a request like any other (CVE-2026-2833).
-    async fn switch(
+    /// Requests a WebSocket upgrade. Only the upstream's acceptance opens the tunnel; until then,
+    /// further client bytes are ordinary requests (CVE-2026-2833).
+    async fn upgrade(
         &self,
         call: Call<'_>,
-        head: &Head,
+        head: &RequestHead,
         upgrade: PendingUpgrade<'_>,
-        tried: &mut Tried,
-    ) -> Result<Response<Answer>, Failed> {
-        let PendingUpgrade { tunnel, client, answering } = upgrade;
-        let mut response = match self.upstreams.switch(call, head, tried).await? {
-            Answered::Stays(response) => Answer::relayed(response),
-            Answered::Switched(response, upstream) => {
-                answering.open_tunnel();
+        attempts: &mut AttemptLog,
+    ) -> Result<Response<ResponseBody>, UpstreamError> {
+        let PendingUpgrade { tunnel, client, answering: active } = upgrade;
+        let mut response = match self.upstreams.upgrade(call, head, attempts).await? {
+            UpgradeResponse::Declined(response) => ResponseBody::relayed(response),
+            UpgradeResponse::Accepted(response, upstream) => {
+                active.open_tunnel();
                 tunnel.replace(Some(Tunnel { client, upstream }));
-                Answer::here(response.map(|()| Bytes::new()))
+                ResponseBody::local(response.map(|()| Bytes::new()))
             }
         };
-        hop::leave_response(response.headers_mut());
+        hop_by_hop::strip_response(response.headers_mut());
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            switching(response.headers_mut());
+            set_upgrade_headers(response.headers_mut());
         }
         Ok(response)
     }
 
-    /// Tells the upstream who asks, and where it came in.
-    pub(crate) fn tell_upstream(
+    /// Sets the forwarding, trace and identity headers.
+    pub(crate) fn set_upstream_headers(
         &self,
         headers: &mut HeaderMap,
-        asked: &RoutedRequest<'_>,
-        came: &Came,
+        ctx: &RoutedRequest<'_>,
+        origin: &ForwardedInfo,
         forward: &Forward,
-        leave: &Leave,
+        allowed: &Allowed,
     ) {
-        forwarded::tell(headers, came, asked);
-        let prefix = forward.target.as_ref().and_then(|target| target.prefix(&asked.path.path));
-        prefix.into_iter().for_each(|prefix| forwarded::tell_prefix(headers, prefix));
-        trace::pass(headers, asked.id, &self.ids);
-        headers.insert(HOST, host(asked, forward));
-        asked.route.request_headers.apply(headers, asked);
-        // Last, so that nothing else stands in their place.
-        identify(headers, leave);
+        forwarded::set_headers(headers, origin, ctx);
+        let prefix = forward.target.as_ref().and_then(|target| target.prefix(&ctx.path.path));
+        prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
+        trace::propagate(headers, ctx.id, &self.ids);
+        headers.insert(HOST, upstream_host(ctx, forward));
+        ctx.route.request_headers.apply(headers, ctx);
+        // Last, so that nothing overrides them.
+        set_identity_headers(headers, allowed);
     }
 }
 
-/// Says who asks, in place of whatever stands there. Whether the client goes on is known here: nobody is asked to wait
-/// for it.
-pub(crate) fn identify(headers: &mut HeaderMap, leave: &Leave) {
-    leave_out(headers, |name| {
-        name == EXPECT || leave.reserved.has(name) || leave.remove.iter().any(|one| *one == name)
+/// Replaces the identity headers. Also drops `Expect`, which the edge handles itself.
+pub(crate) fn set_identity_headers(headers: &mut HeaderMap, allowed: &Allowed) {
+    remove_if(headers, |name| {
+        name == EXPECT
+            || allowed.reserved.contains(name)
+            || allowed.remove.iter().any(|one| *one == name)
     });
-    for (name, value) in &leave.set {
+    for (name, value) in &allowed.set {
         headers.insert(name, value.clone());
     }
 }
 
-/// The host that an upstream is asked for. Without one, many refuse a request: whoever has named none asks for that
-/// of the first server, as checks of its health do.
-pub(crate) fn host(asked: &Asked<'_>, forward: &Forward) -> HeaderValue {
+/// The upstream `Host`. Many servers require one, so a request without it uses the first
+/// endpoint's, as health checks do.
+pub(crate) fn upstream_host(ctx: &RequestContext<'_>, forward: &Forward) -> HeaderValue {
     match (&forward.host, forward.service.endpoints.first()) {
         (Some(host), _) => host.clone(),
-        (None, Some(server)) if asked.host.is_empty() => value(&**server),
-        _ => asked.authority.clone(),
+        (None, Some(endpoint)) if ctx.host.is_empty() => value(&**endpoint),
+        _ => ctx.authority.clone(),
     }
 }
 
-/// Says that this message is about another protocol.
-fn switching(headers: &mut HeaderMap) {
+/// Sets the WebSocket upgrade headers.
+fn set_upgrade_headers(headers: &mut HeaderMap) {
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
 }
 
-/// How long whoever speaks gRPC waits: digits and a unit.
+/// Parses `grpc-timeout`: digits and a unit.
 fn grpc_timeout(value: &HeaderValue) -> Option<Duration> {
     let (number, unit) = value.to_str().ok()?.split_at_checked(value.len().checked_sub(1)?)?;
     let number: u64 = number.parse().ok().filter(|_| number.len() <= 8)?;
@@ -194,15 +203,20 @@ fn grpc_timeout(value: &HeaderValue) -> Option<Duration> {
     Some(Duration::from_nanos(number.saturating_mul(nanos)))
 }
 
-/// Path and query of what is asked for next: those that were judged, or what `target` makes of them, without
-/// the parameters that are `hidden`, spelled as they came.
-fn target(forward: &Forward, asked: &Asked<'_>, leave: &Leave) -> Result<String, Failure> {
-    let hidden = &*leave.hidden_parameters;
-    let target = rewritten(forward.target.as_ref(), asked, hidden)?;
+/// The upstream path and query: as authorized or as rewritten, without stripped credential
+/// parameters.
+fn upstream_target(
+    forward: &Forward,
+    ctx: &RequestContext<'_>,
+    allowed: &Allowed,
+) -> Result<String, EdgeError> {
+    let stripped = &*allowed.stripped_parameters;
+    let target = rewrite_target(forward.target.as_ref(), ctx, stripped)?;
     Ok(match &forward.query {
         Some(edits) => {
-            let facts = Facts { identity: &leave.identity, hidden, ..Facts::of(asked) };
-            edits.apply(&target, &facts)
+            let vars =
+                TemplateVars { identity: &allowed.identity, stripped, ..TemplateVars::new(ctx) };
+            edits.apply(&target, &vars)
         }
         None => target,
     })

@@ -2,7 +2,7 @@
 
 use http::HeaderValue;
 
-/// A value of ASCII that was made here.
+/// A header value from locally generated ASCII.
 pub(crate) fn value(text: impl AsRef<[u8]>) -> HeaderValue {
     // Control characters alone are refused, and nothing that is made here has one.
     HeaderValue::from_bytes(text.as_ref()).unwrap_or_else(|_| HeaderValue::from_static(""))

@@ -1,4 +1,4 @@
-//! Connections that speak HTTP/1.
+//! Serves HTTP/1 connections.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -14,41 +14,41 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
-use tollgate_runtime::drain::Draining;
+use tollgate_runtime::drain::DrainSignal;
 
-use crate::connection_context::Line;
+use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{HEADERS_MAX, Scanned, Seen, Waiting};
+use crate::framing::{FramingState, HEADERS_MAX, ReadTimer, ValidatingStream};
 
-/// Bytes that hyper keeps of a connection beside a head: what follows it.
+/// Hyper's buffer space for the bytes after a head.
 const BUFFER_BYTES: usize = 32 * 1024;
 
-/// How long a client of HTTP/1 that asks nothing is waited for once the drain has started.
-pub(crate) const LAST_WORD: Duration = Duration::from_secs(1);
+/// How long an idle HTTP/1 connection stays open during a drain.
+pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
-/// Serves a connection, until another protocol is spoken on it.
+/// Serves a connection until it closes or is upgraded.
 pub(crate) async fn serve<D: Decide>(
     edge: Rc<Edge<D>>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    line: &Rc<Line>,
-    waiting: Waiting,
-    draining: &Draining,
+    conn: &Rc<ConnectionContext>,
+    timer: ReadTimer,
+    draining: &DrainSignal,
 ) -> hyper::Result<()> {
-    let seen = Arc::new(Seen::of(line.client.own.clone()));
-    let head_bytes_max = line.head_bytes_max;
-    let stream = Scanned::new(stream, Arc::clone(&seen), waiting, head_bytes_max);
-    let (line, asking) = (Rc::clone(line), Rc::new(Asking::default()));
-    let asked = Rc::clone(&asking);
+    let framing = Arc::new(FramingState::new(conn.client.handle.clone()));
+    let head_bytes_max = conn.head_bytes_max;
+    let stream = ValidatingStream::new(stream, Arc::clone(&framing), timer, head_bytes_max);
+    let (conn, pending) = (Rc::clone(conn), Rc::new(PendingResponse::default()));
+    let tracker = Rc::clone(&pending);
     let service = service_fn(move |request: Request<Incoming>| {
-        let (edge, line, answering) = (Rc::clone(&edge), Rc::clone(&line), seen.begin());
-        let asked = Rc::clone(&asked);
-        // Hyper keeps room for it as long as the connection lasts: in a box, it is there only while it is needed.
+        let (edge, conn, active) = (Rc::clone(&edge), Rc::clone(&conn), framing.begin());
+        let tracker = Rc::clone(&tracker);
+        // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
         Box::pin(async move {
-            asked.begin();
-            let answer = edge.answer(request, &line, Some(answering)).await;
-            asked.is_answered();
-            Ok::<_, Infallible>(answer)
+            tracker.begin();
+            let response = edge.handle(request, &conn, Some(active)).await;
+            tracker.finish();
+            Ok::<_, Infallible>(response)
         })
     });
     let mut builder = Builder::new();
@@ -56,39 +56,39 @@ pub(crate) async fn serve<D: Decide>(
     let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection.with_upgrades());
     tokio::select! {
-        ended = connection.as_mut() => ended,
-        () = asking.last(draining) => {
+        result = connection.as_mut() => result,
+        () = pending.ready_to_close(draining) => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
     }
 }
 
-/// Whether a client of HTTP/1 waits for the head of an answer: that is where it is told that no other one follows.
+/// Tracks whether the client awaits a response head, which can announce the close.
 #[derive(Debug, Default)]
-struct Asking {
+struct PendingResponse {
     is_open: Cell<bool>,
-    begun: Notify,
+    started: Notify,
 }
 
-impl Asking {
+impl PendingResponse {
     fn begin(&self) {
         self.is_open.set(true);
-        self.begun.notify_waiters();
+        self.started.notify_waiters();
     }
 
-    fn is_answered(&self) {
+    fn finish(&self) {
         self.is_open.set(false);
     }
 
-    /// Ends when the drain has started and the client can be told with its answer, or has not asked for long.
-    /// Whoever is about to ask at that moment would else find the connection closed, and no answer.
-    async fn last(&self, draining: &Draining) {
+    /// Completes during a drain, once a response can announce the close or the client has stayed
+    /// idle. Closing at once would race with a request about to be sent.
+    async fn ready_to_close(&self, draining: &DrainSignal) {
         draining.started().await;
         if !self.is_open.get() {
             tokio::select! {
-                () = self.begun.notified() => {}
-                () = draining.courtesy(LAST_WORD) => {}
+                () = self.started.notified() => {}
+                () = draining.grace_period(DRAIN_GRACE) => {}
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Connections that speak HTTP/2: many requests at once, and more ways to keep a server busy.
+//! Serves HTTP/2 connections, with bounds against resource exhaustion.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -19,75 +19,79 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
-use tollgate_runtime::connections::InUse;
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::turns::Owner;
+use tollgate_runtime::connections::RequestGuard;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::time_slice::Owner;
 
-use crate::answer::Answer;
-use crate::connection_context::Line;
+use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{Opened, Watched};
+use crate::framing::{RefusalStream, StreamIds};
+use crate::response::ResponseBody;
 
 /// Requests of one HTTP/2 connection at once.
 const STREAMS_MAX: u32 = 100;
 
-/// Bytes of a body that a client may send before they are passed on, and the same for all bodies on its connection.
+/// Flow control windows per stream and per connection.
 struct Windows {
     stream: u32,
     connection: u32,
 }
 
-/// An upload is as fast as over HTTP/1.1 where a round trip takes 50 ms. The connection's window is what one client
-/// can have a node keep while its upstreams take nothing.
-const OF_CLIENTS: Windows = Windows { stream: 4 << 20, connection: 16 << 20 };
+/// Matches HTTP/1.1 upload speed at a 50 ms round trip. The connection window bounds what one
+/// client can make a node buffer while its upstreams stall.
+const CLIENT_WINDOWS: Windows = Windows { stream: 4 << 20, connection: 16 << 20 };
 
-/// A proxy is near, and the uploads of one of its clients hold up no others: there is room for each.
-const OF_PROXIES: Windows = Windows { stream: 1 << 20, connection: STREAMS_MAX << 20 };
+/// Proxies are nearby, and every stream gets a full window so that one upload blocks no other.
+const PROXY_WINDOWS: Windows = Windows { stream: 1 << 20, connection: STREAMS_MAX << 20 };
 
-/// Streams that a client opens and resets before anybody has looked at them (CVE-2023-44487).
+/// Streams that a client resets before they are accepted (CVE-2023-44487).
 const PENDING_RESETS_MAX: usize = 20;
 
 /// Streams that a client makes us reset (CVE-2025-8671).
 const LOCAL_RESETS_MAX: usize = 1_024;
 
-/// Bytes of its answers that a client of HTTP/2 has to take in the time that it has for it, if there are so many.
-/// One that opens its windows byte by byte takes none.
-const TAKEN_MIN: usize = 4 * 1024;
+/// Minimum bytes of pending responses that a client must read per stall interval. Opening windows
+/// byte by byte does not count as progress.
+const PROGRESS_MIN: usize = 4 * 1024;
 
-/// Serves a connection; a client that takes next to nothing of its answers for `stalled_max` is cut off.
+/// Serves a connection; closes it if the client reads almost nothing for `stalled_max`.
 pub(crate) async fn serve<D: Decide>(
     edge: Rc<Edge<D>>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    line: &Rc<Line>,
+    conn: &Rc<ConnectionContext>,
     stalled_max: Duration,
-    draining: &Draining,
+    draining: &DrainSignal,
 ) -> hyper::Result<()> {
-    let streams = Streams(TaskTracker::new());
-    let (line, taking) = (Rc::clone(line), Rc::new(Taking::default()));
-    let (own, opened) = (Rc::clone(&taking), Rc::new(Opened::default()));
+    let executor = StreamExecutor(TaskTracker::new());
+    let (conn, progress) = (Rc::clone(conn), Rc::new(WriteProgress::default()));
+    let (own, opened) = (Rc::clone(&progress), Rc::new(StreamIds::default()));
     let refuse = {
-        let (edge, line) = (Rc::clone(&edge), Rc::clone(&line));
-        move |refused| edge.refuse(refused, &line)
+        let (edge, conn) = (Rc::clone(&edge), Rc::clone(&conn));
+        move |refused| edge.refuse(refused, &conn)
     };
-    let stream = Watched::new(stream, Rc::clone(&opened), refuse);
-    let is_trusted_proxy = edge.is_trusted_proxy(&line.client);
-    let windows = if is_trusted_proxy { OF_PROXIES } else { OF_CLIENTS };
-    let builder = builder(&streams, line.head_bytes_max, &windows);
+    let stream = RefusalStream::new(stream, Rc::clone(&opened), refuse);
+    let is_trusted_proxy = edge.is_trusted_proxy(&conn.client);
+    let windows = if is_trusted_proxy { PROXY_WINDOWS } else { CLIENT_WINDOWS };
+    let builder = builder(&executor, conn.head_bytes_max, &windows);
     let service = service_fn(move |request: Request<Incoming>| {
-        let (edge, line, taking) = (Rc::clone(&edge), Rc::clone(&line), Rc::clone(&own));
+        let (edge, conn, progress) = (Rc::clone(&edge), Rc::clone(&conn), Rc::clone(&own));
         opened.begin();
         let owner = Owner::current();
-        let in_use = line.client.own.begin();
+        let in_use = conn.client.handle.start_request();
         async move {
-            let answer = work_for(owner, pin!(edge.answer(request, &line, None))).await;
-            Ok::<_, Infallible>(answer.map(|answer| Taken { answer, taking, _in_use: in_use }))
+            let response = run_as(owner, pin!(edge.handle(request, &conn, None))).await;
+            Ok::<_, Infallible>(response.map(|inner| TrackedBody {
+                inner,
+                progress,
+                _in_use: in_use,
+            }))
         }
     });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let served = async {
         tokio::select! {
-            ended = connection.as_mut() => ended,
+            result = connection.as_mut() => result,
             () = draining.started() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
@@ -95,25 +99,29 @@ pub(crate) async fn serve<D: Decide>(
         }
     };
     tokio::select! {
-        ended = served => ended,
+        result = served => result,
         // One slow client of a proxy is not to end the requests of the others.
-        () = taking.stalls(stalled_max), if !is_trusted_proxy => Ok(()),
+        () = progress.stalled(stalled_max), if !is_trusted_proxy => Ok(()),
     }
 }
 
-/// Does a connection's work in another task. Between its polls the core works for others.
-async fn work_for<F: Future>(owner: Owner, mut work: Pin<&mut F>) -> F::Output {
+/// Attributes each poll of another task to its connection.
+async fn run_as<F: Future>(owner: Owner, mut work: Pin<&mut F>) -> F::Output {
     poll_fn(|cx| {
-        owner.begin();
+        owner.set_current();
         work.as_mut().poll(cx)
     })
     .await
 }
 
-fn builder(streams: &Streams, head_bytes_max: usize, windows: &Windows) -> Builder<Streams> {
-    // What hyper refuses itself has no body and no line in a log: up to here, [`judge`] does.
+fn builder(
+    executor: &StreamExecutor,
+    head_bytes_max: usize,
+    windows: &Windows,
+) -> Builder<StreamExecutor> {
+    // Hyper's own refusals have no body or log line, so [`validate`] refuses up to this size.
     let read_max = u32::try_from(head_bytes_max * 2).unwrap_or(u32::MAX);
-    let mut builder = Builder::new(streams.clone());
+    let mut builder = Builder::new(executor.clone());
     builder
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
@@ -129,85 +137,85 @@ fn builder(streams: &Streams, head_bytes_max: usize, windows: &Windows) -> Build
 
 /// The requests of one HTTP/2 connection, each a task of this core.
 #[derive(Clone)]
-struct Streams(TaskTracker);
+struct StreamExecutor(TaskTracker);
 
-impl<F: Future<Output: 'static> + 'static> Executor<F> for Streams {
+impl<F: Future<Output: 'static> + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, future: F) {
         self.0.spawn_local(future);
     }
 }
 
-/// What a client of HTTP/2 takes of its answers. It may shut its windows and go on to answer pings: of that, the
-/// socket knows nothing.
+/// Tracks how much of its responses a client reads. It can close its windows yet ack pings, which
+/// socket timeouts miss.
 #[derive(Debug, Default)]
-struct Taking {
-    /// Pieces of answers that wait for it.
-    waiting: Cell<usize>,
-    /// Bytes that it has taken lately; any number, once nothing waits.
+struct WriteProgress {
+    /// Response chunks not yet written.
+    pending: Cell<usize>,
+    /// Bytes written in this interval; saturated once nothing is pending.
     bytes: Cell<usize>,
 }
 
-/// An answer that tells what is taken of it.
-struct Taken {
-    answer: Answer,
-    taking: Rc<Taking>,
-    _in_use: InUse,
+/// A response body that reports write progress.
+struct TrackedBody {
+    inner: ResponseBody,
+    progress: Rc<WriteProgress>,
+    _in_use: RequestGuard,
 }
 
 #[derive(Debug)]
-struct Piece {
+struct TrackedChunk {
     bytes: Bytes,
-    taking: Rc<Taking>,
+    progress: Rc<WriteProgress>,
 }
 
-impl Taking {
-    /// Ends when something has waited for so long, and too little was taken.
-    async fn stalls(&self, most: Duration) {
+impl WriteProgress {
+    /// Completes when data was pending for a whole interval with too little progress.
+    async fn stalled(&self, max: Duration) {
         loop {
-            self.bytes.set(if self.waiting.get() == 0 { usize::MAX } else { 0 });
-            sleep(most).await;
-            if self.bytes.get() < TAKEN_MIN {
+            self.bytes.set(if self.pending.get() == 0 { usize::MAX } else { 0 });
+            sleep(max).await;
+            if self.bytes.get() < PROGRESS_MIN {
                 tracing::debug!(event = "client_stalled", listener = "edge");
                 return;
             }
         }
     }
 
-    fn left(&self) {
-        self.waiting.set(self.waiting.get() - 1);
-        if self.waiting.get() == 0 {
+    fn chunk_done(&self) {
+        self.pending.set(self.pending.get() - 1);
+        if self.pending.get() == 0 {
             self.bytes.set(usize::MAX);
         }
     }
 }
 
-impl Body for Taken {
-    type Data = Piece;
+impl Body for TrackedBody {
+    type Data = TrackedChunk;
     type Error = hyper::Error;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Piece>, hyper::Error>>> {
-        let Self { answer, taking, .. } = self.get_mut();
-        let frame = ready!(Pin::new(answer).poll_frame(cx));
-        let piece = |bytes: Bytes| {
-            taking.waiting.set(taking.waiting.get() + usize::from(!bytes.is_empty()));
-            Piece { bytes, taking: Rc::clone(taking) }
+    ) -> Poll<Option<Result<Frame<TrackedChunk>, hyper::Error>>> {
+        let Self { inner, progress, .. } = self.get_mut();
+        let frame = ready!(Pin::new(inner).poll_frame(cx));
+        let chunk = |bytes: Bytes| {
+            progress.pending.set(progress.pending.get() + usize::from(!bytes.is_empty()));
+            TrackedChunk { bytes, progress: Rc::clone(progress) }
         };
-        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(piece))))
+        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(chunk))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.answer.is_end_stream()
+        self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.answer.size_hint()
+        self.inner.size_hint()
     }
 }
 
-impl Buf for Piece {
+impl Buf for TrackedChunk {
     fn remaining(&self) -> usize {
         self.bytes.len()
     }
@@ -219,22 +227,22 @@ impl Buf for Piece {
     fn advance(&mut self, count: usize) {
         let had_some = !self.bytes.is_empty();
         self.bytes.advance(count);
-        self.taking.bytes.set(self.taking.bytes.get().saturating_add(count));
+        self.progress.bytes.set(self.progress.bytes.get().saturating_add(count));
         if had_some && self.bytes.is_empty() {
-            self.taking.left();
+            self.progress.chunk_done();
         }
     }
 }
 
-impl Drop for Piece {
+impl Drop for TrackedChunk {
     fn drop(&mut self) {
         if !self.bytes.is_empty() {
-            self.taking.left();
+            self.progress.chunk_done();
         }
     }
 }
 
-/// When a client of HTTP/2 is asked whether it is still there, and how long it may take to say so.
+/// The HTTP/2 keepalive ping interval and timeout.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -246,16 +254,16 @@ mod tests {
 
     #[test]
     fn each_poll_works_for_its_connection() {
-        let (owner, other) = (Owner::of_connection(), Owner::of_connection());
+        let (owner, other) = (Owner::unique(), Owner::unique());
         let mut polls = 0;
         let second_poll = pin!(poll_fn(|_| {
             polls += 1;
             if polls < 2 { Poll::Pending } else { Poll::Ready(Owner::current()) }
         }));
-        let mut work = pin!(work_for(owner, second_poll));
+        let mut work = pin!(run_as(owner, second_poll));
         let mut cx = Context::from_waker(Waker::noop());
         assert_eq!(work.as_mut().poll(&mut cx), Poll::Pending);
-        other.begin();
+        other.set_current();
         assert_eq!(work.as_mut().poll(&mut cx), Poll::Ready(owner));
     }
 }

@@ -12,28 +12,32 @@ use hyper::body::Incoming;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::framing::{HEADERS_MAX, Refused};
+use crate::framing::{FramingError, HEADERS_MAX};
 
 /// What a header counts for beside its name and its value (RFC 9113 §6.5.2).
 const HEADER_BYTES: usize = 32;
 
-/// Bytes of a body that nobody wants, which are thrown away at most, and for how long.
+/// Bounds on discarding an unused body, in bytes and time.
 const DISCARDED_MAX: usize = 16 << 20;
-const DISCARDING_MAX: Duration = Duration::from_secs(2);
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Judges the headers of a request over HTTP/2 as the framing does those of HTTP/1, and has them go on as they
-/// would have come there.
-pub(crate) fn judge(uri: &Uri, headers: &mut HeaderMap, head_bytes_max: usize) -> Option<Refused> {
+/// Validates HTTP/2 request headers as the framing layer does for HTTP/1, and converts them to
+/// HTTP/1 form.
+pub(crate) fn validate_headers(
+    uri: &Uri,
+    headers: &mut HeaderMap,
+    head_bytes_max: usize,
+) -> Option<FramingError> {
     let target = uri.path_and_query().map_or(0, |target| target.as_str().len());
-    let (mut bytes, mut is_misread) = (target, false);
+    let (mut bytes, mut has_underscore) = (target, false);
     for (name, value) in &*headers {
         bytes += name.as_str().len() + value.len() + HEADER_BYTES;
-        is_misread |= name.as_str().contains('_');
+        has_underscore |= name.as_str().contains('_');
     }
     if target > head_bytes_max {
-        return Some(Refused::TARGET);
+        return Some(FramingError::TARGET);
     }
-    // RFC 9113 §8.2.3: cookies may come one by one, which nobody knows who speaks HTTP/1.
+    // RFC 9113 §8.2.3: split cookie fields must be joined for HTTP/1.
     let cookies: Vec<_> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
     if cookies.len() > 1
         && let Ok(all) = HeaderValue::from_bytes(&cookies.join(&b"; "[..]))
@@ -41,24 +45,24 @@ pub(crate) fn judge(uri: &Uri, headers: &mut HeaderMap, head_bytes_max: usize) -
         headers.insert(COOKIE, all);
     }
     if headers.len() > HEADERS_MAX || bytes > head_bytes_max {
-        return Some(Refused::HEADERS);
+        return Some(FramingError::HEADERS);
     }
-    is_misread.then_some(Refused::malformed("underscore"))
+    has_underscore.then_some(FramingError::malformed("underscore"))
 }
 
-/// Bodies over HTTP/2 that nobody wants. What a client sends of them soon is thrown away: some clients lose the answer
-/// if their stream is reset while they send.
+/// Briefly drains unused HTTP/2 request bodies: some clients lose the response if their stream is
+/// reset while they send.
 #[derive(Debug, Default)]
-pub(crate) struct Unread(RefCell<JoinSet<()>>);
+pub(crate) struct BodyDiscarder(RefCell<JoinSet<()>>);
 
-impl Unread {
+impl BodyDiscarder {
     pub(crate) fn add(&self, body: Incoming) {
         if body.is_end_stream() {
             return;
         }
         let mut tasks = self.0.borrow_mut();
         while tasks.try_join_next().is_some() {}
-        tasks.spawn_local(async { drop(timeout(DISCARDING_MAX, discard(body)).await) });
+        tasks.spawn_local(async { drop(timeout(DISCARD_TIMEOUT, discard(body)).await) });
     }
 }
 

@@ -1,4 +1,4 @@
-//! The edge proxy: takes requests from clients, asks once whether each may go on, and forwards it.
+//! The edge proxy: accepts client requests, gets one decision for each, and forwards them.
 //!
 //! ```text
 //! connection ─▶ framing ─▶ hyper ─▶ exchange ─┬─▶ Table    which route
@@ -6,20 +6,19 @@
 //!                                             └─▶ upstream connections that are kept, of this core
 //! ```
 //!
-//! It knows nothing of how a decision is made, nor of files: whoever starts it gives it a [`Decide`] and its
-//! [`Table`]. A connection stays on one core from its first byte to its last, and so does what it is
-//! forwarded over.
+//! It knows nothing of decision logic or files: the caller supplies a [`Decide`] and its
+//! [`RouteTable`]. A connection and its upstream connections stay on one core.
 
-mod answer;
-mod asked;
-mod begun;
-mod bodies;
+mod access_record;
+mod buffer;
 mod client;
 mod compose;
 mod connection;
 mod connection_context;
 mod cors;
 mod decide;
+mod detect;
+mod dispatch;
 mod exchange;
 mod failure;
 mod forward;
@@ -30,45 +29,50 @@ mod headers;
 mod http1;
 mod http2;
 mod http2_request;
-mod https;
+mod https_redirect;
 mod leg_template;
-mod on_route;
 mod preflight;
 mod protocol;
 mod proxies;
-mod record;
 mod redirect;
+mod request_context;
+mod response;
 mod rewrite;
+mod route_table;
 mod routing;
 mod supervisor;
-mod table;
 mod template;
 #[cfg(test)]
 mod tests;
+mod traffic_split;
 mod transform;
 mod transform_filter;
 mod upstream;
-mod version;
 
-pub use self::client::{Client, Names, ToHttps};
+pub use self::access_record::{AccessRecord, LegRecord, RequestObserver};
+pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
 pub use self::connection::{Settings, serve};
 pub use self::cors::{Cors, Origin};
-pub use self::decide::{Decide, Leave, Question, Verdict};
+pub use self::decide::{Allowed, Decide, DecisionRequest, Verdict};
 pub use self::exchange::Edge;
-pub use self::framing::{Patience, RefusedHead};
-pub use self::headers::edits::Edits;
-pub use self::leg_template::{BadLegTarget, LegTarget};
+pub use self::framing::{ReadTimeouts, RefusedHead};
+pub use self::headers::edits::HeaderEdits;
+pub use self::leg_template::{LegTarget, LegTargetError};
 pub use self::protocol::Protocol;
-pub use self::proxies::{ClientFrom, Proxies};
-pub use self::record::{LegRecord, Record, Watch};
-pub use self::redirect::{Redirect, Reply};
-pub use self::rewrite::{BadTarget, Target};
-pub use self::supervisor::tend;
-pub use self::table::{Action, AnswerTimeout, Composition, Fallback, Forward, Leg, Route, Table};
-pub use self::template::{BadTemplate, JsonTemplate, Scope, Template, TextTemplate};
-pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, Statuses, StatusesOf, Transform};
-pub use self::upstream::{
-    Balance, CallFailed, Caller, Check, CheckBy, RouteBreaker, Server, Service, Tls,
+pub use self::proxies::{ClientFrom, TrustedProxies};
+pub use self::redirect::{DirectResponse, Redirect};
+pub use self::rewrite::{Rewrite, RewriteError};
+pub use self::route_table::{
+    Action, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,
 };
-pub use self::version::{Chosen, Division, EdgeRollout, Order, Sender, Sticky, Versions};
+pub use self::supervisor::maintain;
+pub use self::template::{HeaderTemplate, JsonTemplate, Scope, TemplateError, TextTemplate};
+pub use self::traffic_split::{
+    Directive, EdgeRollout, Sender, SplitMode, Sticky, VersionChoice, Versions,
+};
+pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
+pub use self::upstream::{
+    Balance, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind, RouteBreaker,
+    Service, UpstreamTls,
+};

@@ -1,31 +1,32 @@
-//! Preflights: a browser asks whether a script may send a request, before it sends it (Fetch, "CORS-preflight fetch").
+//! Finds the route for a CORS preflight (Fetch, "CORS-preflight fetch").
 //!
-//! Such a question names the method and the headers of the request. It has neither the values of these headers nor any
-//! cookie, so several routes may be the one that the request will be on.
+//! A preflight names the request's method and headers but has no header values or cookies, so
+//! several routes may be candidates.
 
 use http::header::{ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ORIGIN};
 use http::{HeaderMap, HeaderValue, Method};
-use tollgate_core::route::{Match, Unmet, Wanted};
+use tollgate_core::route::{Match, Mismatch, RouteRequest};
 
-use crate::table::{Route, Table};
+use crate::route_table::{Route, RouteTable};
 
-/// Headers that a script may set and a preflight does not name (Fetch, "CORS-safelisted request-header").
-const UNNAMED: [&str; 5] =
+/// Headers that a script may set and a preflight does not name (Fetch, "CORS-safelisted
+/// request-header").
+const SAFELISTED: [&str; 5] =
     ["accept", "accept-language", "content-language", "content-type", "range"];
 
-/// The method of the request that a browser asks for, if this is a preflight.
+/// The announced method, if this is a preflight.
 pub(crate) fn method<'a>(method: &Method, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
-    let is_asked = method == Method::OPTIONS && headers.contains_key(ORIGIN);
-    headers.get(ACCESS_CONTROL_REQUEST_METHOD).filter(|_| is_asked)
+    let is_preflight = method == Method::OPTIONS && headers.contains_key(ORIGIN);
+    headers.get(ACCESS_CONTROL_REQUEST_METHOD).filter(|_| is_preflight)
 }
 
-/// The route whose `cors` answers a preflight: of those on which the request can be, the first one that lets its site
-/// in, or else the first one. Nothing if one of them leaves that to its upstream.
+/// The route whose `cors` answers a preflight: the first candidate that allows the origin, or else
+/// the first. `None` if a candidate leaves CORS to its upstream.
 ///
-/// `wanted` has the request's method, and the preflight's headers.
+/// The route query has the request's method, and the preflight's headers.
 pub(crate) fn find<'t>(
-    table: &'t Table,
-    wanted: &Wanted<'_>,
+    table: &'t RouteTable,
+    query: &RouteRequest<'_>,
     headers: &HeaderMap,
 ) -> Option<(&'t Match, &'t Route)> {
     let named = headers.get_all(ACCESS_CONTROL_REQUEST_HEADERS).iter();
@@ -34,25 +35,25 @@ pub(crate) fn find<'t>(
         let mut names = named.iter().flat_map(|names| names.split(','));
         names.any(|one| one.trim().eq_ignore_ascii_case(name))
     };
-    let is_possible = |unmet: &Unmet<'_>| match unmet {
-        Unmet::Header(name) => named(name) || UNNAMED.contains(name),
-        Unmet::Other => true,
+    let is_possible = |unmet: &Mismatch<'_>| match unmet {
+        Mismatch::Header(name) => named(name) || SAFELISTED.contains(name),
+        Mismatch::Other => true,
     };
     let (mut likely, mut others) = (Vec::new(), Vec::new());
-    for found in table.routes.possible(wanted) {
-        let unmet = found.0.unmet(wanted);
+    for found in table.routes.candidates(query) {
+        let unmet = found.0.mismatches(query);
         let list = if unmet.iter().all(is_possible) { &mut likely } else { &mut others };
         list.push(found);
-        // Whatever the request brings, it gets no further than to a route that wants nothing more.
+        // No request gets past a route without further conditions.
         if unmet.is_empty() {
             break;
         }
     }
     let routes = if likely.is_empty() { others } else { likely };
-    let lets_in = |(_, route): &&(_, &Route)| {
-        route.cors.as_ref().is_some_and(|cors| cors.has(headers.get(ORIGIN)))
+    let allows_origin = |(_, route): &&(_, &Route)| {
+        route.cors.as_ref().is_some_and(|cors| cors.allows(headers.get(ORIGIN)))
     };
-    let is_told_here = routes.iter().all(|(_, route)| route.cors.is_some());
-    let first = routes.first().filter(|_| is_told_here);
-    routes.iter().find(lets_in).or(first).copied()
+    let all_have_cors = routes.iter().all(|(_, route)| route.cors.is_some());
+    let first = routes.first().filter(|_| all_have_cors);
+    routes.iter().find(allows_origin).or(first).copied()
 }

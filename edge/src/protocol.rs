@@ -1,6 +1,6 @@
 //! The HTTP version of a downstream or upstream connection.
 
-/// What is spoken on a connection.
+/// The HTTP version of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.1 and 1.0.

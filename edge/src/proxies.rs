@@ -6,16 +6,16 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-/// Proxies before the edge that say whom requests come from.
+/// Proxies in front of the edge that are trusted to report the client address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Proxies {
+pub struct TrustedProxies {
     /// Where they are.
     pub trusted: Vec<IpNet>,
     /// Where they say it.
     pub client_from: ClientFrom,
 }
 
-/// The headers in which trusted proxies say whom a request comes from.
+/// The headers in which trusted proxies report the client address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientFrom {
     /// `X-Forwarded-For`, or `Forwarded` where that is not there.
@@ -27,28 +27,28 @@ pub enum ClientFrom {
     Forwarded,
 }
 
-/// Who has said whom a request comes from.
+/// Where the client address was taken from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// Nobody who is trusted: it comes from the other end of the connection.
+pub(crate) enum ClientSource {
+    /// The connection's peer, which is not a trusted proxy.
     Connection,
     /// A trusted proxy, in `X-Forwarded-For`.
     XForwardedFor,
     /// A trusted proxy, in `Forwarded`.
     Forwarded {
         /// What it says.
-        said: Element,
+        element: Element,
         /// Whether it writes no header `X-Forwarded-…`.
-        is_alone: bool,
+        is_exclusive: bool,
     },
 }
 
 /// What one proxy says of the request that it got.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Element {
-    /// Whom it got it from; nothing if that is `unknown` or a name that the proxy made up.
+    /// The proxy's client; `None` if `unknown` or obfuscated.
     pub(crate) client: Option<IpAddr>,
-    /// `http` or `https`.
+    /// `http` or `https_redirect`.
     pub(crate) proto: Option<String>,
     /// The host that was asked for.
     pub(crate) host: Option<String>,

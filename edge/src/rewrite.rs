@@ -1,44 +1,44 @@
-//! What a request asks its upstream for, made of what it asked for here.
+//! Rewrites the path and query for the upstream.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use http::StatusCode;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use tollgate_core::path::{Canonical, Tolerated, canonical};
-use tollgate_core::query::decoded;
+use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
+use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 
-use crate::asked::Asked;
-use crate::failure::Failure;
+use crate::failure::EdgeError;
+use crate::request_context::RequestContext;
 
-/// What is encoded in a query: all but what means itself everywhere (RFC 3986 §2.3).
+/// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).
 pub(crate) const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A path and a query with names of the route's pattern in them: `/orders?user_id=:id`.
+/// A path and a query with captures of the route's pattern: `/orders?user_id=:id`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    path: Vec<Piece>,
+pub struct Rewrite {
+    path: Vec<Segment>,
     /// Names as they are, not encoded.
-    query: Vec<(Box<str>, Piece)>,
-    /// Segments at the beginning of the route's path that are left out, while all others stay.
+    query: Vec<(Box<str>, Segment)>,
+    /// Leading segments removed, if the rewrite only strips a prefix.
     stripped: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
+enum Segment {
     Text(Box<str>),
-    /// What stood in the place of this name.
+    /// A named capture.
     Named(Box<str>),
-    /// What stood in the place of `*`.
+    /// The `*` capture.
     Rest,
 }
 
-/// Why a text is no target of a route.
+/// Why a rewrite target is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BadTarget {
-    /// It is no path that could be asked for.
+pub enum RewriteError {
+    /// Not a valid path.
     Path,
     /// The route's path has no such name.
     Unknown(String),
@@ -46,7 +46,7 @@ pub enum BadTarget {
     Rest,
 }
 
-impl fmt::Display for BadTarget {
+impl fmt::Display for RewriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Path => f.write_str("expected a path as `/orders?user_id=:id`"),
@@ -56,43 +56,43 @@ impl fmt::Display for BadTarget {
     }
 }
 
-impl Target {
+impl Rewrite {
     /// Reads a target for requests whose paths fit `pattern`.
     ///
     /// # Errors
-    /// [`BadTarget`].
-    pub fn parse(text: &str, pattern: &PathPattern) -> Result<Self, BadTarget> {
+    /// [`RewriteError`].
+    pub fn parse(text: &str, pattern: &PathPattern) -> Result<Self, RewriteError> {
         let (path, query) = text.split_once('?').unwrap_or((text, ""));
-        let inner = path.strip_prefix('/').ok_or(BadTarget::Path)?;
+        let inner = path.strip_prefix('/').ok_or(RewriteError::Path)?;
         let piece = |text: &str| match text.strip_prefix(':') {
-            Some(name) if pattern.has_name(name) => Ok(Piece::Named(name.into())),
-            Some(name) => Err(BadTarget::Unknown(name.to_owned())),
-            None => Ok(Piece::Text(text.into())),
+            Some(name) if pattern.has_name(name) => Ok(Segment::Named(name.into())),
+            Some(name) => Err(RewriteError::Unknown(name.to_owned())),
+            None => Ok(Segment::Text(text.into())),
         };
         let (mut pieces, count) = (Vec::new(), inner.split('/').count());
         for (at, segment) in inner.split('/').enumerate() {
             match segment {
-                "*" if at + 1 == count && pattern.has_rest() => pieces.push(Piece::Rest),
-                _ if segment.contains('*') => return Err(BadTarget::Rest),
+                "*" if at + 1 == count && pattern.has_rest() => pieces.push(Segment::Rest),
+                _ if segment.contains('*') => return Err(RewriteError::Rest),
                 // A slash at the end.
-                "" if at + 1 == count && at > 0 => pieces.push(Piece::Text("".into())),
+                "" if at + 1 == count && at > 0 => pieces.push(Segment::Text("".into())),
                 "" if count == 1 => {}
                 _ => pieces.push(piece(segment)?),
             }
         }
         let fixed = pieces.iter().map(|piece| match piece {
-            Piece::Text(text) => format!("/{text}"),
-            Piece::Named(_) => "/x".to_owned(),
-            Piece::Rest => String::new(),
+            Segment::Text(text) => format!("/{text}"),
+            Segment::Named(_) => "/x".to_owned(),
+            Segment::Rest => String::new(),
         });
         let fixed = format!("/{}", fixed.collect::<String>().trim_start_matches('/'));
         if fixed.contains("//") || !is_canonical(&fixed) {
-            return Err(BadTarget::Path);
+            return Err(RewriteError::Path);
         }
         let mut parameters = Vec::new();
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            parameters.push((decoded(name).into(), piece(value)?));
+            parameters.push((decode(name).into(), piece(value)?));
         }
         let whole = pattern.to_string();
         let is_plain = whole.starts_with('/') && parameters.is_empty();
@@ -101,28 +101,28 @@ impl Target {
         Ok(Self { path: pieces, query: parameters, stripped })
     }
 
-    /// The beginning of a path that this target takes away, as `/api` where `/api/*` becomes `/*`.
+    /// The prefix that this rewrite strips, as `/api` where `/api/*` becomes `/*`.
     pub(crate) fn prefix<'a>(&self, path: &'a str) -> Option<&'a str> {
         let end = path.match_indices('/').nth(self.stripped).map_or(path.len(), |(at, _)| at);
         path.get(..end).filter(|prefix| !prefix.is_empty())
     }
 
-    /// What is asked for in place of `asked`, which fits `pattern`, and `query`. Parameters that have a name of
-    /// this target's own are no client's. Nothing, if upstreams could read it in several ways.
+    /// Rewrites a path that matches `pattern`, and `query`. Client parameters named like the
+    /// rewrite's own are dropped. `None` if the result is ambiguous.
     pub(crate) fn apply(
         &self,
         pattern: &PathPattern,
-        asked: &Canonical<'_>,
+        requested: &NormalizedPath<'_>,
         query: Option<&str>,
     ) -> Option<String> {
-        let path = &*asked.path;
-        let found = |name: &str| pattern.capture_sent(name, asked).unwrap_or_default();
+        let path = &*requested.path;
+        let capture = |name: &str| pattern.capture_forwarded(name, requested).unwrap_or_default();
         let mut target = String::with_capacity(path.len() + query.map_or(0, str::len) + 16);
         for piece in &self.path {
             match piece {
-                Piece::Text(text) => target.extend(["/", &**text]),
-                Piece::Named(name) => target.extend(["/", found(name)]),
-                Piece::Rest => target.push_str(pattern.rest(path)),
+                Segment::Text(text) => target.extend(["/", &**text]),
+                Segment::Named(name) => target.extend(["/", capture(name)]),
+                Segment::Rest => target.push_str(pattern.rest(path)),
             }
         }
         if target.is_empty() {
@@ -134,9 +134,9 @@ impl Target {
         let mut before = '?';
         for (name, piece) in &self.query {
             let value = match piece {
-                Piece::Text(text) => decoded(text),
-                Piece::Named(name) => of_path(found(name)),
-                Piece::Rest => Cow::Borrowed(""),
+                Segment::Text(text) => decode(text),
+                Segment::Named(name) => decode_path(capture(name)),
+                Segment::Rest => Cow::Borrowed(""),
             };
             target.push(std::mem::replace(&mut before, '&'));
             target.extend(utf8_percent_encode(name, ENCODED));
@@ -144,7 +144,7 @@ impl Target {
             target.extend(utf8_percent_encode(&value, ENCODED));
         }
         let own = |name: &str| self.query.iter().any(|(own, _)| **own == *name);
-        for parameter in kept(query.unwrap_or_default(), own) {
+        for parameter in retained(query.unwrap_or_default(), own) {
             target.push(std::mem::replace(&mut before, '&'));
             target.push_str(parameter);
         }
@@ -152,57 +152,56 @@ impl Target {
     }
 }
 
-/// The path and query after applying `target` and removing the `hidden` parameters.
-pub(crate) fn rewritten(
-    target: Option<&Target>,
-    asked: &Asked<'_>,
-    hidden: &[String],
-) -> Result<String, Failure> {
-    let Canonical { path, query, .. } = asked.path;
+/// The path and query after applying `target` and removing the `stripped` parameters.
+pub(crate) fn rewrite_target(
+    target: Option<&Rewrite>,
+    ctx: &RequestContext<'_>,
+    stripped: &[String],
+) -> Result<String, EdgeError> {
+    let NormalizedPath { path, query, .. } = ctx.path;
     let query = match query {
-        Some(query) if !hidden.is_empty() => without(query, hidden).map(Cow::Owned),
+        Some(query) if !stripped.is_empty() => strip_parameters(query, stripped).map(Cow::Owned),
         query => query.map(Cow::Borrowed),
     };
-    let made = match (target, &query) {
-        (Some(target), query) => target.apply(&asked.matches.path, asked.path, query.as_deref()),
+    let result = match (target, &query) {
+        (Some(target), query) => target.apply(&ctx.matches.path, ctx.path, query.as_deref()),
         (None, Some(query)) => Some(format!("{path}?{query}")),
         (None, None) => Some(path.clone().into_owned()),
     };
-    made.ok_or(UNCLEAR)
+    result.ok_or(AMBIGUOUS_TARGET)
 }
 
-/// What a route makes of a path has to have one reading, too.
-pub(crate) const UNCLEAR: Failure = Failure::new(
+/// The rewritten path must be unambiguous too.
+pub(crate) const AMBIGUOUS_TARGET: EdgeError = EdgeError::new(
     StatusCode::BAD_REQUEST,
     "target",
     "what the route makes of the path can be read in several ways",
 );
 
-/// A query without the parameters that are `hidden`, in every spelling; nothing, if it has no others.
-fn without(query: &str, hidden: &[String]) -> Option<String> {
-    let is_hidden = |name: &str| hidden.iter().any(|hidden| decoded(hidden) == name);
-    let kept: Vec<_> = kept(query, is_hidden).collect();
-    (!kept.is_empty()).then(|| kept.join("&"))
+/// A query without these parameters in any spelling; `None` if nothing remains.
+fn strip_parameters(query: &str, stripped: &[String]) -> Option<String> {
+    let is_stripped = |name: &str| stripped.iter().any(|stripped| decode(stripped) == name);
+    let retained: Vec<_> = retained(query, is_stripped).collect();
+    (!retained.is_empty()).then(|| retained.join("&"))
 }
 
-/// The parameters of a query as they came, without those whose names are taken, whether an upstream has `+` for a
-/// space or for itself.
-fn kept(query: &str, is_taken: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
+/// The raw parameters whose names are not taken, reading `+` both as a space and literally.
+fn retained(query: &str, is_taken: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
     query.split('&').filter(move |parameter| {
         let name = parameter.split('=').next().unwrap_or_default();
-        let is_taken = is_taken(&decoded(name)) || is_taken(&of_path(name));
+        let is_taken = is_taken(&decode(name)) || is_taken(&decode_path(name));
         !parameter.is_empty() && !is_taken
     })
 }
 
-/// A text of a path, as its reader has it: there `+` is itself.
-pub(crate) fn of_path(text: &str) -> Cow<'_, str> {
+/// Percent-decodes path text, where `+` is literal.
+pub(crate) fn decode_path(text: &str) -> Cow<'_, str> {
     percent_decode_str(text).decode_utf8_lossy()
 }
 
-/// Whether everybody reads a path in one way, which is this one.
+/// Whether the path is already normalized.
 fn is_canonical(path: &str) -> bool {
-    canonical(path, Tolerated::ALL).is_ok_and(|one| one.path == path && !one.has_moved)
+    normalize(path, PathOptions::ALL).is_ok_and(|one| one.path == path && !one.segments_changed)
 }
 
 #[cfg(test)]

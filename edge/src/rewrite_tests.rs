@@ -1,17 +1,17 @@
-//! What routes make of paths and queries.
+//! Tests path and query rewrites.
 
 use super::*;
 
-fn applied(pattern: &str, target: &str, asked: &str) -> Option<String> {
+fn apply(pattern: &str, target: &str, requested: &str) -> Option<String> {
     let pattern = PathPattern::parse(pattern).unwrap();
-    let path = canonical(asked, Tolerated::ALL).unwrap();
-    assert!(pattern.fits(path.matched()), "{asked}");
-    Target::parse(target, &pattern).unwrap().apply(&pattern, &path, path.query)
+    let path = normalize(requested, PathOptions::ALL).unwrap();
+    assert!(pattern.matches(path.matched()), "{requested}");
+    Rewrite::parse(target, &pattern).unwrap().apply(&pattern, &path, path.query)
 }
 
 #[test]
-fn what_a_name_stood_for_goes_into_path_and_query() {
-    for (pattern, target, asked, made) in [
+fn captures_fill_path_and_query() {
+    for (pattern, target, requested, rewritten) in [
         (
             "/api/v2/users/:id/orders",
             "/orders?user_id=:id",
@@ -27,39 +27,39 @@ fn what_a_name_stood_for_goes_into_path_and_query() {
         ("/a", "/b?x=1", "/a?y=2&z", "/b?x=1&y=2&z"),
         ("/a", "/b?x=1+%2B", "/a", "/b?x=1%20%2B"),
     ] {
-        assert_eq!(applied(pattern, target, asked).as_deref(), Some(made), "{asked}");
+        assert_eq!(apply(pattern, target, requested).as_deref(), Some(rewritten), "{requested}");
     }
 }
 
-/// Nobody asks in another one's name by naming the parameter, too.
+/// A client cannot impersonate another by repeating the parameter.
 #[test]
-fn a_client_brings_no_parameter_of_the_route() {
+fn client_cannot_override_route_parameter() {
     for query in ["user_id=8", "user%5Fid=8", "a=1&user_id=8", "user_id"] {
-        let asked = format!("/users/7?{query}");
-        let made = applied("/users/:id", "/o?user_id=:id", &asked).unwrap();
-        assert_eq!(made.matches("user").count(), 1, "{made}");
+        let requested = format!("/users/7?{query}");
+        let rewritten = apply("/users/:id", "/o?user_id=:id", &requested).unwrap();
+        assert_eq!(rewritten.matches("user").count(), 1, "{rewritten}");
     }
     // Some upstreams have `+` for a space, and some for itself.
     for target in ["/o?user+id=:id", "/o?user%2Bid=:id"] {
-        let made = applied("/users/:id", target, "/users/7?user+id=8").unwrap();
-        assert_eq!(made.matches("user").count(), 1, "{made}");
+        let rewritten = apply("/users/:id", target, "/users/7?user+id=8").unwrap();
+        assert_eq!(rewritten.matches("user").count(), 1, "{rewritten}");
     }
 }
 
 #[test]
-fn a_credential_is_hidden_however_its_name_was_spelled() {
+fn credential_is_stripped_in_any_spelling() {
     for spelled in ["api_key", "api%5Fkey", "%61pi_key"] {
         let query = format!("a=%5F&{spelled}=secret");
-        let hidden = [spelled.to_owned()];
-        assert_eq!(without(&query, &hidden).as_deref(), Some("a=%5F"), "{spelled}");
-        assert_eq!(without("api_key=secret", &hidden), None, "{spelled}");
+        let stripped = [spelled.to_owned()];
+        assert_eq!(strip_parameters(&query, &stripped).as_deref(), Some("a=%5F"), "{spelled}");
+        assert_eq!(strip_parameters("api_key=secret", &stripped), None, "{spelled}");
     }
 }
 
 /// Gateway API, HTTPRoute: ReplacePrefixMatch.
 #[test]
-fn a_prefix_is_replaced_by_whole_segments() {
-    for (target, asked, made) in [
+fn prefix_replacement_uses_whole_segments() {
+    for (target, requested, rewritten) in [
         ("/xyz/*", "/foo/bar", "/xyz/bar"),
         ("/xyz/*", "/foo/", "/xyz/"),
         ("/xyz/*", "/foo", "/xyz"),
@@ -67,13 +67,13 @@ fn a_prefix_is_replaced_by_whole_segments() {
         ("/*", "/foo/", "/"),
         ("/*", "/foo", "/"),
     ] {
-        assert_eq!(applied("/foo/*", target, asked).as_deref(), Some(made), "{asked}");
+        assert_eq!(apply("/foo/*", target, requested).as_deref(), Some(rewritten), "{requested}");
     }
 }
 
 #[test]
-fn a_prefix_is_told_where_all_that_stands_behind_it_stays() {
-    for (pattern, target, asked, prefix) in [
+fn stripped_prefix_is_reported() {
+    for (pattern, target, requested, prefix) in [
         ("/api/*", "/*", "/api/a%2Bb", Some("/api")),
         ("/api/*", "/*", "/api", Some("/api")),
         ("/%61pi/v1/*", "/v1/*", "/api/v1/a", Some("/api")),
@@ -85,19 +85,19 @@ fn a_prefix_is_told_where_all_that_stands_behind_it_stays() {
         ("/users/:id/orders", "/orders?user_id=:id", "/users/7/orders", None),
         ("~/api/(?<rest>.*)", "/:rest", "/api/x", None),
     ] {
-        let target = Target::parse(target, &PathPattern::parse(pattern).unwrap()).unwrap();
-        assert_eq!(target.prefix(asked), prefix, "{pattern} {asked}");
+        let target = Rewrite::parse(target, &PathPattern::parse(pattern).unwrap()).unwrap();
+        assert_eq!(target.prefix(requested), prefix, "{pattern} {requested}");
     }
 }
 
 #[test]
-fn what_can_be_no_target_is_told_when_it_is_read() {
+fn invalid_target_fails_to_parse() {
     let pattern = PathPattern::parse("/users/:id").unwrap();
-    let bad = |text| Target::parse(text, &pattern).unwrap_err();
-    assert_eq!(bad("orders"), BadTarget::Path);
-    assert_eq!(bad("/a/../b"), BadTarget::Path);
-    assert_eq!(bad("/a//b"), BadTarget::Path);
-    assert_eq!(bad("/:name"), BadTarget::Unknown("name".to_owned()));
-    assert_eq!(bad("/a?x=:name"), BadTarget::Unknown("name".to_owned()));
-    assert_eq!(bad("/*"), BadTarget::Rest);
+    let error = |text| Rewrite::parse(text, &pattern).unwrap_err();
+    assert_eq!(error("orders"), RewriteError::Path);
+    assert_eq!(error("/a/../b"), RewriteError::Path);
+    assert_eq!(error("/a//b"), RewriteError::Path);
+    assert_eq!(error("/:name"), RewriteError::Unknown("name".to_owned()));
+    assert_eq!(error("/a?x=:name"), RewriteError::Unknown("name".to_owned()));
+    assert_eq!(error("/*"), RewriteError::Rest);
 }

@@ -1,4 +1,5 @@
-//! Runs the background tasks of each upstream service, and restarts them when the route table changes.
+//! Runs the background tasks of each upstream service, and restarts them when the route table
+//! changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,28 +8,27 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tollgate_core::time::Clock;
 
-use crate::Table;
+use crate::RouteTable;
 use crate::upstream::monitor;
 
 /// How often a new configuration is looked for.
-const LOOK: Duration = Duration::from_secs(1);
+const CONFIG_POLL: Duration = Duration::from_secs(1);
 
-/// Looks after the servers of the table that there is: follows their names and asks whether they are well.
-/// Never ends.
-pub async fn tend(table: impl Fn() -> Arc<Table>, clock: Arc<dyn Clock>) {
-    let mut tended = Arc::new(Table::default());
+/// Runs DNS resolution, health checks and outlier detection for the current table. Never returns.
+pub async fn maintain(table: impl Fn() -> Arc<RouteTable>, clock: Arc<dyn Clock>) {
+    let mut current = Arc::new(RouteTable::default());
     let mut tasks = JoinSet::new();
     loop {
-        let now = table();
-        if !Arc::ptr_eq(&now, &tended) {
+        let latest = table();
+        if !Arc::ptr_eq(&latest, &current) {
             tasks = JoinSet::new();
-            for service in now.services.iter().chain(&now.decided_by) {
+            for service in latest.services.iter().chain(&latest.decided_by) {
                 let (service, clock) = (Arc::clone(service), Arc::clone(&clock));
                 tasks.spawn(monitor(service, clock));
             }
-            tended = now;
+            current = latest;
         }
         while tasks.try_join_next().is_some() {}
-        sleep(LOOK).await;
+        sleep(CONFIG_POLL).await;
     }
 }

@@ -1,13 +1,13 @@
-//! A `tollgate.yaml`: everything that is wrong with it, or a configuration that holds.
+//! Fuzzes `tollgate.yaml`: the result is an error report or a working configuration.
 
 use std::path::Path;
 use std::str;
 
 use tollgate_config::Config;
 
-use crate::{places, ratelimit};
+use crate::{diagnostics, ratelimit};
 
-/// Panics if a configuration is refused without a place in it, if a second reading gives something
+/// Panics if a configuration is refused without a valid position, if a second parse gives something
 /// else, or if its named limits admit more than they say. The files that it names are not read.
 pub fn config(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else {
@@ -21,14 +21,14 @@ pub fn config(data: &[u8]) {
             assert_limits_hold(&Config { ratelimit_files: Vec::new(), ..config });
         }
         (Err(report), again) => {
-            places::assert_report(&report, text);
+            diagnostics::assert_report(&report, text);
             assert_eq!(Some(report), again.err(), "not the same report");
         }
         (Ok(_), Err(report)) => assert_eq!(report.to_string(), "", "right once, then wrong"),
     }
 }
 
-/// No bound is off.
+/// No bound is zero.
 fn assert_bounds(config: &Config) {
     let bounds = &config.bounds;
     let all = [

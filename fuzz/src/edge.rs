@@ -1,43 +1,43 @@
-//! Bytes of a client, through a real edge, to an upstream that reads HTTP/1 as strictly as anybody.
+//! Fuzzes request smuggling: client bytes go through a real edge to a strict HTTP/1 upstream.
 
-use crate::edge_rig::{AT_ONCE, Heard, NUMBER, Rig};
-use crate::http1::{self, Request, Writer};
+use crate::edge_fixture::{CHUNK_SIZE, Fixture, SEQUENCE_HEADER, Transcript};
+use crate::http1::{self, Request, Sender};
 
-/// What is said behind every input. Where that leaves something open, this becomes a part of it;
-/// else the edge ends the connection after it.
+/// Appended to every input. It continues an incomplete request, or else makes the edge close the
+/// connection.
 const LAST: &[u8] = b"GET /last HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
 
-/// By it a client has the edge give up before the upstream can answer.
-const HURRY: &[u8] = b"grpc-timeout";
+/// With this header the edge may time out before the upstream responds.
+const TIMEOUT_HEADER: &[u8] = b"grpc-timeout";
 
 thread_local! {
-    static RIG: Rig = Rig::new();
+    static FIXTURE: Fixture = Fixture::new();
 }
 
-/// Panics if the upstream is asked what could be read in two ways, or what the client has not said
-/// as a whole request; if the client has not one answer for each that the upstream has given; or if
-/// whoever asks next gets somebody else's. It must not matter whether bytes come one by one.
+/// Panics if the upstream gets an ambiguous request or one the client never completed, if the
+/// client does not get exactly the upstream's responses, or if the next client gets another's. The
+/// same must hold when bytes arrive one at a time.
 pub fn edge(data: &[u8]) {
-    if data.to_ascii_lowercase().windows(HURRY.len()).any(|name| name == HURRY) {
+    if data.to_ascii_lowercase().windows(TIMEOUT_HEADER.len()).any(|name| name == TIMEOUT_HEADER) {
         return;
     }
     let bytes = [data, LAST].concat();
-    let (said, due) = read(&bytes, data.len());
-    for at_once in [AT_ONCE, 1] {
-        judge(&said, RIG.with(|rig| rig.hear(&bytes, at_once, due)));
+    let (sent, expected) = parse_requests(&bytes, data.len());
+    for chunk_size in [CHUNK_SIZE, 1] {
+        verify(&sent, FIXTURE.with(|fixture| fixture.run(&bytes, chunk_size, expected)));
     }
 }
 
-/// The requests that `bytes` are, and how many answers to wait for: whatever comes, if the edge has
-/// to end the connection by itself. `last` is where `LAST` begins.
-fn read(bytes: &[u8], last: usize) -> (Vec<Request>, usize) {
+/// Parses the requests, and returns how many responses to await: unbounded if the edge must close
+/// the connection. `last` is the offset of `LAST`.
+fn parse_requests(bytes: &[u8], last: usize) -> (Vec<Request>, usize) {
     let (mut requests, mut rest) = (Vec::new(), bytes);
     loop {
         let is_last = bytes.len() - rest.len() == last;
-        match http1::request(rest, Writer::Client) {
-            Ok(Some((request, behind))) => {
+        match http1::request(rest, Sender::Client) {
+            Ok(Some((request, tail))) => {
                 requests.push(request);
-                rest = behind;
+                rest = tail;
                 if is_last {
                     return (requests, usize::MAX);
                 }
@@ -51,26 +51,26 @@ fn read(bytes: &[u8], last: usize) -> (Vec<Request>, usize) {
     }
 }
 
-fn judge(said: &[Request], heard: Heard) {
-    let Heard { answers, next, seen } = heard;
-    let wrong = seen.iter().find_map(|seen| seen.as_ref().err());
-    assert!(wrong.is_none(), "the upstream cannot be sure what it is asked: {wrong:?}");
-    let seen: Vec<_> = seen.into_iter().flatten().collect();
-    // All but the next one's.
-    let count = seen.len().saturating_sub(1);
-    assert_eq!(numbers(&next), [count], "somebody else's answer: {next:?}, {seen:?}");
-    assert_eq!(seen[count].target, "/next", "somebody else's request: {seen:?}");
+fn verify(sent: &[Request], transcript: Transcript) {
+    let Transcript { responses, next, received } = transcript;
+    let error = received.iter().find_map(|received| received.as_ref().err());
+    assert!(error.is_none(), "the upstream cannot be sure what it is asked: {error:?}");
+    let received: Vec<_> = received.into_iter().flatten().collect();
+    // Exclude the next client's request.
+    let count = received.len().saturating_sub(1);
+    assert_eq!(numbers(&next), [count], "somebody else's answer: {next:?}, {received:?}");
+    assert_eq!(received[count].target, "/next", "somebody else's request: {received:?}");
     let all: Vec<_> = (0..count).collect();
-    assert_eq!(numbers(&answers), all, "asked is not answered: {answers:?}, {seen:?}");
-    let mut said = said.iter();
-    for one in &seen[..count] {
-        let is_it = |said: &Request| (&said.method, &said.body) == (&one.method, &one.body);
-        assert!(said.any(is_it), "nobody has asked for this: {one:?}");
+    assert_eq!(numbers(&responses), all, "asked is not answered: {responses:?}, {received:?}");
+    let mut sent = sent.iter();
+    for one in &received[..count] {
+        let is_same = |sent: &Request| (&sent.method, &sent.body) == (&one.method, &one.body);
+        assert!(sent.any(is_same), "nobody has asked for this: {one:?}");
     }
 }
 
-/// Which of the upstream's answers these are.
-fn numbers(answers: &str) -> Vec<usize> {
-    let numbers = answers.split(NUMBER).skip(1);
+/// The upstream's sequence numbers in these responses.
+fn numbers(responses: &str) -> Vec<usize> {
+    let numbers = responses.split(SEQUENCE_HEADER).skip(1);
     numbers.filter_map(|rest| rest.lines().next()?.parse().ok()).collect()
 }

@@ -1,23 +1,22 @@
-//! HTTP/1 as its strictest reader has it (RFC 9112): whatever could be read in two ways is wrong.
+//! A strict HTTP/1 parser (RFC 9112) that refuses anything ambiguous.
 
-/// What the bytes begin with, and what stands behind it; nothing until it is whole.
-/// An error says why it is wrong.
-pub(crate) type Read<'a, T> = Result<Option<(T, &'a [u8])>, &'static str>;
+/// The parsed value and remaining bytes, `None` if incomplete, or the reason for an error.
+pub(crate) type ParseResult<'a, T> = Result<Option<(T, &'a [u8])>, &'static str>;
 
-/// A request that is whole.
+/// A complete request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) method: String,
     pub(crate) target: String,
-    /// Without its chunks.
+    /// With chunked encoding removed.
     pub(crate) body: Vec<u8>,
 }
 
-/// Who has written a request.
+/// The sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Writer {
-    /// A client, maybe an old one: it need not name a host in HTTP/1.0 (RFC 9112 §3.2), may begin with an empty line
-    /// (§2.2), and may not have encoded its query.
+pub(crate) enum Sender {
+    /// A client, maybe an old one: it need not name a host in HTTP/1.0 (RFC 9112 §3.2), may begin
+    /// with an empty line (§2.2), and may not have encoded its query.
     Client,
     /// A proxy, which has no such excuse.
     Proxy,
@@ -30,15 +29,15 @@ enum Framing {
 }
 
 /// The request that `bytes` begin with.
-pub(crate) fn request(bytes: &[u8], writer: Writer) -> Read<'_, Request> {
-    let bytes = match writer {
-        Writer::Client => bytes.strip_prefix(b"\r\n").unwrap_or(bytes),
-        Writer::Proxy => bytes,
+pub(crate) fn request(bytes: &[u8], sender: Sender) -> ParseResult<'_, Request> {
+    let bytes = match sender {
+        Sender::Client => bytes.strip_prefix(b"\r\n").unwrap_or(bytes),
+        Sender::Proxy => bytes,
     };
     let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else {
         return Ok(None);
     };
-    let (method, target, framing) = head(&text(&bytes[..end]), writer)?;
+    let (method, target, framing) = head(&text(&bytes[..end]), sender)?;
     let rest = &bytes[end + 4..];
     let read = match framing {
         Framing::Length(length) => {
@@ -49,7 +48,7 @@ pub(crate) fn request(bytes: &[u8], writer: Writer) -> Read<'_, Request> {
     Ok(read.map(|(body, rest)| (Request { method, target, body }, rest)))
 }
 
-fn head(text: &str, writer: Writer) -> Result<(String, String, Framing), &'static str> {
+fn head(text: &str, sender: Sender) -> Result<(String, String, Framing), &'static str> {
     if text.split("\r\n").any(has_control) {
         return Err("a control character in the head");
     }
@@ -58,8 +57,8 @@ fn head(text: &str, writer: Writer) -> Result<(String, String, Framing), &'stati
     let [method, target, version @ ("HTTP/1.0" | "HTTP/1.1")] = first[..] else {
         return Err("the first line");
     };
-    let plain = match (writer, target.split_once('?')) {
-        (Writer::Client, Some((path, _))) => path,
+    let plain = match (sender, target.split_once('?')) {
+        (Sender::Client, Some((path, _))) => path,
         _ => target,
     };
     let is_target = !target.is_empty() && plain.bytes().all(|byte| byte.is_ascii_graphic());
@@ -81,8 +80,8 @@ fn head(text: &str, writer: Writer) -> Result<(String, String, Framing), &'stati
             _ => {}
         }
     }
-    let may_be_nameless = writer == Writer::Client && version == "HTTP/1.0";
-    if hosts != 1 && !(hosts == 0 && may_be_nameless) {
+    let may_omit_host = sender == Sender::Client && version == "HTTP/1.0";
+    if hosts != 1 && !(hosts == 0 && may_omit_host) {
         return Err("no host, or several");
     }
     let framing = match (&lengths[..], &codings[..]) {
@@ -96,27 +95,27 @@ fn head(text: &str, writer: Writer) -> Result<(String, String, Framing), &'stati
     Ok((method.to_owned(), target.to_owned(), framing))
 }
 
-/// A number in its one spelling: no sign, no zero before it.
+/// A canonical number: no sign or leading zero.
 fn number(text: &str) -> Result<usize, &'static str> {
     let number = text.parse::<usize>().ok().filter(|number| number.to_string() == text);
     number.ok_or("the length of the body")
 }
 
-fn chunks(mut rest: &[u8]) -> Read<'_, Vec<u8>> {
+fn chunks(mut rest: &[u8]) -> ParseResult<'_, Vec<u8>> {
     let mut body = Vec::new();
     loop {
-        let Some((first, behind)) = line(rest)? else { return Ok(None) };
+        let Some((first, tail)) = line(rest)? else { return Ok(None) };
         let size = first.split(';').next().unwrap_or_default();
         // A sign would be read, too.
         let is_number = size.bytes().all(|byte| byte.is_ascii_hexdigit());
         let size = usize::from_str_radix(size, 16).ok().filter(|_| is_number);
         let size = size.ok_or("the length of a chunk")?;
         if size == 0 {
-            return Ok(behind_trailers(behind)?.map(|rest| (body, rest)));
+            return Ok(skip_trailers(tail)?.map(|rest| (body, rest)));
         }
-        let Some((data, behind)) = behind.split_at_checked(size) else { return Ok(None) };
+        let Some((data, tail)) = tail.split_at_checked(size) else { return Ok(None) };
         body.extend_from_slice(data);
-        rest = match behind {
+        rest = match tail {
             [b'\r', b'\n', rest @ ..] => rest,
             [] | [b'\r'] => return Ok(None),
             _ => return Err("the end of a chunk"),
@@ -124,18 +123,18 @@ fn chunks(mut rest: &[u8]) -> Read<'_, Vec<u8>> {
     }
 }
 
-/// What stands behind the empty line that ends a body of chunks.
-fn behind_trailers(mut rest: &[u8]) -> Result<Option<&[u8]>, &'static str> {
-    while let Some((line, behind)) = line(rest)? {
+/// The bytes after the empty line that ends a chunked body.
+fn skip_trailers(mut rest: &[u8]) -> Result<Option<&[u8]>, &'static str> {
+    while let Some((line, tail)) = line(rest)? {
         if line.is_empty() {
-            return Ok(Some(behind));
+            return Ok(Some(tail));
         }
-        rest = behind;
+        rest = tail;
     }
     Ok(None)
 }
 
-fn line(bytes: &[u8]) -> Read<'_, String> {
+fn line(bytes: &[u8]) -> ParseResult<'_, String> {
     let Some(end) = bytes.windows(2).position(|two| two == b"\r\n") else { return Ok(None) };
     let line = text(&bytes[..end]);
     if has_control(&line) {
@@ -149,13 +148,13 @@ fn text(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| char::from(*byte)).collect()
 }
 
-/// A line end that is none for HTTP is one of them.
+/// A bare CR or LF counts as a control character.
 fn has_control(line: &str) -> bool {
     line.contains(|char: char| char.is_ascii_control() && char != '\t')
 }
 
 /// RFC 9110 §5.6.2.
 fn is_token(text: &str) -> bool {
-    let is_of_it = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-    !text.is_empty() && text.bytes().all(is_of_it)
+    let is_tchar = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    !text.is_empty() && text.bytes().all(is_tchar)
 }

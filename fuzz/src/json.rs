@@ -1,4 +1,4 @@
-//! The body of `POST /json`: parsed, decided and answered as the http listener does.
+//! Fuzzes the body of `POST /json`, handled as by the http listener.
 
 use prost::Message as _;
 use serde_json::{Map, Value, json};
@@ -7,14 +7,14 @@ use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::rate_limit_response::Code;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
 
-use crate::rig::{Rig, STANDS, message_bytes_max};
-use crate::rounds;
+use crate::fixture::{Fixture, SETUPS, message_bytes_max};
+use crate::repeat;
 
-/// Bytes of a sentence about what is wrong with a body.
+/// Maximum length of an error message.
 const ERROR_BYTES_MAX: usize = 512;
 
-/// Panics if a body is refused without its place, if it does not mean what its protobuf form means,
-/// if its answer is no JSON that says what was decided, or if [`rls`](crate::rls) would.
+/// Panics if an error has no position, the body differs in meaning from its protobuf form, the
+/// response JSON misreports the decision, or [`rls`](crate::rls) would panic.
 pub fn json(data: &[u8]) {
     if data.len() > message_bytes_max() {
         return;
@@ -32,16 +32,16 @@ pub fn json(data: &[u8]) {
     let wire = RateLimitRequest::decode(&*request.encode_to_vec());
     assert_eq!(wire.as_ref(), Ok(&request));
 
-    let [one, other] = STANDS.map(Rig::rich);
-    let mut by_json = rounds::ask([&one, &other], &request);
+    let [one, other] = SETUPS.map(Fixture::rich);
+    let mut by_json = repeat::send([&one, &other], &request);
     let mut by_wire = Vec::new();
     if let Ok(wire) = wire {
-        let [one, other] = STANDS.map(Rig::rich);
-        by_wire = rounds::ask([&one, &other], &wire);
+        let [one, other] = SETUPS.map(Fixture::rich);
+        by_wire = repeat::send([&one, &other], &wire);
     }
     assert_eq!(by_json.pop(), by_wire.pop());
-    if let Ok(response) = one.answer(&request) {
-        assert_answer(&response);
+    if let Ok(response) = one.call(&request) {
+        assert_response(&response);
     }
 }
 
@@ -71,8 +71,8 @@ fn descriptor_json(descriptor: &RateLimitDescriptor) -> Value {
     object.into()
 }
 
-/// The answer's JSON is JSON and says what the answer says.
-fn assert_answer(response: &RateLimitResponse) {
+/// The response's JSON is valid and matches the response.
+fn assert_response(response: &RateLimitResponse) {
     let written = write_response(response).unwrap_or_default();
     let read: Value = serde_json::from_slice(&written).unwrap_or_default();
     let code = |code: i32| match Code::try_from(code) {
@@ -88,8 +88,8 @@ fn assert_answer(response: &RateLimitResponse) {
         let remaining = json["limitRemaining"].as_u64().unwrap_or(0);
         assert_eq!(remaining, u64::from(status.limit_remaining));
         let limit = status.current_limit.as_ref().map_or(0, |limit| limit.requests_per_unit);
-        let shown = json["currentLimit"]["requestsPerUnit"].as_u64().unwrap_or(0);
-        assert_eq!(shown, u64::from(limit));
+        let actual = json["currentLimit"]["requestsPerUnit"].as_u64().unwrap_or(0);
+        assert_eq!(actual, u64::from(limit));
     }
     let headers = read["responseHeadersToAdd"].as_array().map_or(0, Vec::len);
     assert_eq!(headers, response.response_headers_to_add.len());

@@ -1,4 +1,4 @@
-//! A token: as it is shown, and with any header and payload that its issuer may have signed.
+//! Fuzzes JWT verification, with raw tokens and with validly signed arbitrary headers and payloads.
 
 use std::sync::{Arc, LazyLock};
 
@@ -7,11 +7,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use tollgate_auth::Algorithm;
-use tollgate_auth::jwt::{Judged, Listed, Provider, Settings, Token, TokenCache};
-use tollgate_auth::keys::{Fixed, KeySet};
+use tollgate_auth::jwks::{KeySet, StaticKeys};
+use tollgate_auth::jwt::{RevocationList, Settings, Token, TokenCache, Verification, Verifier};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use crate::native_rig::at_once;
+use crate::native_fixture::poll_once;
 
 const ISSUER: &str = "https://idp.example";
 const AUDIENCE: &str = "api";
@@ -21,11 +21,11 @@ const SECRET: &[u8] = b"a secret that only tests may know";
 const NOW: u64 = 1_700_000_003;
 const LEEWAY: f64 = 30.0;
 
-/// One that remembers tokens, and one that does not.
-static PROVIDERS: LazyLock<[Provider; 2]> =
-    LazyLock::new(|| [TokenCache::BYTES, 0].map(|bytes| provider(TokenCache::new(bytes))));
+/// One provider with a cache, and one without.
+static PROVIDERS: LazyLock<[Verifier; 2]> =
+    LazyLock::new(|| [TokenCache::DEFAULT_BYTES, 0].map(|bytes| provider(TokenCache::new(bytes))));
 
-fn provider(cache: TokenCache) -> Provider {
+fn provider(cache: TokenCache) -> Verifier {
     let settings = Settings {
         name: "corp".into(),
         issuer: ISSUER.into(),
@@ -33,19 +33,19 @@ fn provider(cache: TokenCache) -> Provider {
         algorithms: vec![Algorithm::Hs256],
         ..Settings::default()
     };
-    Provider::new(settings, Arc::new(keys()), Arc::new(Listed::default()), Arc::new(cache))
+    Verifier::new(settings, Arc::new(keys()), Arc::new(RevocationList::default()), Arc::new(cache))
 }
 
 #[expect(clippy::expect_used, reason = "constant bytes, long enough for HS256")]
-fn keys() -> Fixed {
-    Fixed::new(KeySet::secret(SECRET).expect("a secret"))
+fn keys() -> StaticKeys {
+    StaticKeys::new(KeySet::from_secret(SECRET).expect("a secret"))
 }
 
-/// Panics if a token counts that another reader of JSON would not take for one of this issuer, for this
-/// API and of now, or if it makes a difference whether it was seen before. The input is a token, and a
-/// header and a payload with a line feed between them.
+/// Panics if an accepted token has the wrong issuer, audience or time according to another JSON
+/// parser, or if caching changes the result. The input is tried as a token, and as a header and
+/// payload separated by a line feed.
 pub fn jwt(data: &[u8]) {
-    judge(data);
+    verify(data);
     let Some(end) = data.iter().position(|byte| *byte == b'\n') else {
         return;
     };
@@ -53,27 +53,27 @@ pub fn jwt(data: &[u8]) {
     let message = format!("{}.{}", URL_SAFE_NO_PAD.encode(header), URL_SAFE_NO_PAD.encode(payload));
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET);
     let signature = URL_SAFE_NO_PAD.encode(hmac::sign(&key, message.as_bytes()));
-    if let Some(claims) = judge(format!("{message}.{signature}").as_bytes()) {
-        assert_good(header, payload, &claims);
+    if let Some(claims) = verify(format!("{message}.{signature}").as_bytes()) {
+        assert_valid(header, payload, &claims);
     }
 }
 
-/// What a token says, if it counts.
-fn judge(text: &[u8]) -> Option<Value> {
+/// The token's claims, if it is valid.
+fn verify(text: &[u8]) -> Option<Value> {
     let token = Token::new(text).ok()?;
     let now = Wall::from_nanos(NOW * NANOS_PER_SECOND);
-    let judge = |provider: &Provider| at_once(provider.verify(&token, now));
-    let [known, unknown] = PROVIDERS.each_ref().map(judge);
-    let again = judge(&PROVIDERS[0]);
-    let shown = format!("{unknown:?}");
-    assert_eq!((format!("{known:?}"), format!("{again:?}")), (shown.clone(), shown));
-    let Some(Judged::Verified(verified)) = known else {
+    let verify = |provider: &Verifier| poll_once(provider.verify(&token, now));
+    let [cached, uncached] = PROVIDERS.each_ref().map(verify);
+    let again = verify(&PROVIDERS[0]);
+    let rendered = format!("{uncached:?}");
+    assert_eq!((format!("{cached:?}"), format!("{again:?}")), (rendered.clone(), rendered));
+    let Some(Verification::Verified(verified)) = cached else {
         return None;
     };
     verified.identity().claims.as_deref().cloned().map(Value::Object)
 }
 
-fn assert_good(header: &[u8], payload: &[u8], claims: &Value) {
+fn assert_valid(header: &[u8], payload: &[u8], claims: &Value) {
     let [header, payload] = [header, payload].map(|part| {
         let read = serde_json::from_slice::<Value>(part);
         assert!(read.is_ok(), "{read:?}");
@@ -85,7 +85,7 @@ fn assert_good(header: &[u8], payload: &[u8], claims: &Value) {
     let audience = &payload["aud"];
     let is_ours = |one: &Value| one == AUDIENCE;
     assert!(is_ours(audience) || audience.as_array().is_some_and(|all| all.iter().any(is_ours)));
-    let ends_at = payload["exp"].as_f64().unwrap_or_default();
-    assert!(ends_at + LEEWAY > NOW as f64, "{payload}");
+    let expires_at = payload["exp"].as_f64().unwrap_or_default();
+    assert!(expires_at + LEEWAY > NOW as f64, "{payload}");
     assert!(payload["sub"].as_str().is_some_and(|user| !user.is_empty()), "{payload}");
 }

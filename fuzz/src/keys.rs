@@ -1,36 +1,39 @@
-//! Keys that tokens are checked with: a fetched or configured set, a PEM file, a secret.
+//! Fuzzes JWT verification keys: a fetched or configured set, a PEM file, a secret.
 
 use tollgate_auth::Algorithm;
-use tollgate_auth::keys::{BadKeys, Bounds, KeySet, Trusted};
+use tollgate_auth::jwks::{Bounds, KeyOrigin, KeySet, KeySetError};
 
-/// Bytes of a sentence about what is wrong with a set; it may have the name of a key in it.
+/// Maximum length of an error message, which may include a key's name.
 const ERROR_BYTES_MAX: usize = 4_096;
 
 /// Keys that are tried for one token.
 const CANDIDATES_MAX: usize = 8;
 
-/// Panics if a set is out of its bounds, if a key takes a signature that nobody made, if a secret comes
-/// from somebody else's server, or if an error could write lines of a log.
+/// Panics if a set exceeds its bounds, a key accepts a forged signature, a fetched set has a
+/// symmetric key, or an error could inject log lines.
 pub fn keys(data: &[u8]) {
-    assert_set(KeySet::parse(data, Trusted::Here));
-    assert_set(KeySet::pem(data));
-    assert_set(KeySet::secret(data));
-    let fetched = KeySet::parse(data, Trusted::Fetched);
+    assert_set(KeySet::parse(data, KeyOrigin::Local));
+    assert_set(KeySet::from_pem(data));
+    assert_set(KeySet::from_secret(data));
+    let fetched = KeySet::parse(data, KeyOrigin::Fetched);
     let keys = fetched.iter().flat_map(KeySet::keys);
     let shared = Algorithm::ALL.into_iter().filter(|algorithm| algorithm.is_symmetric());
     let shared: Vec<_> = shared.collect();
     for key in keys {
-        assert!(!shared.iter().any(|algorithm| key.is_for(*algorithm)), "{key:?} was fetched");
+        assert!(!shared.iter().any(|algorithm| key.supports(*algorithm)), "{key:?} was fetched");
     }
     assert_set(fetched);
 }
 
-fn assert_set(read: Result<KeySet, BadKeys>) {
+fn assert_set(read: Result<KeySet, KeySetError>) {
     let set = match read {
         Ok(set) => set,
         Err(error) => {
-            let told = error.to_string();
-            assert!(told.len() <= ERROR_BYTES_MAX && !told.contains(char::is_control), "{told:?}");
+            let message = error.to_string();
+            assert!(
+                message.len() <= ERROR_BYTES_MAX && !message.contains(char::is_control),
+                "{message:?}"
+            );
             return;
         }
     };
@@ -38,7 +41,7 @@ fn assert_set(read: Result<KeySet, BadKeys>) {
     for algorithm in Algorithm::ALL {
         assert!(set.find(None, algorithm).count() <= CANDIDATES_MAX);
         for key in set.find(None, algorithm) {
-            // Zeros were a signature of everything once (CVE-2022-21449).
+            // All-zero signatures once verified anything (CVE-2022-21449).
             for forged in [&[][..], &[0; 32], &[0; 64], &[0; 96], &[0; 256]] {
                 assert!(!key.verify(algorithm, b"message", forged), "{key:?} {algorithm:?}");
             }

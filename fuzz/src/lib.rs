@@ -1,28 +1,28 @@
-//! What must hold for any input from a socket or a file: one function a target.
+//! Fuzz targets: invariants for any input from a socket or file, one function each.
 //!
-//! A target takes bytes and panics if a promise is broken, so the same function serves libFuzzer
+//! A target takes bytes and panics if an invariant is broken, so the same function serves libFuzzer
 //! (`fuzz/run`, driven by `cargo xtask fuzz`) and an ordinary test that replays the corpora. A
 //! target reads no clock, no file and no environment: the same bytes always do the same.
 
 mod authorize;
-mod authorize_rig;
+mod authorize_fixture;
 mod body;
 mod config;
+mod diagnostics;
 mod edge;
-mod edge_rig;
+mod edge_fixture;
+mod fixture;
 mod http1;
 mod json;
 mod jwt;
 mod keys;
 mod native;
+mod native_fixture;
 mod native_json;
-mod native_rig;
 mod path;
-mod places;
 mod ratelimit;
-mod rig;
+mod repeat;
 mod rls;
-mod rounds;
 mod xds;
 mod xfcc;
 mod yaml;
@@ -42,7 +42,7 @@ pub use rls::rls;
 pub use xds::xds;
 pub use xfcc::xfcc;
 
-/// A function that panics if an input breaks a promise.
+/// A function that panics if an input breaks an invariant.
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.

@@ -1,19 +1,19 @@
-//! Bodies of the native API's paths, one a line: read, decided and answered as the http listener does.
+//! Fuzzes native API JSON bodies, one per line, handled as by the http listener.
 
 use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
-use tollgate_service::http::{Answer, Json};
+use tollgate_service::http::{FullResponse, Json};
 
-use crate::native_rig::{NativeRig, at_once};
-use crate::rig::message_bytes_max;
+use crate::fixture::message_bytes_max;
+use crate::native_fixture::{NativeFixture, poll_once};
 
 /// Calls of one input.
 const CALLS_MAX: usize = 64;
 
-/// What stands for the newest reservation, whose name nobody could guess.
+/// Placeholder for the newest reservation's unguessable id.
 const NEWEST: &str = "RESERVATION";
 
 /// By the line's first digit.
@@ -28,44 +28,44 @@ const PATHS: [&str; 8] = [
     "/v1/reset",
 ];
 
-/// Panics if an answer is no JSON, a fault of the node, or an error without its words; or if more of
-/// a limit is spent and held than there is. A line begins with the digit of its path; one that
-/// begins with `8` lets as many seconds pass as it has bytes.
+/// Panics if a response is not JSON, is a 500, or is an error without code and message; or if spent
+/// and held hits exceed a limit. A line begins with the digit of its path; one that begins with `8`
+/// lets as many seconds pass as it has bytes.
 pub fn native_json(data: &[u8]) {
     if data.len() > message_bytes_max() {
         return;
     }
-    let rig = NativeRig::new();
+    let fixture = NativeFixture::new();
     let mut newest = String::new();
     for line in data.split(|byte| *byte == b'\n').take(CALLS_MAX) {
         let Some((first, body)) = line.split_first() else { continue };
         match PATHS.get(usize::from(first.wrapping_sub(b'0'))) {
             Some(path) => {
-                let body = named(body, &newest);
-                let answer =
-                    at_once(Json(&rig.native).post(path, &HeaderMap::new(), &body)).flatten();
-                assert!(answer.is_some(), "no {path}");
-                let told = answer.map(told).unwrap_or_default();
-                if let Some(name) = told["reservation"].as_str().filter(|name| !name.is_empty()) {
+                let body = with_reservation(body, &newest);
+                let response =
+                    poll_once(Json(&fixture.native).post(path, &HeaderMap::new(), &body)).flatten();
+                assert!(response.is_some(), "no {path}");
+                let parsed = response.map(parse_response).unwrap_or_default();
+                if let Some(name) = parsed["reservation"].as_str().filter(|name| !name.is_empty()) {
                     name.clone_into(&mut newest);
                 }
             }
-            None => rig.advance(Duration::from_secs(body.len() as u64)),
+            None => fixture.advance(Duration::from_secs(body.len() as u64)),
         }
-        rig.assert_limits();
+        fixture.assert_limits();
     }
 }
 
-fn named(body: &[u8], newest: &str) -> Vec<u8> {
+fn with_reservation(body: &[u8], newest: &str) -> Vec<u8> {
     match std::str::from_utf8(body) {
         Ok(text) => text.replace(NEWEST, newest).into_bytes(),
         Err(_) => body.to_vec(),
     }
 }
 
-fn told(answer: Answer) -> Value {
-    let (head, body) = answer.into_parts();
-    let body = at_once(body.collect()).and_then(Result::ok);
+fn parse_response(response: FullResponse) -> Value {
+    let (head, body) = response.into_parts();
+    let body = poll_once(body.collect()).and_then(Result::ok);
     let body = body.map(|body| body.to_bytes()).unwrap_or_default();
     let read: Value = serde_json::from_slice(&body).unwrap_or_default();
     assert!(read.is_object(), "{} {body:?}", head.status);

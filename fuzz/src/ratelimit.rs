@@ -1,20 +1,20 @@
-//! A file of the rate-limit service: everything that is wrong with it, or rules that hold.
+//! Fuzzes rate-limit service files: the result is an error report or working rules.
 
 use std::str;
 
 use tollgate_config::ratelimit::{Options, parse};
-use tollgate_config::{Answers, Domains};
+use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::limit::{Node, Rules};
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 
-use crate::rig::{Rig, STANDS, named};
-use crate::{places, rounds};
+use crate::fixture::{Fixture, SETUPS, named};
+use crate::{diagnostics, repeat};
 
-/// Requests that are asked of the rules of one input.
+/// Requests sent against the rules of one input.
 const REQUESTS_MAX: usize = 8;
 
-/// Panics if a file is refused without a place in it, if a second reading gives something else, or
+/// Panics if a file is refused without a valid position, if a second parse gives something else, or
 /// if its rules admit more than they say.
 pub fn ratelimit(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else {
@@ -25,43 +25,47 @@ pub fn ratelimit(data: &[u8]) {
     let again = parse("fuzz.yaml", text, options, named());
     match (loaded, again) {
         (Ok(loaded), Ok(again)) => {
-            places::assert_issues(&loaded.notes, text);
+            diagnostics::assert_issues(&loaded.notes, text);
             assert_eq!(format!("{loaded:?}"), format!("{again:?}"), "not the same rules");
             assert_rules_hold(&loaded.domains);
         }
         (Err(report), again) => {
-            places::assert_report(&report, text);
+            diagnostics::assert_report(&report, text);
             assert_eq!(Some(report), again.err(), "not the same report");
         }
         (Ok(_), Err(report)) => assert_eq!(report.to_string(), "", "right once, then wrong"),
     }
 }
 
-/// Asks for the ways that end at a limit.
+/// Sends requests for the tree paths that end at a limit.
 pub(crate) fn assert_rules_hold(domains: &Domains) {
-    let rigs = STANDS.map(|stand| Rig::new(domains, Answers::default(), stand));
+    let fixtures = SETUPS.map(|setup| Fixture::new(domains, ResponseOptions::default(), setup));
     let mut requests = Vec::new();
     for (name, rules, _) in domains {
         let mut descriptors = Vec::new();
-        ways(rules, &mut Vec::new(), &mut descriptors);
+        collect_descriptors(rules, &mut Vec::new(), &mut descriptors);
         requests.extend(descriptors.into_iter().map(|one| request(name, vec![one])));
     }
     for request in requests.into_iter().take(REQUESTS_MAX) {
-        rounds::ask([&rigs[0], &rigs[1]], &request);
+        repeat::send([&fixtures[0], &fixtures[1]], &request);
     }
 }
 
 /// The descriptors that end at a node with limits.
-fn ways(rules: &Rules, entries: &mut Vec<Entry>, found: &mut Vec<RateLimitDescriptor>) {
+fn collect_descriptors(
+    rules: &Rules,
+    entries: &mut Vec<Entry>,
+    out: &mut Vec<RateLimitDescriptor>,
+) {
     for node in rules.nodes() {
-        if found.len() >= REQUESTS_MAX {
+        if out.len() >= REQUESTS_MAX {
             return;
         }
         entries.push(entry(node));
         if !node.limits.is_empty() {
-            found.push(RateLimitDescriptor { entries: entries.clone(), ..Default::default() });
+            out.push(RateLimitDescriptor { entries: entries.clone(), ..Default::default() });
         }
-        ways(&node.rules, entries, found);
+        collect_descriptors(&node.rules, entries, out);
         entries.pop();
     }
 }

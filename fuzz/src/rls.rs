@@ -1,12 +1,12 @@
-//! The bytes of a gRPC message: decoded as the decide listener does, decided as its adapter does.
+//! Fuzzes gRPC rate-limit requests: decodes like the decide listener and decides like its adapter.
 
 use prost::Message as _;
 use tollgate_proto::rls::RateLimitRequest;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitResponse};
 
-use crate::rig::{Rig, STANDS, message_bytes_max};
-use crate::rounds;
+use crate::fixture::{Fixture, SETUPS, message_bytes_max};
+use crate::repeat;
 
 /// A domain of the rules in which one honest client counts.
 const HONEST: &str = "honest";
@@ -21,27 +21,27 @@ pub fn rls(data: &[u8]) {
     let Ok(request) = RateLimitRequest::decode(data) else {
         return;
     };
-    let rigs = STANDS.map(Rig::rich);
-    let before = honest_remaining(&rigs[0]);
-    rounds::ask([&rigs[0], &rigs[1]], &request);
+    let fixtures = SETUPS.map(Fixture::rich);
+    let before = honest_remaining(&fixtures[0]);
+    repeat::send([&fixtures[0], &fixtures[1]], &request);
     if request.domain != HONEST {
-        assert_eq!(honest_remaining(&rigs[0]) + 1, before, "another domain's counter moved");
+        assert_eq!(honest_remaining(&fixtures[0]) + 1, before, "another domain's counter moved");
     }
-    if let Ok(response) = rigs[0].answer(&request) {
+    if let Ok(response) = fixtures[0].call(&request) {
         let read = RateLimitResponse::decode(&*response.encode_to_vec());
         assert_eq!(read.as_ref(), Ok(&response));
     }
 }
 
 /// Spends one hit of the honest client and returns what is left.
-fn honest_remaining(rig: &Rig) -> u32 {
+fn honest_remaining(fixture: &Fixture) -> u32 {
     let entry = Entry { key: "client".to_owned(), value: "honest".to_owned() };
     let descriptor = RateLimitDescriptor { entries: vec![entry], ..Default::default() };
     let domain = HONEST.to_owned();
     let request = RateLimitRequest { domain, descriptors: vec![descriptor], hits_addend: 0 };
-    let answer = rig.answer(&request);
-    assert!(answer.is_ok(), "{answer:?}");
-    answer
-        .map(|answer| answer.statuses.first().map_or(0, |status| status.limit_remaining))
+    let result = fixture.call(&request);
+    assert!(result.is_ok(), "{result:?}");
+    result
+        .map(|result| result.statuses.first().map_or(0, |status| status.limit_remaining))
         .unwrap_or(0)
 }

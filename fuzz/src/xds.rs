@@ -1,68 +1,68 @@
-//! A response of an xDS server: limits that a file of the same content would have, domain by domain,
-//! and what was right before where it is wrong now.
+//! Fuzzes xDS responses: each domain gets the limits of the equivalent file, or keeps its last good
+//! ones.
 
 use std::collections::BTreeSet;
 
 use prost::Message as _;
-use tollgate_config::Answers;
+use tollgate_config::ResponseOptions;
 use tollgate_config::ratelimit::{Options, parse};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::Rules;
 use tollgate_proto::xds::{
-    Any, DiscoveryResponse, Kind, RATE_LIMIT_CONFIG, RateLimitConfig, RateLimitDescriptor,
-    RateLimitPolicy, RateLimitUnit, Room, Shape, Struct, Value,
+    Any, DecodeBudget, DiscoveryResponse, Kind, RATE_LIMIT_CONFIG, RateLimitConfig,
+    RateLimitDescriptor, RateLimitPolicy, RateLimitUnit, Shape, Struct, Value,
 };
-use tollgate_reload::xds::{Outcome, Rehearsal};
-use tollgate_service::decide::Active;
+use tollgate_reload::xds::{DryRun, Outcome};
+use tollgate_service::decide::ActiveConfig;
 
 use crate::yaml;
 
 /// More than any input that is tried can name.
-const PLENTY: Room = Room { messages: 1 << 20, depth: 1 << 10 };
-/// Bytes of a name and of a line of what is told: a server must not fill a log.
+const LARGE_BUDGET: DecodeBudget = DecodeBudget { messages: 1 << 20, depth: 1 << 10 };
+/// Maximum bytes of a reported name and line: a server must not fill the log.
 const NAME_BYTES_MAX: usize = 1 << 10;
 const LINE_BYTES_MAX: usize = 4 << 10;
 /// Hashes of keys play no part.
 const SECRET: [u8; 16] = [9; 16];
-/// Domains that stand before the input comes, beside those that it spoils.
-const STANDING: [&str; 2] = ["first", "second"];
+/// Domains loaded before the input, besides those it invalidates.
+const EXISTING: [&str; 2] = ["first", "second"];
 
-/// Panics if a response is read into more than was counted, if the same content is built twice, if a
-/// domain that is refused loses what it had or one that is right differs from its file.
+/// Panics if decoding yields more than was counted, identical content is rebuilt, a refused domain
+/// loses its rules, or a valid one differs from its file.
 pub fn xds(data: &[u8]) {
     let options = Options { merge_domains: data.len().is_multiple_of(2) };
     let configs = configs(data);
-    let mut node = Rehearsal::new(options);
-    let outcome = node.take(data);
-    assert_known(&mut node, data, &outcome);
+    let mut node = DryRun::new(options);
+    let outcome = node.apply(data);
+    assert_idempotent(&mut node, data, &outcome);
     if let Outcome::Built { accepted, refused } = &outcome {
         let domains = node.active().limits.domains().len();
         assert_eq!(domains, *accepted, "domains that nobody accepted");
         assert!(!refused.is_empty() || decides_all(&node), "nothing is wrong, and it waits");
         for (name, why) in refused {
-            assert_told(name, why);
+            assert_loggable(name, why);
         }
         assert_last_good_stays(data, refused, &node, options);
-        assert_files_say_the_same(&node, &configs);
+        assert_matches_files(&node, &configs);
     }
 }
 
 /// The resources that can be read. Panics if reading one makes more of it than was counted.
 fn configs(data: &[u8]) -> Vec<RateLimitConfig> {
-    let mut room = PLENTY;
-    if Shape::Response.admit(data, &mut room).is_err() {
+    let mut budget = LARGE_BUDGET;
+    if Shape::Response.admit(data, &mut budget).is_err() {
         return Vec::new();
     }
     let Ok(response) = DiscoveryResponse::decode(data) else { return Vec::new() };
-    assert_eq!(response.resources.len(), PLENTY.messages - room.messages);
+    assert_eq!(response.resources.len(), LARGE_BUDGET.messages - budget.messages);
     let mut configs = Vec::new();
     for resource in &response.resources {
-        let mut room = PLENTY;
-        let admitted = Shape::Config.admit(&resource.value, &mut room);
+        let mut budget = LARGE_BUDGET;
+        let admitted = Shape::Config.admit(&resource.value, &mut budget);
         let decoded = RateLimitConfig::decode(&*resource.value);
         if let (Ok(()), Ok(config)) = (admitted, decoded) {
             let held: usize = config.descriptors.iter().map(messages).sum();
-            let counted = PLENTY.messages - room.messages;
+            let counted = LARGE_BUDGET.messages - budget.messages;
             assert!(held <= counted, "{held} messages, of which {counted} were counted");
             configs.push(config);
         }
@@ -89,25 +89,25 @@ fn inside(value: &Value) -> usize {
     }
 }
 
-/// Panics if the same bytes are not known again, or change what decides.
-fn assert_known(node: &mut Rehearsal, data: &[u8], outcome: &Outcome) {
+/// Panics if repeated bytes are not recognized, or change the active limits.
+fn assert_idempotent(node: &mut DryRun, data: &[u8], outcome: &Outcome) {
     let hash = node.hash();
     let expected = match outcome {
         Outcome::Built { refused, .. } if refused.is_empty() => Outcome::Unchanged,
         Outcome::Built { .. } => Outcome::Repeated,
         other => other.clone(),
     };
-    assert_eq!(node.take(data), expected, "the second time");
+    assert_eq!(node.apply(data), expected, "the second time");
     assert_eq!(node.hash(), hash, "the same content, and another hash");
 }
 
 /// Whether calls are answered whatever their domain.
-fn decides_all(node: &Rehearsal) -> bool {
-    node.active().decides("a domain that nobody named")
+fn decides_all(node: &DryRun) -> bool {
+    node.active().can_decide("a domain that nobody named")
 }
 
-/// Panics if what is told about a domain could fill or break a log.
-fn assert_told(name: &str, why: &str) {
+/// Panics if an error about a domain could fill or break a log.
+fn assert_loggable(name: &str, why: &str) {
     assert!(name.len() <= NAME_BYTES_MAX, "a name of {} bytes", name.len());
     let longest = why.lines().map(str::len).max().unwrap_or_default();
     assert!(longest <= LINE_BYTES_MAX, "a line of {longest} bytes about {name}");
@@ -116,52 +116,52 @@ fn assert_told(name: &str, why: &str) {
     assert_eq!(command, None, "{why:?}");
 }
 
-/// Lets other content decide first, also in the domains that the input spoils. `alone` has decided by
-/// nothing but the input.
+/// Loads other content first, including the domains that the input invalidates. The given node has
+/// loaded only the input.
 fn assert_last_good_stays(
     data: &[u8],
     refused: &[(String, String)],
-    alone: &Rehearsal,
+    fresh: &DryRun,
     options: Options,
 ) {
     let names: BTreeSet<_> = refused.iter().map(|(name, _)| name.as_str()).collect();
-    let names = names.into_iter().chain(STANDING).collect::<BTreeSet<_>>();
-    let mut node = Rehearsal::new(options);
-    node.take(&standing(&names));
+    let names = names.into_iter().chain(EXISTING).collect::<BTreeSet<_>>();
+    let mut node = DryRun::new(options);
+    node.apply(&valid_response(&names));
     let before = rules_by_domain(&node);
-    assert!(STANDING.iter().all(|name| before.iter().any(|(domain, _)| domain == name)));
-    let Outcome::Built { refused: again, .. } = node.take(data) else {
-        // The input is what stands.
+    assert!(EXISTING.iter().all(|name| before.iter().any(|(domain, _)| domain == name)));
+    let Outcome::Built { refused: again, .. } = node.apply(data) else {
+        // The input equals the loaded content.
         return;
     };
     assert_eq!(refused, again, "refused for what was there before");
     let after = rules_by_domain(&node);
     // A resource that could not be read may have been about any domain.
-    let is_any_kept = !decides_all(&node);
+    let is_any_retained = !decides_all(&node);
     for (domain, rules) in &before {
         let is_refused = refused.iter().any(|(name, _)| name == domain);
         let now = after.iter().find(|(name, _)| name == domain);
-        let is_kept = now.is_some_and(|(_, now)| now == rules);
-        let is_named = alone.active().limits.domain(domain).is_some();
-        let may_go = is_named || !(is_refused || is_any_kept);
-        assert!(is_kept || may_go, "{domain} lost its last good rules");
+        let is_retained = now.is_some_and(|(_, now)| now == rules);
+        let is_named = fresh.active().limits.domain(domain).is_some();
+        let may_go = is_named || !(is_refused || is_any_retained);
+        assert!(is_retained || may_go, "{domain} lost its last good rules");
     }
 }
 
-fn rules_by_domain(node: &Rehearsal) -> Vec<(String, String)> {
+fn rules_by_domain(node: &DryRun) -> Vec<(String, String)> {
     let domains = node.active().limits.domains();
-    domains.map(|domain| (domain.name().to_string(), shown(&domain.rules))).collect()
+    domains.map(|domain| (domain.name().to_string(), render(&domain.rules))).collect()
 }
 
-/// Rules without the numbers of their limits, which depend on what stands before them.
-fn shown(rules: &Rules) -> String {
+/// Renders rules without limit ids, which depend on preceding domains.
+fn render(rules: &Rules) -> String {
     let text = format!("{:?}", rules.nodes());
     let numberless = |part: &str| part.trim_start_matches(|c: char| c.is_ascii_digit()).to_owned();
     text.split(" id: ").map(numberless).collect::<Vec<_>>().join(" id: ")
 }
 
-/// A response that is right, with a limit in each of the domains.
-fn standing(names: &BTreeSet<&str>) -> Vec<u8> {
+/// A valid response, with a limit in each of the domains.
+fn valid_response(names: &BTreeSet<&str>) -> Vec<u8> {
     let unit = RateLimitUnit::Year as i32;
     let limit = RateLimitPolicy { unit, requests_per_unit: 77_777, ..Default::default() };
     let node = RateLimitDescriptor {
@@ -181,14 +181,14 @@ fn standing(names: &BTreeSet<&str>) -> Vec<u8> {
 }
 
 /// Panics if a domain that one resource makes is not what a file of the same content makes.
-fn assert_files_say_the_same(node: &Rehearsal, configs: &[RateLimitConfig]) {
+fn assert_matches_files(node: &DryRun, configs: &[RateLimitConfig]) {
     for config in configs {
-        let of_domain = configs.iter().filter(|other| other.domain == config.domain).count();
+        let same_domain = configs.iter().filter(|other| other.domain == config.domain).count();
         let Some(domain) = node.active().limits.domain(&config.domain) else { continue };
-        if of_domain > 1 {
+        if same_domain > 1 {
             continue;
         }
-        let text = yaml::of(config);
+        let text = yaml::render(config);
         let loaded = match parse(&config.name, &text, Options::default(), &Rules::default()) {
             Ok(loaded) => loaded,
             Err(report) => {
@@ -200,8 +200,8 @@ fn assert_files_say_the_same(node: &Rehearsal, configs: &[RateLimitConfig]) {
             }
         };
         let secret = KeySecret::new(SECRET);
-        let file = Active::new(loaded.domains, Answers::default(), &secret);
-        let of_file = file.limits.domain(&config.domain).map(|domain| shown(&domain.rules));
-        assert_eq!(of_file, Some(shown(&domain.rules)), "another meaning than {text}");
+        let file = ActiveConfig::new(loaded.domains, ResponseOptions::default(), &secret);
+        let from_file = file.limits.domain(&config.domain).map(|domain| render(&domain.rules));
+        assert_eq!(from_file, Some(render(&domain.rules)), "another meaning than {text}");
     }
 }

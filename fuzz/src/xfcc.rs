@@ -1,4 +1,4 @@
-//! `x-forwarded-client-cert`: what proxies say of their clients, behind what a client may have written.
+//! Fuzzes `x-forwarded-client-cert`: a proxy's element appended to client-controlled text.
 
 use std::str;
 
@@ -8,23 +8,23 @@ use tollgate_auth::XfccElement;
 const OURS: &str =
     r#"By=spiffe://prod/gateway;Hash=00;Subject="CN=a,O=\"x\"";URI=spiffe://prod/billing"#;
 
-/// Whom that is about.
+/// The principal in that element.
 const CLIENT: &str = "spiffe://prod/billing";
 
-/// Panics if a client can hide or change what the nearest proxy says of it, or if an element that is
-/// written down is read as another one.
+/// Panics if a client can hide or change the nearest proxy's element, or an element does not
+/// round-trip.
 pub fn xfcc(data: &[u8]) {
     let Ok(value) = str::from_utf8(data) else {
         return;
     };
-    if let Ok(Some(element)) = XfccElement::last_of(value) {
+    if let Ok(Some(element)) = XfccElement::parse_last(value) {
         let written = element.to_string();
-        let read = XfccElement::last_of(&written);
+        let read = XfccElement::parse_last(&written);
         let is_empty = written.is_empty();
         assert_eq!(read, Ok(Some(element).filter(|_| !is_empty)), "{written}");
     }
     let sent = format!("{value},{OURS}");
-    if let Ok(found) = XfccElement::last_of(&sent) {
+    if let Ok(found) = XfccElement::parse_last(&sent) {
         let client = found.as_ref().and_then(XfccElement::principal);
         assert_eq!(client, Some(CLIENT), "{sent}");
     }

@@ -1,4 +1,4 @@
-//! A resource as the file that says the same.
+//! Renders an xDS resource as the equivalent YAML file.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use tollgate_proto::xds::{
 };
 
 /// The file, in one line.
-pub(crate) fn of(config: &RateLimitConfig) -> String {
+pub(crate) fn render(config: &RateLimitConfig) -> String {
     let descriptors = list(&config.descriptors, descriptor);
     format!("{{domain: {}, descriptors: {descriptors}}}\n", text(&config.domain))
 }
@@ -78,7 +78,7 @@ fn list<T>(items: &[T], one: impl Fn(&T) -> String) -> String {
     format!("[{}]", items.iter().map(one).collect::<Vec<_>>().join(", "))
 }
 
-/// In double quotes, with every character but the plainest by its number.
+/// Double-quotes a string, escaping all but the plainest characters.
 fn text(string: &str) -> String {
     let mut quoted = String::from("\"");
     for c in string.chars() {

@@ -1,5 +1,5 @@
-//! What a charge costs on its way through the log, in nanoseconds of CPU: written, read, applied,
-//! answered. Batches of 100 charges over a million random keys; Linux.
+//! What a charge costs on its way through the log, in nanoseconds of CPU: encode, decode, apply,
+//! reply. Batches of 100 charges over a million random keys; Linux.
 //!
 //! `cargo run --release -p tollgate-proto --features cluster --example log_cost`
 
@@ -7,7 +7,7 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use prost::bytes::{Bytes, BytesMut};
-use tollgate_core::command::{Bounds, Call, Charging, Command, KeySlot, Rule};
+use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot};
 use tollgate_core::descriptor::{Charge, Entry};
 use tollgate_core::key::{DomainTag, KeySecret};
 use tollgate_core::limit::{Algorithm, Quota, Unit};
@@ -21,9 +21,9 @@ const CALLS: usize = 100;
 const BLOCK: usize = 100;
 const BLOCKS: usize = 100;
 
-type Failure = Box<dyn std::error::Error>;
+type BoxError = Box<dyn std::error::Error>;
 
-fn main() -> Result<(), Failure> {
+fn main() -> Result<(), BoxError> {
     for (name, algorithm) in [
         ("fixed window", Algorithm::FixedWindow),
         ("token bucket", Algorithm::TokenBucket { burst: 100 }),
@@ -34,12 +34,12 @@ fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-fn measure(algorithm: Algorithm) -> Result<(), Failure> {
+fn measure(algorithm: Algorithm) -> Result<(), BoxError> {
     let quota = Quota { algorithm, ..Quota::per_unit(1_000, Unit::Hour) };
     let keys_max = KEYS as usize / 4 * 5;
     let bounds = Bounds { keys_max, bytes_max: 1 << 30, reservations_max: 100_000 };
     let mut replica = Replica::new();
-    let first = Call { once: None, command: Command::Bound(bounds) };
+    let first = Call { idempotency: None, command: Command::SetBounds(bounds) };
     replica.apply(&batch(0, vec![first]));
     for from in (0..KEYS).step_by(CALLS) {
         let calls = (from..from + CALLS as u64).map(|key| call(key, quota)).collect();
@@ -55,25 +55,25 @@ fn measure(algorithm: Algorithm) -> Result<(), Failure> {
         let calls: Vec<Vec<Call>> =
             (0..BLOCK).map(|_| (0..CALLS).map(|_| next()).collect()).collect();
         let at = now(block as u64 + 2);
-        let (cost, raw) = spent(|| calls.iter().map(|calls| raw(calls)).collect::<Vec<_>>())?;
+        let (cost, raw) = timed(|| calls.iter().map(|calls| raw(calls)).collect::<Vec<_>>())?;
         costs[0] += cost;
         let (cost, entries) =
-            spent(|| raw.iter().map(|raw| log::stamped(raw, at)).collect::<Vec<_>>())?;
+            timed(|| raw.iter().map(|raw| log::with_timestamp(raw, at)).collect::<Vec<_>>())?;
         costs[1] += cost;
         bytes += entries.iter().map(Bytes::len).sum::<usize>();
         let (cost, batches) =
-            spent(|| entries.into_iter().map(log::decode_batch).collect::<Result<Vec<_>, _>>())?;
+            timed(|| entries.into_iter().map(log::decode_batch).collect::<Result<Vec<_>, _>>())?;
         costs[2] += cost;
         let batches = batches?;
-        let (cost, answers) =
-            spent(|| batches.iter().map(|batch| replica.apply(batch)).collect::<Vec<_>>())?;
+        let (cost, results) =
+            timed(|| batches.iter().map(|batch| replica.apply(batch)).collect::<Vec<_>>())?;
         costs[3] += cost;
-        let (cost, replies) = spent(|| {
-            answers.iter().map(|answers| log::encode_answers(answers)).collect::<Vec<_>>()
+        let (cost, replies) = timed(|| {
+            results.iter().map(|results| log::encode_replies(results)).collect::<Vec<_>>()
         })?;
         costs[4] += cost;
         let (cost, read) =
-            spent(|| replies.into_iter().map(log::decode_answers).collect::<Result<Vec<_>, _>>())?;
+            timed(|| replies.into_iter().map(log::decode_replies).collect::<Result<Vec<_>, _>>())?;
         costs[5] += cost;
         black_box(read?);
     }
@@ -85,16 +85,16 @@ fn measure(algorithm: Algorithm) -> Result<(), Failure> {
     println!("  {:<14} {:>6.0} ns", "together", costs.iter().sum::<u64>() as f64 / charges);
     println!("  {:<14} {:>6.1} bytes", "in the log", bytes as f64 / charges);
     let view = replica.view();
-    let (cost, chunks) = spent(|| log::chunks(view).collect::<Vec<_>>())?;
+    let (cost, chunks) = timed(|| log::chunks(view).collect::<Vec<_>>())?;
     let size: usize = chunks.iter().map(Bytes::len).sum();
     println!("  snapshot: {} chunks, {:.1} bytes a key", chunks.len(), size as f64 / KEYS as f64);
     println!("    written in {:?}", Duration::from_nanos(cost));
-    let (cost, again) = spent(|| {
+    let (cost, restored) = timed(|| {
         let mut builder = log::Builder::new();
         chunks.into_iter().try_for_each(|chunk| builder.push(chunk))?;
         builder.finish()
     })?;
-    println!("    read in {:?}, {} keys", Duration::from_nanos(cost), again?.totals().keys);
+    println!("    read in {:?}, {} keys", Duration::from_nanos(cost), restored?.totals().keys);
     Ok(())
 }
 
@@ -113,11 +113,11 @@ fn batch(nanos: u64, calls: Vec<Call>) -> Batch {
 }
 
 fn call(number: u64, quota: Quota) -> Call {
-    let mut key = KeySecret::new([7; 16]).begin("edge");
+    let mut key = KeySecret::new([7; 16]).hasher("edge");
     key.entry(Entry { key: "client", value: &number.to_string() });
-    let charging = Charging {
+    let op = ChargeOp {
         key: key.finish(quota.shape(0)),
-        slot: KeySlot((number % 4_096) as u16),
+        slot: HashSlot((number % 4_096) as u16),
         quota,
         charge: Charge::Hits(1),
         domain: DomainTag(0xdead_beef),
@@ -125,17 +125,20 @@ fn call(number: u64, quota: Quota) -> Call {
         shadow: false,
         quota_mode: false,
     };
-    Call { once: None, command: Command::Charge { charges: vec![charging], rule: Rule::Each } }
+    Call {
+        idempotency: None,
+        command: Command::Charge { charges: vec![op], atomicity: Atomicity::Independent },
+    }
 }
 
 /// Nanoseconds of CPU that `run` took.
-fn spent<T>(run: impl FnOnce() -> T) -> Result<(u64, T), Failure> {
+fn timed<T>(run: impl FnOnce() -> T) -> Result<(u64, T), BoxError> {
     let before = cpu_nanos()?;
-    let made = run();
-    Ok((cpu_nanos()? - before, made))
+    let output = run();
+    Ok((cpu_nanos()? - before, output))
 }
 
-fn cpu_nanos() -> Result<u64, Failure> {
+fn cpu_nanos() -> Result<u64, BoxError> {
     let text = std::fs::read_to_string("/proc/self/schedstat")?;
     Ok(text.split_whitespace().next().ok_or("no figures of this process")?.parse()?)
 }

@@ -1,4 +1,4 @@
-//! How much one request may hold, on every wire.
+//! Request size limits for all protocols.
 
 /// The most that one request may hold. Texts are measured in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! What edges and nodes say to each other beside decisions, package `tollgate.edge.v1`, as generated from
+//! Control messages between edges and nodes, package `tollgate.edge.v1`, as generated from
 //! `proto/tollgate/edge/v1`.
 
 #[expect(missing_docs, reason = "the .proto file holds the words")]

@@ -1,9 +1,9 @@
-//! The wire: protobuf types, their JSON form, and the only code that turns them into the core's
+//! Wire formats: protobuf types, their JSON form, and the only code that turns them into the core's
 //! types and back.
 //!
 //! The native API's types are generated from `proto/tollgate/v1`; Envoy's come generated from
-//! `envoy-types` (feature `envoy`). They stop here and in the thin adapters of server and client, so
-//! that the core never learns the wire.
+//! `envoy-types` (feature `envoy`). They stop here and in the thin adapters of server and client,
+//! so that the core never learns the wire.
 
 mod bounds;
 #[cfg(feature = "cluster")]

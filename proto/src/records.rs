@@ -1,7 +1,7 @@
-//! What a cluster keeps beside its counters, package `tollgate.records.v1`, as generated from
-//! `proto/tollgate/records/v1`.
+//! Records that a cluster stores besides its counters, package `tollgate.records.v1`, as generated
+//! from `proto/tollgate/records/v1`.
 //!
-//! Only the types: the server turns them into what it decides by.
+//! Only the types: the server converts them to its own.
 
 #[expect(missing_docs, reason = "the .proto file holds the words")]
 mod generated {

@@ -1,4 +1,4 @@
-//! The generated code is what the `.proto` files say. `cargo xtask codegen` writes it.
+//! Checks that the generated code matches the `.proto` files. `cargo xtask codegen` writes it.
 //!
 //! The compiler is pure Rust, so that neither a build nor this test needs `protoc`.
 
@@ -30,12 +30,12 @@ const GENERATED: [&str; 5] = [
 /// Packages whose `bytes` are shared, not copied: entries of a log.
 const SHARED_BYTES: [&str; 1] = [".tollgate.peer.v1"];
 
-/// Every field of every message that nodes of two versions exchange or find in a folder, a line each.
-/// Lines are added and never changed: an older node would read something else.
+/// Every field of every message that nodes of two versions exchange or read from disk, one per
+/// line. Lines are added and never changed: an older node would read something else.
 const FIELDS: &str = "tests/fields-between-nodes.txt";
 
 #[test]
-fn no_field_between_nodes_is_ever_another_one() {
+fn internode_fields_never_change() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let set = protox::compile(&FILES[2..], [root]).unwrap();
     let mut fields = Vec::new();
@@ -43,27 +43,30 @@ fn no_field_between_nodes_is_ever_another_one() {
         for message in &file.message_type {
             for field in &message.field {
                 let (kind, label) = (field.r#type(), field.label());
-                let of = field.type_name().rsplit('.').next().unwrap_or_default();
+                let type_name = field.type_name().rsplit('.').next().unwrap_or_default();
                 let (message, number) = (message.name(), field.number());
-                let line = format!("{}.{message} {number} {label:?} {kind:?} {of}", file.package());
+                let line =
+                    format!("{}.{message} {number} {label:?} {kind:?} {type_name}", file.package());
                 fields.push(line.trim_end().to_owned());
             }
         }
     }
     let committed = root.join(FIELDS);
-    let known = fs::read_to_string(&committed).unwrap_or_default();
-    let gone: Vec<_> = known.lines().filter(|line| !fields.iter().any(|own| own == line)).collect();
-    assert_eq!(gone, [""; 0], "an older node still writes these");
+    let recorded = fs::read_to_string(&committed).unwrap_or_default();
+    let removed: Vec<_> =
+        recorded.lines().filter(|line| !fields.iter().any(|own| own == line)).collect();
+    assert_eq!(removed, [""; 0], "an older node still writes these");
     if std::env::var_os(WRITE).is_some() {
         fs::write(&committed, fields.join("\n") + "\n").unwrap();
         return;
     }
-    let new: Vec<_> = fields.iter().filter(|own| !known.lines().any(|line| line == *own)).collect();
+    let new: Vec<_> =
+        fields.iter().filter(|own| !recorded.lines().any(|line| line == *own)).collect();
     assert!(new.is_empty(), "run cargo xtask codegen to add {new:?}");
 }
 
 #[test]
-fn the_committed_code_is_what_the_proto_files_say() {
+fn generated_code_is_up_to_date() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let set = protox::compile(FILES, [root]).unwrap();
     let out = tempfile::tempdir().unwrap();
@@ -73,13 +76,13 @@ fn the_committed_code_is_what_the_proto_files_say() {
     }
     config.btree_map(".").build_transport(false).out_dir(out.path()).compile_fds(set).unwrap();
     for generated in GENERATED {
-        let made = fs::read_to_string(out.path().join(generated)).unwrap();
+        let code = fs::read_to_string(out.path().join(generated)).unwrap();
         let committed = root.join("src/generated").join(generated);
         if std::env::var_os(WRITE).is_some() {
-            fs::write(&committed, made).unwrap();
+            fs::write(&committed, code).unwrap();
             continue;
         }
-        let is_same = fs::read_to_string(&committed).unwrap_or_default() == made;
+        let is_same = fs::read_to_string(&committed).unwrap_or_default() == code;
         assert!(is_same, "{} is stale: run cargo xtask codegen", committed.display());
     }
 }

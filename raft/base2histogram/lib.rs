@@ -1,8 +1,9 @@
-//! Histograms that record nothing, in the place of the crate `base2histogram`.
+//! A no-op replacement for the crate `base2histogram`.
 //!
-//! openraft counts the sizes of its batches in them, which nobody can read without its feature
-//! `runtime-stats`. The first histogram of the original makes tables for every precision there is: 26 MiB,
-//! of which openraft uses 2 KiB. Whoever turns that feature on takes the patch out of the root's Cargo.toml.
+//! openraft counts the sizes of its batches in histograms, which nobody can read without its
+//! feature `runtime-stats`. The first histogram of the original makes tables for every precision
+//! there is: 26 MiB, of which openraft uses 2 KiB. To enable that feature, take the patch out of
+//! the root's Cargo.toml.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,7 +1,7 @@
 //! What a snapshot costs: `cargo run --release -p tollgate-raft --example snapshot -- KEYS`.
 //!
-//! Fills a group of counters with so many keys, takes a view, writes it down on another thread while
-//! batches go on, makes a state of the frames, and installs it.
+//! Fills a counter group with that many keys, takes a view, encodes it on another thread while
+//! batches continue, then decodes and installs it.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -12,22 +12,22 @@ use bytes::Bytes;
 use futures_util::stream;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine as _;
-use tollgate_core::command::{Bounds, Call, Charging, Command, KeySlot, Rule};
+use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, ColdStart, Quota, Unit, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Unit, Window};
 use tollgate_core::replica::Batch;
 use tollgate_core::time::{Clock as _, LogTime, Monotonic, Now, Wall};
 use tollgate_proto::log::encode_batch;
 use tollgate_raft::log::MemoryLog;
-use tollgate_raft::machine::{Machine, SharedMachine, StateMachine, Unwatched};
+use tollgate_raft::machine::{GroupState, NoopWatcher, SharedState, StateMachine};
 use tollgate_raft::meta::ClusterId;
-use tollgate_raft::snapshot::{Packer, Unpacker, Whose, Work};
+use tollgate_raft::snapshot::{BlockingExecutor, GroupRef, SnapshotDecoder, SnapshotEncoder};
 use tollgate_raft::types::{Data, Entry, SnapshotMeta, log_id};
 use tollgate_runtime::clock::SystemClock;
 
 const GROUP: u32 = 1;
-const WHOSE: Whose = Whose { cluster: ClusterId(7), group: GROUP };
+const OWNER: GroupRef = GroupRef { cluster: ClusterId(7), group: GROUP };
 const BATCH: u64 = 100;
 
 fn main() -> ExitCode {
@@ -47,25 +47,31 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-struct Rig {
+struct Fixture {
     clock: SystemClock,
-    machine: SharedMachine,
+    machine: SharedState,
     store: StateMachine,
     index: u64,
 }
 
-impl Rig {
+impl Fixture {
     fn new(clock: SystemClock) -> Self {
-        let log = MemoryLog::new(Arc::new(clock), Machine::read_stamp(GROUP));
-        let machine = SharedMachine::new(Machine::of_group(GROUP));
-        let store = StateMachine::new(machine.clone(), log, Arc::new(Unwatched), Work::Aside);
+        let log = MemoryLog::new(Arc::new(clock), GroupState::read_stamp(GROUP));
+        let machine = SharedState::new(GroupState::for_group(GROUP));
+        let store = StateMachine::new(
+            machine.clone(),
+            log,
+            Arc::new(NoopWatcher),
+            BlockingExecutor::ThreadPool,
+        );
         Self { clock, machine, store, index: 0 }
     }
 
-    /// Applies a batch and tells how long it took.
+    /// Applies a batch and returns how long it took.
     async fn apply(&mut self, commands: Vec<Command>) -> Duration {
         self.index += 1;
-        let calls = commands.into_iter().map(|command| Call { once: None, command }).collect();
+        let calls =
+            commands.into_iter().map(|command| Call { idempotency: None, command }).collect();
         let nanos = self.index * 1_000;
         let at = Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) };
         let data = Data(encode_batch(&Batch { at, session: None, calls }));
@@ -77,29 +83,29 @@ impl Rig {
         self.clock.monotonic().since(before)
     }
 
-    /// A batch of charges of keys from `first` on, so many apart.
-    async fn charge(&mut self, first: u64, apart: u64, keys: u64) -> Duration {
+    /// Charges a batch of evenly spaced keys, starting at `first`.
+    async fn charge(&mut self, first: u64, stride: u64, keys: u64) -> Duration {
         let calls = (0..BATCH).map(|at| {
-            let charges = vec![charging((first + at * apart) % keys)];
-            Command::Charge { charges, rule: Rule::Each }
+            let charges = vec![charge_op((first + at * stride) % keys)];
+            Command::Charge { charges, atomicity: Atomicity::Independent }
         });
         self.apply(calls.collect()).await
     }
 }
 
-fn charging(number: u64) -> Charging {
+fn charge_op(number: u64) -> ChargeOp {
     let high = number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    Charging {
+    ChargeOp {
         key: Key::from_halves(high ^ high >> 29, high.wrapping_mul(0xbf58_476d_1ce4_e5b9)),
-        slot: KeySlot(0),
+        slot: HashSlot(0),
         quota: Quota {
             limit: 1_000,
-            window: Window::of_unit(Unit::Day),
+            window: Window::from_unit(Unit::Day),
             algorithm: Algorithm::TokenBucket { burst: 100 },
             counts_refused: false,
             penalty_max: None,
-            cold_start: ColdStart::Fresh,
-            notes_requests: true,
+            cold_start: ColdStartMode::Fresh,
+            tracks_last_request: true,
         },
         charge: Charge::Hits(1),
         domain: DomainTag(1),
@@ -111,47 +117,47 @@ fn charging(number: u64) -> Charging {
 
 async fn measure(keys: u64) {
     let clock = SystemClock::start();
-    let mut rig = Rig::new(clock);
-    let resident_before = resident();
-    let room = usize::try_from(keys * 2).unwrap_or(usize::MAX);
-    let bounds = Bounds { keys_max: room, bytes_max: usize::MAX / 2, reservations_max: 1_000 };
-    rig.apply(vec![Command::Bound(bounds)]).await;
+    let mut fixture = Fixture::new(clock);
+    let resident_before = resident_bytes();
+    let capacity = usize::try_from(keys * 2).unwrap_or(usize::MAX);
+    let bounds = Bounds { keys_max: capacity, bytes_max: usize::MAX / 2, reservations_max: 1_000 };
+    fixture.apply(vec![Command::SetBounds(bounds)]).await;
     let started = clock.monotonic();
     for first in (0..keys).step_by(BATCH as usize) {
-        rig.charge(first, 1, keys).await;
+        fixture.charge(first, 1, keys).await;
     }
-    let grown = resident().saturating_sub(resident_before);
-    told("fill", clock, started);
+    let grown = resident_bytes().saturating_sub(resident_before);
+    report("fill", clock, started);
     println!("resident: {} MiB, {} bytes a key", grown >> 20, grown / keys);
-    quantiles("apply 100 charges, no view", &mut times(&mut rig, keys, 10_000).await);
+    quantiles("apply 100 charges, no view", &mut times(&mut fixture, keys, 10_000).await);
 
     let started = clock.monotonic();
-    let view = rig.machine.view();
-    told("view", clock, started);
-    let covers = SnapshotMeta { last_log_id: Some(log_id(1, rig.index)), ..Default::default() };
+    let view = fixture.machine.view();
+    report("view", clock, started);
+    let covers = SnapshotMeta { last_log_id: Some(log_id(1, fixture.index)), ..Default::default() };
     let is_written = Arc::new(AtomicBool::new(false));
     let writer = tokio::task::spawn_blocking({
         let (is_written, covers) = (Arc::clone(&is_written), covers.clone());
         move || {
             let started = clock.monotonic();
-            let frames: Vec<Bytes> = Packer::new(WHOSE, &covers, view).collect();
-            told("encode", clock, started);
+            let frames: Vec<Bytes> = SnapshotEncoder::new(OWNER, &covers, view).collect();
+            report("encode", clock, started);
             is_written.store(true, Ordering::Release);
             frames
         }
     });
     let mut meanwhile = Vec::new();
     while !is_written.load(Ordering::Acquire) {
-        meanwhile.extend(times(&mut rig, keys, 10).await);
+        meanwhile.extend(times(&mut fixture, keys, 10).await);
     }
     quantiles("apply 100 charges, while it is encoded", &mut meanwhile);
-    println!("resident with view: {} MiB", resident() >> 20);
+    println!("resident with view: {} MiB", resident_bytes() >> 20);
     let Ok(frames) = writer.await else { return };
     let bytes: usize = frames.iter().map(Bytes::len).sum();
     println!("frames: {}, {} MiB, {} bytes a key", frames.len(), bytes >> 20, bytes as u64 / keys);
 
     let started = clock.monotonic();
-    let mut unpacker = Unpacker::new(WHOSE);
+    let mut unpacker = SnapshotDecoder::new(OWNER);
     for frame in &frames {
         if let Err(error) = unpacker.push(frame) {
             return eprintln!("not taken: {error}");
@@ -159,18 +165,18 @@ async fn measure(keys: u64) {
     }
     drop(frames);
     let Ok((covers, data)) = unpacker.finish() else { return };
-    told("decode", clock, started);
-    let mut other = Rig::new(clock);
+    report("decode", clock, started);
+    let mut other = Fixture::new(clock);
     let started = clock.monotonic();
     let _ = other.store.install_snapshot(&covers, data).await;
-    told("install", clock, started);
+    report("install", clock, started);
 }
 
-async fn times(rig: &mut Rig, keys: u64, batches: u64) -> Vec<Duration> {
+async fn times(fixture: &mut Fixture, keys: u64, batches: u64) -> Vec<Duration> {
     let mut times = Vec::new();
     for _ in 0..batches {
-        let first = rig.index.wrapping_mul(7_919_777);
-        times.push(rig.charge(first % keys, 104_729, keys).await);
+        let first = fixture.index.wrapping_mul(7_919_777);
+        times.push(fixture.charge(first % keys, 104_729, keys).await);
     }
     times
 }
@@ -183,12 +189,12 @@ fn quantiles(what: &str, times: &mut [Duration]) {
     println!("{what}: {} p50 {half:?} p99 {p99:?} p99.9 {p999:?} max {longest:?}", times.len());
 }
 
-fn told(what: &str, clock: SystemClock, started: Monotonic) {
+fn report(what: &str, clock: SystemClock, started: Monotonic) {
     println!("{what}: {:?}", clock.monotonic().since(started));
 }
 
 /// Bytes that this process has in memory.
-fn resident() -> u64 {
+fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());

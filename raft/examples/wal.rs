@@ -1,8 +1,9 @@
-//! What a group's log costs on the disk: `cargo run --release -p tollgate-raft --example wal -- FOLDER`.
+//! What a group's log costs on the disk:
+//! `cargo run --release -p tollgate-raft --example wal -- FOLDER`.
 //!
-//! Appends batches of entries of 2.4 KB, one after another, each when the one before is acknowledged;
-//! beside it, in the same run, the floor: the same bytes appended to a bare file, with and without
-//! `fdatasync`.
+//! Appends batches of entries of 2.4 KB, one after another, each when the one before is
+//! acknowledged; the same run measures a baseline: the same bytes appended to a bare file, with and
+//! without `fdatasync`.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -16,14 +17,14 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorageExt as _;
 use tollgate_core::time::Clock as _;
-use tollgate_raft::durable::{Durability, Options, open, remove};
+use tollgate_raft::durable::{Durability, StorageOptions, open, remove};
 use tollgate_raft::log::Retention;
-use tollgate_raft::machine::Unwatched;
+use tollgate_raft::machine::NoopWatcher;
 use tollgate_raft::meta::{ClusterId, META_GROUP};
-use tollgate_raft::snapshot::{Whose, Work};
+use tollgate_raft::snapshot::{BlockingExecutor, GroupRef};
 use tollgate_raft::types::{Data, Entry, log_id};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_runtime::private;
+use tollgate_runtime::private_fs;
 
 /// About a hundred calls.
 const ENTRY_BYTES: usize = 2_400;
@@ -33,11 +34,11 @@ const BATCHES: [(u64, u64); 3] = [(1, 3_000), (16, 2_000), (64, 1_000)];
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let Some(folder) = std::env::args_os().nth(1).map(PathBuf::from) else {
+    let Some(dir) = std::env::args_os().nth(1).map(PathBuf::from) else {
         eprintln!("say in which folder");
         return ExitCode::FAILURE;
     };
-    match measure(&folder.join("wal-example")).await {
+    match measure(&dir.join("wal-example")).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{error}");
@@ -46,17 +47,17 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn measure(folder: &Path) -> io::Result<()> {
+async fn measure(dir: &Path) -> io::Result<()> {
     let clock = SystemClock::start();
     for (entries, batches) in BATCHES {
         let len = usize::try_from(entries).unwrap_or(1) * ENTRY_BYTES;
         for floor in [Floor::Written, Floor::Synced, Floor::InHole, Floor::OverZeros] {
-            let mut times = bare(folder, clock, floor, len, batches)?;
-            told(&format!("{floor:?}"), entries, &mut times);
+            let mut times = bare(dir, clock, floor, len, batches)?;
+            report(&format!("{floor:?}"), entries, &mut times);
         }
         for durability in [Durability::Memory, Durability::Os, Durability::Disk] {
-            let mut times = log(folder, clock, durability, entries, batches).await?;
-            told(&format!("log, {durability:?}"), entries, &mut times);
+            let mut times = log(dir, clock, durability, entries, batches).await?;
+            report(&format!("log, {durability:?}"), entries, &mut times);
         }
     }
     Ok(())
@@ -69,21 +70,21 @@ enum Floor {
     Written,
     /// Written and synced.
     Synced,
-    /// The same, in a file that had its length before.
+    /// The same, in a pre-sized sparse file.
     InHole,
     /// The same, in a file that was full of zeros before.
     OverZeros,
 }
 
 fn bare(
-    folder: &Path,
+    dir: &Path,
     clock: SystemClock,
     floor: Floor,
     len: usize,
     batches: u64,
 ) -> io::Result<Vec<Duration>> {
-    fs::create_dir_all(folder)?;
-    let mut file = private::create(&folder.join("bare"))?;
+    fs::create_dir_all(dir)?;
+    let mut file = private_fs::create(&dir.join("bare"))?;
     let batch = vec![0xa5; len];
     match floor {
         Floor::Written | Floor::Synced => {}
@@ -100,26 +101,26 @@ fn bare(
         }
         times.push(clock.monotonic().since(before));
     }
-    fs::remove_dir_all(folder)?;
+    fs::remove_dir_all(dir)?;
     Ok(times)
 }
 
 async fn log(
-    folder: &Path,
+    dir: &Path,
     clock: SystemClock,
     durability: Durability,
     entries: u64,
     batches: u64,
 ) -> io::Result<Vec<Duration>> {
-    let options = Options {
-        whose: Whose { cluster: ClusterId(7), group: META_GROUP },
+    let options = StorageOptions {
+        owner: GroupRef { cluster: ClusterId(7), group: META_GROUP },
         durability,
         retention: Retention::default(),
         clock: Arc::new(clock),
-        watcher: Arc::new(Unwatched),
-        work: Work::Aside,
+        watcher: Arc::new(NoopWatcher),
+        executor: BlockingExecutor::ThreadPool,
     };
-    let mut opened = open(folder, options).await.map_err(io::Error::other)?;
+    let mut opened = open(dir, options).await.map_err(io::Error::other)?;
     let data = Bytes::from(vec![0xa5; ENTRY_BYTES]);
     let mut times = Vec::new();
     for number in 0..batches {
@@ -133,12 +134,12 @@ async fn log(
         times.push(clock.monotonic().since(before));
     }
     drop(opened.log);
-    opened.keeper.closed().await?;
-    remove(folder)?;
+    opened.maintenance.closed().await?;
+    remove(dir)?;
     Ok(times)
 }
 
-fn told(what: &str, entries: u64, times: &mut [Duration]) {
+fn report(what: &str, entries: u64, times: &mut [Duration]) {
     times.sort_unstable();
     let at = |per_mille: usize| times.get(times.len() * per_mille / 1_000).copied();
     let [half, p99] = [at(500), at(990)].map(Option::unwrap_or_default);

@@ -1,4 +1,5 @@
-//! Protobuf encoding of log ids, votes and entries, shared by the write-ahead log and the peer protocol.
+//! Protobuf encoding of log ids, votes and entries, shared by the write-ahead log and the peer
+//! protocol.
 //!
 //! Decoding rejects values that would violate an invariant of openraft.
 
@@ -10,11 +11,11 @@ use openraft::{EntryPayload, Membership};
 use tollgate_proto::peer as message;
 
 use crate::meta::MEMBERS_MAX;
-use crate::types::{Data, Member, NodeId, Types};
+use crate::types::{Data, Member, NodeId, TypeConfig};
 
-type LogId = LogIdOf<Types>;
-type Vote = VoteOf<Types>;
-type Entry = EntryOf<Types>;
+type LogId = LogIdOf<TypeConfig>;
+type Vote = VoteOf<TypeConfig>;
+type Entry = EntryOf<TypeConfig>;
 
 /// Bytes of a member's address, at most.
 const ADDRESS_BYTES_MAX: usize = 300;
@@ -22,10 +23,10 @@ const ADDRESS_BYTES_MAX: usize = 300;
 /// Members of a group's membership, at most: a change has the old and the new ones.
 const MEMBERSHIP_MAX: usize = 2 * MEMBERS_MAX;
 
-/// A message of a peer makes no sense.
+/// A peer's message is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid message from a peer: {0}")]
-pub(crate) struct Malformed(pub(crate) &'static str);
+pub(crate) struct MalformedError(pub(crate) &'static str);
 
 pub(crate) fn log_id(id: &LogId) -> message::LogId {
     message::LogId { term: id.leader_id.term, index: id.index }
@@ -47,8 +48,8 @@ pub(crate) fn vote(vote: &Vote) -> message::Vote {
     }
 }
 
-pub(crate) fn read_vote(vote: Option<message::Vote>) -> Result<Vote, Malformed> {
-    match vote.ok_or(Malformed("no vote"))? {
+pub(crate) fn read_vote(vote: Option<message::Vote>) -> Result<Vote, MalformedError> {
+    match vote.ok_or(MalformedError("no vote"))? {
         message::Vote { term, node, committed: false } => Ok(Vote::new(term, node)),
         message::Vote { term, node, committed: true } => Ok(Vote::new_committed(term, node)),
     }
@@ -65,9 +66,9 @@ pub(crate) fn entry(entry: &Entry) -> message::Entry {
     message::Entry { id: Some(log_id(&entry.log_id)), payload: Some(payload) }
 }
 
-pub(crate) fn read_entry(entry: message::Entry) -> Result<Entry, Malformed> {
-    let log_id = read_log_id(entry.id.ok_or(Malformed("an entry without id"))?);
-    let payload = match entry.payload.ok_or(Malformed("an entry without payload"))? {
+pub(crate) fn read_entry(entry: message::Entry) -> Result<Entry, MalformedError> {
+    let log_id = read_log_id(entry.id.ok_or(MalformedError("an entry without id"))?);
+    let payload = match entry.payload.ok_or(MalformedError("an entry without payload"))? {
         message::entry::Payload::Blank(_) => EntryPayload::Blank,
         message::entry::Payload::Normal(data) => EntryPayload::Normal(Data(data)),
         message::entry::Payload::Membership(members) => {
@@ -91,18 +92,18 @@ fn membership(membership: &Membership<NodeId, Member>) -> message::Membership {
 
 fn read_membership(
     membership: message::Membership,
-) -> Result<Membership<NodeId, Member>, Malformed> {
+) -> Result<Membership<NodeId, Member>, MalformedError> {
     let is_bounded = (1..=2).contains(&membership.configs.len())
         && membership.configs.iter().all(|voters| !voters.ids.is_empty())
         && membership.members.len() <= MEMBERSHIP_MAX
         && membership.members.iter().all(|member| member.address.len() <= ADDRESS_BYTES_MAX);
     if !is_bounded {
-        return Err(Malformed("a membership beyond its bounds"));
+        return Err(MalformedError("a membership beyond its bounds"));
     }
     let configs = membership.configs.into_iter().map(|voters| voters.ids.into_iter().collect());
     let node = |member: message::Member| {
         (member.id, Member { name: member.name, address: member.address })
     };
     let nodes: BTreeMap<_, _> = membership.members.into_iter().map(node).collect();
-    Membership::new(configs.collect(), nodes).map_err(|_| Malformed("an empty membership"))
+    Membership::new(configs.collect(), nodes).map_err(|_| MalformedError("an empty membership"))
 }

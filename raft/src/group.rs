@@ -1,4 +1,4 @@
-//! One group on this node: its log, its state, and who leads it.
+//! One Raft group on this node: its log, state machine and leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,27 +16,27 @@ use tokio::sync::{RwLock, Semaphore};
 use tollgate_core::time::{Monotonic, Now};
 
 use crate::log::{MemoryLog, Stamp};
-use crate::machine::{SharedMachine, StateMachine};
-use crate::progress::{Led, Seen, SeenLogs};
-use crate::types::{Data, Instant, LogId, Member, NodeId, Types};
+use crate::machine::{SharedState, StateMachine};
+use crate::progress::{GroupProgress, LeaderCommit, LogPositions};
+use crate::types::{Data, Instant, LogId, Member, NodeId, TypeConfig};
 
-/// Names a group: 0 is the one that knows of the cluster, counters are in those from 1 on.
+/// A group's id: 0 holds cluster metadata, and the rest hold counters.
 pub type GroupId = u32;
 
-/// A batch that the log has, and its answers.
+/// A committed batch's index and replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Where it stands in the log.
+    /// Its log index.
     pub index: u64,
-    /// The answers, encoded.
+    /// The encoded replies.
     pub reply: Bytes,
 }
 
 /// Why a batch was not committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotProposed {
-    /// It is surely not in the log: this node does not lead, or does not reach a majority. It may
-    /// know who leads.
+pub enum ProposeError {
+    /// Definitely not in the log: this node is not the leader or has no quorum. Holds the leader,
+    /// if known.
     #[error("another node leads")]
     NotLeader(Option<NodeId>),
     /// It may be in the log, now or later.
@@ -49,7 +49,7 @@ pub enum NotProposed {
 pub struct GroupStatus {
     /// Which group.
     pub id: GroupId,
-    /// The name of its leader, if there is one that this node hears, or it leads a majority itself.
+    /// The leader's name, if this node is in contact with it or itself leads with a quorum.
     pub leader: Option<String>,
     /// The term of this node.
     pub term: u64,
@@ -65,7 +65,7 @@ pub struct GroupStatus {
     pub installed: u64,
     /// Elections that gave it a leader, as far as this node has applied.
     pub elections: u64,
-    /// The names of those who vote.
+    /// The voters' names.
     pub voters: Vec<String>,
     /// `leader`, `follower`, `candidate`, `learner` or `stopped`.
     pub state: &'static str,
@@ -73,52 +73,52 @@ pub struct GroupStatus {
     pub log_bytes: usize,
 }
 
-/// Entries that a node may lack and still count as level: it has them a moment later.
-const BEHIND_MAX: u64 = 512;
+/// Entries a node may lag and still count as caught up; it has them a moment later.
+const LAG_MAX: u64 = 512;
 
-/// A leader counts as lost for operators when nothing came of it for so many leases.
+/// Leases without contact after which the status reports the leader as lost.
 const CONTACT_LEASES: u32 = 3;
 
 /// One group on this node.
 pub struct Group {
     id: GroupId,
-    raft: Raft<Types, StateMachine>,
-    machine: SharedMachine,
+    raft: Raft<TypeConfig, StateMachine>,
+    machine: SharedState,
     log: MemoryLog,
-    /// How far others' logs were, for one that comes back with less.
-    seen_logs: Mutex<SeenLogs>,
-    /// A leader that did not hear from a majority for so long leads nobody, nor does one that its follower
-    /// did not hear.
+    /// Each member's known log position, to detect one that returns with a shorter log.
+    log_progress: Mutex<LogPositions>,
+    /// Leadership lapses after this long without a quorum acknowledgement or, on a follower,
+    /// without contact.
     pub(crate) lease: Duration,
-    /// Who sent entries or a sign of life last, and when it came.
+    /// The last sender of entries or a heartbeat, and when.
     last_contact: Mutex<Option<(NodeId, Instant)>>,
-    /// Entries pass one way, whoever holds them back the other: see [`Group::transfer_to`].
-    pub(crate) gate: RwLock<()>,
-    /// One snapshot at a time comes in.
+    /// Proposals take the read lock; the write lock pauses them: see [`Group::transfer_to`].
+    pub(crate) proposal_lock: RwLock<()>,
+    /// Allows one incoming snapshot at a time.
     pub(crate) receiving: Arc<Semaphore>,
 }
 
 impl Group {
     pub(crate) fn new(
         id: GroupId,
-        raft: Raft<Types, StateMachine>,
-        machine: SharedMachine,
+        raft: Raft<TypeConfig, StateMachine>,
+        machine: SharedState,
         log: MemoryLog,
         lease: Duration,
     ) -> Self {
         let receiving = Arc::new(Semaphore::new(1));
-        let (seen_logs, last_contact, gate) =
+        let (log_progress, last_contact, proposal_lock) =
             (Mutex::default(), Mutex::default(), RwLock::default());
-        Self { id, raft, machine, log, seen_logs, lease, last_contact, gate, receiving }
+        Self { id, raft, machine, log, log_progress, lease, last_contact, proposal_lock, receiving }
     }
 
-    /// Its name.
+    /// Its id.
     pub fn id(&self) -> GroupId {
         self.id
     }
 
-    /// Who leads it, and in which term; `None` while there is nobody, or only this node and it does
-    /// not reach a majority. Another node may be gone since: it is tried all the same.
+    /// The leader and term; `None` if there is none, or it is this node without a quorum. A remote
+    /// leader is returned even though it may be gone.
     pub fn leader(&self) -> Option<(NodeId, u64)> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -127,10 +127,10 @@ impl Group {
             if metrics.state != ServerState::Leader {
                 return None;
             }
-            // Whoever votes alone hears from nobody, and needs nobody.
+            // A sole voter needs no acknowledgements.
             let mut voters = metrics.membership_config.membership().voter_ids();
-            let is_heard = || Some(metrics.last_quorum_acked.as_ref()?.elapsed() <= self.lease);
-            if !voters.all(|id| id == metrics.id) && is_heard() != Some(true) {
+            let has_quorum = || Some(metrics.last_quorum_acked.as_ref()?.elapsed() <= self.lease);
+            if !voters.all(|id| id == metrics.id) && has_quorum() != Some(true) {
                 return None;
             }
         }
@@ -142,28 +142,28 @@ impl Group {
         self.leader().filter(|(leader, _)| leader == self.raft.node_id()).map(|(_, term)| term)
     }
 
-    /// Puts `data` into the log, if this node still leads in `term`, and waits for its answers.
-    /// Those polled first stand first.
+    /// Puts `data` into the log, if this node still leads in `term`, and waits for its replies.
+    /// Entries are ordered by first poll.
     ///
     /// # Errors
     ///
-    /// If it is surely not in the log, or nobody knows.
-    pub async fn propose(&self, term: u64, data: Bytes) -> Result<Committed, NotProposed> {
+    /// If it is definitely not in the log, or the outcome is unknown.
+    pub async fn propose(&self, term: u64, data: Bytes) -> Result<Committed, ProposeError> {
         let (responder, written) = OneshotResponder::new_pair();
         let sent = {
-            let _passes = self.gate.read().await;
+            let _guard = self.proposal_lock.read().await;
             self.raft.write(Data(data)).with_leader(term).responder(responder).await
         };
         // The group's task is gone, and never saw it.
-        sent.map_err(|_| NotProposed::NotLeader(None))?;
-        let written = written.await.map_err(|_| NotProposed::Unknown)?;
+        sent.map_err(|_| ProposeError::NotLeader(None))?;
+        let written = written.await.map_err(|_| ProposeError::Unknown)?;
         let written = written.map_err(|error| match error {
             ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id, .. }) => {
-                NotProposed::NotLeader(leader_id)
+                ProposeError::NotLeader(leader_id)
             }
             ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_)
-            | ClientWriteError::LogEntryDiscarded(_) => NotProposed::Unknown,
+            | ClientWriteError::LogEntryDiscarded(_) => ProposeError::Unknown,
         })?;
         Ok(Committed { index: written.log_id.index, reply: written.data.0 })
     }
@@ -176,38 +176,38 @@ impl Group {
     }
 
     /// The state on this node.
-    pub fn machine(&self) -> &SharedMachine {
+    pub fn machine(&self) -> &SharedState {
         &self.machine
     }
 
-    /// Waits until the leader or the term is another than now, as far as this node knows, or the group
-    /// ends; one that has ended changes no more. A leader that only lost its majority is not told of.
+    /// Waits until the leader or term changes, or the group stops; never completes for a group
+    /// already stopped. A leader merely losing its quorum is not reported.
     pub async fn changed(&self) {
         let mut metrics = self.raft.server_metrics();
-        let seen = |metrics: &RaftServerMetrics<Types>| {
+        let leadership = |metrics: &RaftServerMetrics<TypeConfig>| {
             (metrics.current_leader, metrics.vote.leader_id.term)
         };
-        let before = seen(&metrics.borrow_and_update());
+        let before = leadership(&metrics.borrow_and_update());
         match metrics.changed().now_or_never() {
-            // Whoever waits for the next change in a loop would never rest.
+            // Returning would make a caller's loop spin.
             Some(Err(_)) => return std::future::pending().await,
-            Some(Ok(())) if seen(&metrics.borrow_and_update()) != before => return,
+            Some(Ok(())) if leadership(&metrics.borrow_and_update()) != before => return,
             Some(Ok(())) | None => {}
         }
         while metrics.changed().await.is_ok() {
-            if seen(&metrics.borrow_and_update()) != before {
+            if leadership(&metrics.borrow_and_update()) != before {
                 return;
             }
         }
     }
 
-    /// Notes that a member sent what only a leader sends.
-    pub(crate) fn note_contact(&self, from: NodeId) {
+    /// Records a leader-only message from a member.
+    pub(crate) fn record_contact(&self, from: NodeId) {
         *self.last_contact.lock() = Some((from, Instant::now()));
     }
 
-    /// Whether the leader is there for this node: it reaches a majority, or was heard a moment ago. Its signs
-    /// of life may be late on a busy machine without anybody being elected: that is no reason for an alert.
+    /// Whether this node leads with a quorum or was recently contacted by the leader. Heartbeats
+    /// may be late on a busy machine without an election, which should not raise an alert.
     pub(crate) fn has_leader(&self) -> bool {
         let Some((leader, _)) = self.leader() else { return false };
         let is_recent = |(from, at): &(NodeId, Instant)| {
@@ -243,12 +243,12 @@ impl Group {
                 (Ok(()), ServerState::Candidate) => "candidate",
                 (Ok(()), ServerState::Learner) => "learner",
             },
-            log_bytes: self.log.figures().bytes,
+            log_bytes: self.log.stats().bytes,
         }
     }
 
-    /// What this node sees of the group as its leader; nothing if it does not lead.
-    pub(crate) fn seen(&self) -> Option<Seen> {
+    /// The leader's view of the group; `None` on other nodes.
+    pub(crate) fn leader_view(&self) -> Option<GroupProgress> {
         self.is_leader()?;
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -257,50 +257,50 @@ impl Group {
             (id, membership.get_node(&id).map(|member| member.name.clone()).unwrap_or_default())
         };
         let last = metrics.last_log_index.unwrap_or_default();
-        let mut level = BTreeSet::new();
-        if let (Some(matching), Some(heard)) = (&metrics.replication, &metrics.heartbeat) {
+        let mut caught_up = BTreeSet::new();
+        if let (Some(matching), Some(heartbeats)) = (&metrics.replication, &metrics.heartbeat) {
             for (id, at) in matching {
-                let has_all = at.is_some_and(|at| at.index.saturating_add(BEHIND_MAX) >= last);
-                let heard = heard.get(id).and_then(Option::as_ref);
-                if has_all && heard.is_some_and(|heard| heard.elapsed() < self.lease) {
-                    level.insert(*id);
+                let has_all = at.is_some_and(|at| at.index.saturating_add(LAG_MAX) >= last);
+                let acked_at = heartbeats.get(id).and_then(Option::as_ref);
+                if has_all && acked_at.is_some_and(|acked_at| acked_at.elapsed() < self.lease) {
+                    caught_up.insert(*id);
                 }
             }
         }
-        Some(Seen {
+        Some(GroupProgress {
             voters: membership.voter_ids().map(name).collect(),
             learners: membership.learner_ids().collect(),
-            level,
+            caught_up,
             is_joint: membership.get_joint_config().len() > 1,
         })
     }
 
-    /// Notes how far the logs are of those whom this node leads, its own too.
-    pub(crate) fn look_at_logs(&self) {
+    /// Records the log positions of this leader and its followers.
+    pub(crate) fn update_log_progress(&self) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let mut seen = self.seen_logs.lock();
+        let mut progress = self.log_progress.lock();
         for (id, matching) in metrics.replication.iter().flatten() {
-            matching.iter().for_each(|matching| seen.note(*id, *matching));
+            matching.iter().for_each(|matching| progress.record(*id, *matching));
         }
         let membership = metrics.membership_config.membership();
-        seen.keep(|id| membership.get_node(&id).is_some());
+        progress.retain(|id| membership.get_node(&id).is_some());
     }
 
-    /// Notes what another start said of its log.
-    pub(crate) fn note_log(&self, id: NodeId, last: LogId) {
-        self.seen_logs.lock().note(id, last);
+    /// Records the log position that another incarnation reported.
+    pub(crate) fn record_log_progress(&self, id: NodeId, last: LogId) {
+        self.log_progress.lock().record(id, last);
     }
 
-    /// The last entry that this start surely has.
-    pub(crate) fn seen_log(&self, id: NodeId) -> Option<LogId> {
-        self.look_at_logs();
-        self.seen_logs.lock().of(id)
+    /// The last entry that this incarnation is known to have.
+    pub(crate) fn last_known_log(&self, id: NodeId) -> Option<LogId> {
+        self.update_log_progress();
+        self.log_progress.lock().get(id)
     }
 
-    /// What this node knows of the group as its leader; nothing if it does not lead, or before it
-    /// committed anything in its term.
-    pub(crate) fn led(&self) -> Option<Led> {
+    /// The leader's last committed entry and time since its last quorum; `None` on other nodes, or
+    /// before a commit in its term.
+    pub(crate) fn leader_state(&self) -> Option<LeaderCommit> {
         let term = self.is_leader()?;
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -310,10 +310,10 @@ impl Group {
             true => Duration::ZERO,
             false => metrics.last_quorum_acked.as_ref()?.elapsed(),
         };
-        Some(Led { committed, elapsed })
+        Some(LeaderCommit { committed, elapsed })
     }
 
-    /// Who leads by what this node last heard, for a test whose clock is another than the node's.
+    /// The last known leader, for tests that do not share the node's clock.
     #[cfg(test)]
     pub(crate) fn last_leader(&self) -> Option<(NodeId, u64)> {
         let metrics = self.raft.metrics();
@@ -329,19 +329,19 @@ impl Group {
         self.raft.metrics().borrow_watched().vote
     }
 
-    /// Who votes in it, by an entry that a majority has.
+    /// The voters of the committed membership.
     #[cfg(test)]
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         let metrics = self.raft.metrics();
         metrics.borrow_watched().committed_membership_config.voter_ids().collect()
     }
 
-    /// Whether the group counts this node's vote, by an entry that a majority has.
+    /// Whether this node is a voter in the committed membership.
     pub(crate) fn is_voter(&self) -> bool {
         self.has_voter(*self.raft.node_id())
     }
 
-    /// The same of any start.
+    /// The same for any incarnation.
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -352,7 +352,7 @@ impl Group {
     pub(crate) async fn initialize(
         &self,
         members: BTreeMap<NodeId, Member>,
-    ) -> Result<(), RaftError<Types, InitializeError<Types>>> {
+    ) -> Result<(), RaftError<TypeConfig, InitializeError<TypeConfig>>> {
         match self.raft.initialize(members).await {
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) | Ok(()) => Ok(()),
             Err(error) => Err(error),
@@ -360,7 +360,7 @@ impl Group {
     }
 
     /// Whether it ever had members.
-    pub(crate) async fn is_initialized(&self) -> Result<bool, Fatal<Types>> {
+    pub(crate) async fn is_initialized(&self) -> Result<bool, Fatal<TypeConfig>> {
         self.raft.is_initialized().await
     }
 
@@ -368,7 +368,7 @@ impl Group {
         &self.log
     }
 
-    pub(crate) fn raft(&self) -> &Raft<Types, StateMachine> {
+    pub(crate) fn raft(&self) -> &Raft<TypeConfig, StateMachine> {
         &self.raft
     }
 }

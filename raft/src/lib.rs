@@ -1,8 +1,9 @@
 //! The replicated ledger: counters that every node of a cluster agrees on.
 
-mod birth;
+mod bootstrap;
 mod codec;
 pub mod durable;
+mod executor;
 pub mod gateway;
 pub mod group;
 pub mod log;
@@ -17,7 +18,6 @@ pub mod status;
 pub mod testing;
 mod transfer;
 pub mod types;
-mod work;
 
 #[cfg(test)]
 mod sim;

@@ -1,49 +1,50 @@
-//! A leader's view of its group: commit position, membership and each member's replication progress.
+//! A leader's view of its group: commit position, membership and each member's replication
+//! progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::types::{LogId, NodeId};
 
-/// What a leader knows of its group.
+/// A leader's commit position and its age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Led {
+pub(crate) struct LeaderCommit {
     /// The last entry that is committed.
     pub(crate) committed: LogId,
-    /// Time since a majority followed it: before that, nobody else can have committed anything.
+    /// Time since the last quorum acknowledgement; no other leader can have committed before that.
     pub(crate) elapsed: Duration,
 }
 
 /// What a leader sees of its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
-    /// The names of those who vote; while a change is half done, before it or after.
+pub(crate) struct GroupProgress {
+    /// The voters' names; during joint consensus, of both configurations.
     pub(crate) voters: BTreeMap<NodeId, String>,
     /// Those who only follow.
     pub(crate) learners: BTreeSet<NodeId>,
-    /// Those who have nearly all entries, and answer.
-    pub(crate) level: BTreeSet<NodeId>,
+    /// Members that respond and are nearly caught up.
+    pub(crate) caught_up: BTreeSet<NodeId>,
     /// A change is half done.
     pub(crate) is_joint: bool,
 }
 
-/// The last entry that each start was seen to have, of one group.
+/// Each incarnation's last observed entry in one group.
 #[derive(Debug, Default)]
-pub(crate) struct SeenLogs(BTreeMap<NodeId, LogId>);
+pub(crate) struct LogPositions(BTreeMap<NodeId, LogId>);
 
-impl SeenLogs {
-    /// This start has all up to `last`.
-    pub(crate) fn note(&mut self, id: NodeId, last: LogId) {
-        let known = self.0.entry(id).or_insert(last);
-        *known = last.max(*known);
+impl LogPositions {
+    /// Records that this incarnation has all entries up to `last`.
+    pub(crate) fn record(&mut self, id: NodeId, last: LogId) {
+        let latest = self.0.entry(id).or_insert(last);
+        *latest = last.max(*latest);
     }
 
-    /// Forgets all others than these.
-    pub(crate) fn keep(&mut self, is_kept: impl Fn(NodeId) -> bool) {
-        self.0.retain(|id, _| is_kept(*id));
+    /// Keeps only the matching ids.
+    pub(crate) fn retain(&mut self, keep: impl Fn(NodeId) -> bool) {
+        self.0.retain(|id, _| keep(*id));
     }
 
-    pub(crate) fn of(&self, id: NodeId) -> Option<LogId> {
+    pub(crate) fn get(&self, id: NodeId) -> Option<LogId> {
         self.0.get(&id).copied()
     }
 }
@@ -54,13 +55,13 @@ mod tests {
     use crate::types::log_id;
 
     #[test]
-    fn a_log_is_known_by_its_latest_entry_whatever_is_heard_later() {
-        let mut logs = SeenLogs::default();
+    fn recorded_position_never_goes_back() {
+        let mut logs = LogPositions::default();
         for (term, index) in [(1, 5), (1, 9), (2, 7), (1, 8)] {
-            logs.note(1, log_id(term, index));
+            logs.record(1, log_id(term, index));
         }
-        assert_eq!((logs.of(1), logs.of(2)), (Some(log_id(2, 7)), None));
-        logs.keep(|id| id != 1);
-        assert_eq!(logs.of(1), None);
+        assert_eq!((logs.get(1), logs.get(2)), (Some(log_id(2, 7)), None));
+        logs.retain(|id| id != 1);
+        assert_eq!(logs.get(1), None);
     }
 }

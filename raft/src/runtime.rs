@@ -1,7 +1,8 @@
 //! The runtime that openraft runs on: tokio, with randomness that a simulation can seed.
 //!
-//! openraft draws election times from its runtime. In a simulation these draws have to follow from
-//! one seed, which a task hands to the tasks that it spawns; everywhere else they are the thread's.
+//! openraft draws election timeouts from its runtime. In a simulation these draws have to follow
+//! from one seed, which a task hands to the tasks that it spawns; everywhere else they are the
+//! thread's.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -44,7 +45,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> =
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = Draws;
+    type ThreadLocalRng = TimerRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
@@ -87,9 +88,9 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::is_panic(join_error)
     }
 
-    fn thread_rng() -> Draws {
+    fn thread_rng() -> TimerRng {
         let seed = SEED.try_with(|seed| advance(seed, DRAW_STEP));
-        Draws(seed.unwrap_or_else(|_| THREAD_SEED.with(|seed| advance(seed, DRAW_STEP))))
+        TimerRng(seed.unwrap_or_else(|_| THREAD_SEED.with(|seed| advance(seed, DRAW_STEP))))
     }
 
     fn new(threads: usize) -> Self {
@@ -115,9 +116,9 @@ impl AsyncRuntime for Runtime {
 
 /// Random numbers for timers: not for secrets.
 #[derive(Clone, Debug)]
-pub struct Draws(u64);
+pub struct TimerRng(u64);
 
-impl rand::TryRng for Draws {
+impl rand::TryRng for TimerRng {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -141,7 +142,7 @@ impl rand::TryRng for Draws {
     }
 }
 
-/// Takes a seed for somebody else and moves on.
+/// Derives a child seed and advances the parent.
 fn advance(seed: &Cell<u64>, step: u64) -> u64 {
     let before = seed.get();
     seed.set(mix(before.wrapping_add(SPAWN_STEP ^ DRAW_STEP)));
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn draws_follow_from_the_seed_in_spawned_tasks_too() {
+    async fn spawned_tasks_inherit_the_seed() {
         let first = seeded(7, draws()).await;
         assert_eq!(first, seeded(7, draws()).await);
         assert_ne!(first, seeded(8, draws()).await);
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_the_runtime_that_openraft_expects() {
+    fn passes_the_openraft_runtime_suite() {
         openraft_rt::testing::Suite::<Runtime>::test_all();
     }
 }

@@ -1,7 +1,7 @@
-//! What operators and metrics see of this node's part in its cluster.
+//! This node's cluster status, for operators and metrics.
 
 use crate::group::GroupStatus;
-use crate::meta::{ClusterId, Start};
+use crate::meta::{ClusterId, Incarnation};
 pub use crate::network::Contacts;
 use crate::network::Refusal;
 use crate::types::NodeId;
@@ -11,30 +11,30 @@ use crate::types::NodeId;
 pub struct ClusterStatus {
     /// The node's name.
     pub name: String,
-    /// This start of it.
+    /// This incarnation's id.
     pub id: NodeId,
-    /// How far it has come.
+    /// Its lifecycle phase.
     pub phase: Phase,
     /// Which cluster it is a member of.
     pub cluster: Option<ClusterId>,
-    /// Who is a member, in the order of their names.
-    pub members: Vec<Start>,
+    /// The members, by name.
+    pub members: Vec<Incarnation>,
     /// Its feature level; zero before there is a cluster.
     pub level: u32,
     /// Names that may join.
     pub invited: Vec<String>,
     /// Its groups, in the order of their numbers.
     pub groups: Vec<GroupStatus>,
-    /// Some of them has no leader that this node knows of.
+    /// Whether any group has no known leader.
     pub is_leaderless: bool,
-    /// Whom it reaches, and who reaches it.
+    /// Reachability in both directions.
     pub contacts: Contacts,
-    /// What other nodes showed lately to be wrong with its name or place, in sentences.
-    pub complaints: Vec<String>,
+    /// Problems with its name or membership that peers recently revealed.
+    pub warnings: Vec<String>,
     /// How often this node and its peers refused each other, since its start.
     pub refusals: Vec<(Refusal, u64)>,
-    /// Whether its counters outlast its process.
-    pub keeps_counters: bool,
+    /// Whether its counters survive a restart.
+    pub persists_counters: bool,
 }
 
 /// How far a node has come.
@@ -45,27 +45,27 @@ pub enum Phase {
         /// Names of nodes.
         missing: Vec<String>,
     },
-    /// The other nodes are a cluster, and this start is to take the place of the one before: it waits
-    /// for whoever leads there, and for the counters. Nothing is decided here yet.
+    /// A cluster exists and this incarnation is replacing its predecessor. It waits for the leader
+    /// and the counters, and decides nothing yet.
     Joining {
         /// Theirs.
         cluster: ClusterId,
         /// The name of one of them.
-        told_by: String,
-        /// What is left of that cluster, if its majority is lost; none as long as it may live.
-        left: Vec<String>,
+        reported_by: String,
+        /// The survivors, if that cluster lost its majority; otherwise empty.
+        survivors: Vec<String>,
     },
-    /// It was a member before its process ended, and goes on as the same once a majority is there.
+    /// It was a member before its restart, and resumes under the same id once a majority is up.
     Resuming {
         /// Names of nodes that do not answer.
         missing: Vec<String>,
     },
-    /// The nodes contradict each other, or this one's folder; people must repair it.
+    /// The nodes disagree with each other or with this data directory; an operator must fix it.
     Refused(String),
-    /// All nodes are there, and group 0 begins.
-    Founded,
+    /// All nodes are up, and group 0 is starting.
+    Bootstrapped,
     /// It is a member.
     Member,
-    /// It was a member, and the cluster has it no more: why, and what helps.
+    /// It was removed from the cluster; the text has the reason and the remedy.
     Removed(String),
 }

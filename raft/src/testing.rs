@@ -1,8 +1,8 @@
-//! Groups in memory, for tests of what is built on a gateway: each is one real replica that all nodes
-//! share, with a leader that the test chooses and faults that it orders.
+//! In-memory groups for tests of code built on a gateway. Each is one real replica shared by all
+//! nodes; the test chooses the leader and injects faults.
 //!
-//! Nothing here is a network or a log. What a real group promises is kept: an entry is applied at
-//! most once, in one order, and who is told that it surely was not proposed is told the truth.
+//! There is no network and no log, but a real group's guarantees hold: entries are applied at most
+//! once and in one order, and an entry reported as not proposed really was not.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -13,16 +13,20 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Bounds, Charging};
+use tollgate_core::command::{Bounds, ChargeOp};
 use tollgate_core::key::KeySecret;
 use tollgate_core::replica::{Batch, Replica};
 use tollgate_core::time::{Clock, Monotonic, NANOS_PER_SECOND, Now, Wall};
 use tollgate_proto::log;
 
-use crate::gateway::groups::{Committed, Forward, GroupId, Known, NotProposed, OneGroup};
-use crate::gateway::{Denials, Gateway, Options, Parts, Running, seat};
-use crate::machine::add_forgotten;
-use crate::node::Forwarded as _;
+use crate::gateway::traits::{
+    Committed, Forward, GroupHandle, GroupId, GroupSummary, ProposeError,
+};
+use crate::gateway::{
+    DenialCache, Gateway, GatewayOptions, GatewayParts, GatewayTasks, group_handle,
+};
+use crate::machine::collect_invalidated;
+use crate::node::ForwardHandler as _;
 use crate::types::NodeId;
 
 /// A clock that moves with the runtime's time, which a test may pause.
@@ -51,18 +55,18 @@ impl Clock for RuntimeClock {
     }
 }
 
-/// What becomes of the next batch that a leader proposes.
+/// A fault that affects the next proposed batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It is not in the log, and nobody knows.
+    /// Not appended; the outcome is reported as unknown.
     LoseEntry,
-    /// It is in the log, and nobody knows.
-    LoseAnswer,
-    /// It is in the log before the next one, and nobody knows.
+    /// Appended; the outcome is reported as unknown.
+    LoseResponse,
+    /// Appended just before the next entry; the outcome is reported as unknown.
     Late,
-    /// It is in the log before the next one, and the proposal never ends.
+    /// Appended just before the next entry; the proposal never completes.
     Stall,
-    /// It is surely not in the log.
+    /// Definitely not appended.
     Refuse,
 }
 
@@ -80,38 +84,38 @@ struct State {
     term: u64,
     index: u64,
     stamp: Option<(Now, Monotonic)>,
-    /// What the next proposals meet.
+    /// Faults for the next proposals.
     faults: VecDeque<Fault>,
-    /// What stands before the next entry.
+    /// Delayed entries, applied before the next one.
     late: Vec<Bytes>,
     delay: Duration,
-    /// Of all nodes.
-    denials: Vec<Arc<Denials>>,
+    /// Every node's denial cache.
+    denials: Vec<Arc<DenialCache>>,
     /// Every batch that was applied; none, if they are not kept.
     log: Option<Vec<Batch>>,
 }
 
 impl MemoryGroup {
-    /// Makes `leader` lead, in a new term; nobody, without one.
-    pub fn lead(&self, leader: Option<NodeId>) {
+    /// Starts a new term with `leader`, or without a leader.
+    pub fn set_leader(&self, leader: Option<NodeId>) {
         let mut state = self.state.lock();
         state.term += 1;
         let term = state.term;
         self.leader.send_replace(leader.map(|leader| (leader, term)));
     }
 
-    /// The same, but nobody hears of it: as of a leader that has reached its majority.
-    pub fn lead_unannounced(&self, leader: NodeId) {
+    /// Changes the leader without notifying watchers, as when a leader has reached its majority.
+    pub fn set_leader_silently(&self, leader: NodeId) {
         let mut state = self.state.lock();
         state.term += 1;
         let term = state.term;
-        self.leader.send_if_modified(|led| {
-            *led = Some((leader, term));
+        self.leader.send_if_modified(|current| {
+            *current = Some((leader, term));
             false
         });
     }
 
-    /// Orders faults for the next proposals, one each.
+    /// Queues faults for the next proposals, one each.
     pub fn inject(&self, faults: impl IntoIterator<Item = Fault>) {
         self.state.lock().faults.extend(faults);
     }
@@ -122,8 +126,8 @@ impl MemoryGroup {
     }
 
     /// Looks at the state.
-    pub fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
-        look(&self.state.lock().replica)
+    pub fn read<T>(&self, inspect: impl FnOnce(&Replica) -> T) -> T {
+        inspect(&self.state.lock().replica)
     }
 
     /// Every batch that was applied, in order.
@@ -131,29 +135,33 @@ impl MemoryGroup {
         self.state.lock().log.clone().unwrap_or_default()
     }
 
-    /// Whether [`Self::log`] tells of batches; otherwise they cost no memory.
+    /// Sets whether batches are recorded for [`Self::log`], which costs memory.
     pub fn keep_log(&self, keep: bool) {
         self.state.lock().log = keep.then(Vec::new);
     }
 
-    fn propose(&self, me: NodeId, term: u64, data: Bytes) -> Proposed {
+    fn propose(&self, me: NodeId, term: u64, data: Bytes) -> ProposalResult {
         let mut state = self.state.lock();
         if *self.leader.borrow() != Some((me, term)) {
             let leader = self.leader.borrow().map(|(leader, _)| leader);
-            return Proposed::Now(Err(NotProposed::NotLeader(leader)));
+            return ProposalResult::Now(Err(ProposeError::NotLeader(leader)));
         }
         match state.faults.pop_front() {
-            None => Proposed::After(state.delay, self.append(&mut state, data)),
-            Some(Fault::Refuse) => Proposed::Now(Err(NotProposed::NotLeader(None))),
-            Some(Fault::LoseEntry) => Proposed::Now(Err(NotProposed::Unknown)),
-            Some(Fault::LoseAnswer) => {
+            None => ProposalResult::After(state.delay, self.append(&mut state, data)),
+            Some(Fault::Refuse) => ProposalResult::Now(Err(ProposeError::NotLeader(None))),
+            Some(Fault::LoseEntry) => ProposalResult::Now(Err(ProposeError::Unknown)),
+            Some(Fault::LoseResponse) => {
                 self.append(&mut state, data);
-                Proposed::Now(Err(NotProposed::Unknown))
+                ProposalResult::Now(Err(ProposeError::Unknown))
             }
             Some(fault) => {
                 state.late.push(data);
                 let never = fault == Fault::Stall;
-                if never { Proposed::Never } else { Proposed::Now(Err(NotProposed::Unknown)) }
+                if never {
+                    ProposalResult::Never
+                } else {
+                    ProposalResult::Now(Err(ProposeError::Unknown))
+                }
             }
         }
     }
@@ -172,32 +180,32 @@ impl MemoryGroup {
             return Committed { index, reply: Bytes::new() };
         };
         state.stamp = Some((batch.at, self.clock.monotonic()));
-        let answers = state.replica.apply(&batch);
+        let responses = state.replica.apply(&batch);
         let mut keys = Vec::new();
-        add_forgotten(&batch, &answers, &mut keys);
+        collect_invalidated(&batch, &responses, &mut keys);
         for denials in &state.denials {
-            denials.forgot(self.id, index, &keys);
+            denials.invalidate(self.id, index, &keys);
         }
         if let Some(log) = &mut state.log {
             log.push(batch);
         }
-        Committed { index, reply: log::encode_answers(&answers) }
+        Committed { index, reply: log::encode_replies(&responses) }
     }
 }
 
-enum Proposed {
-    Now(Result<Committed, NotProposed>),
+enum ProposalResult {
+    Now(Result<Committed, ProposeError>),
     After(Duration, Committed),
     Never,
 }
 
-/// A group as one node meets it.
-struct Chair {
+/// One node's handle to a shared group.
+struct MemoryGroupHandle {
     me: NodeId,
     group: Arc<MemoryGroup>,
 }
 
-impl OneGroup for Chair {
+impl GroupHandle for MemoryGroupHandle {
     fn id(&self) -> GroupId {
         self.group.id
     }
@@ -206,7 +214,7 @@ impl OneGroup for Chair {
         *self.group.leader.borrow()
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn leader_term(&self) -> Option<u64> {
         self.leader().filter(|(leader, _)| *leader == self.me).map(|(_, term)| term)
     }
 
@@ -214,13 +222,13 @@ impl OneGroup for Chair {
         &self,
         term: u64,
         data: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
         let proposed = self.group.propose(self.me, term, data);
         Box::pin(async move {
             match proposed {
-                Proposed::Now(told) => told,
-                Proposed::Never => std::future::pending().await,
-                Proposed::After(delay, committed) => {
+                ProposalResult::Now(result) => result,
+                ProposalResult::Never => std::future::pending().await,
+                ProposalResult::After(delay, committed) => {
                     if !delay.is_zero() {
                         tokio::time::sleep(delay).await;
                     }
@@ -234,7 +242,7 @@ impl OneGroup for Chair {
         self.group.state.lock().stamp
     }
 
-    fn changed(&self) -> BoxFuture<'static, ()> {
+    fn leader_changed(&self) -> BoxFuture<'static, ()> {
         let mut leader = self.group.leader.subscribe();
         Box::pin(async move {
             if leader.changed().await.is_err() {
@@ -243,12 +251,12 @@ impl OneGroup for Chair {
         })
     }
 
-    fn known(&self) -> Known {
-        self.group.read(seat::known)
+    fn summary(&self) -> GroupSummary {
+        self.group.read(group_handle::summarize)
     }
 
-    fn look(&self, charges: &[Charging]) -> Vec<(Outcome, Outcome)> {
-        self.group.read(|replica| seat::look(replica, charges))
+    fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
+        self.group.read(|replica| group_handle::preview(replica, charges))
     }
 }
 
@@ -259,19 +267,19 @@ pub struct MemoryCluster {
     cut_off: Mutex<BTreeSet<NodeId>>,
 }
 
-/// What the groups of a test hold at most.
+/// Capacity of the test groups.
 pub const BOUNDS: Bounds =
     Bounds { keys_max: 100_000, bytes_max: 64 << 20, reservations_max: 1_000 };
 
 impl MemoryCluster {
-    /// Nodes 1 to `nodes` and groups 1 to `groups`, whose leaders are the nodes in turn. Each node's
-    /// tasks are to be run by the caller.
+    /// Nodes 1 to `nodes` and groups 1 to `groups`, whose leaders are the nodes in turn. Each
+    /// node's tasks are to be run by the caller.
     pub fn start(
         nodes: u64,
         groups: GroupId,
         clock: &Arc<dyn Clock>,
-        options: Options,
-    ) -> (Arc<Self>, Vec<(Arc<Gateway>, Running)>) {
+        options: GatewayOptions,
+    ) -> (Arc<Self>, Vec<(Arc<Gateway>, GatewayTasks)>) {
         let group = |id: GroupId| {
             let leader = (1 + u64::from(id - 1) % nodes.max(1), 1);
             let state = Mutex::new(State { term: 1, log: Some(Vec::new()), ..State::default() });
@@ -279,8 +287,8 @@ impl MemoryCluster {
             Arc::new(MemoryGroup { id, clock: Arc::clone(clock), state, leader })
         };
         let groups: Vec<_> = (1..=groups).map(group).collect();
-        let (nodes_of, cut_off) = (Mutex::default(), Mutex::default());
-        let cluster = Arc::new(Self { groups, nodes: nodes_of, cut_off });
+        let (gateways, cut_off) = (Mutex::default(), Mutex::default());
+        let cluster = Arc::new(Self { groups, nodes: gateways, cut_off });
         let started = (1..=nodes).map(|me| cluster.node(me, clock, options)).collect();
         (cluster, started)
     }
@@ -289,18 +297,18 @@ impl MemoryCluster {
         self: &Arc<Self>,
         me: NodeId,
         clock: &Arc<dyn Clock>,
-        options: Options,
-    ) -> (Arc<Gateway>, Running) {
-        let denials = Arc::new(Denials::new(self.groups.len(), options.denials_max));
-        let seat = |group: &Arc<MemoryGroup>| {
+        options: GatewayOptions,
+    ) -> (Arc<Gateway>, GatewayTasks) {
+        let denials = Arc::new(DenialCache::new(self.groups.len(), options.denials_max));
+        let handle = |group: &Arc<MemoryGroup>| {
             group.state.lock().denials.push(Arc::clone(&denials));
-            Arc::new(Chair { me, group: Arc::clone(group) }) as Arc<dyn OneGroup>
+            Arc::new(MemoryGroupHandle { me, group: Arc::clone(group) }) as Arc<dyn GroupHandle>
         };
-        let parts = Parts {
+        let parts = GatewayParts {
             me,
             session: me,
-            groups: self.groups.iter().map(seat).collect(),
-            forward: Arc::new(Wire { from: me, cluster: Arc::downgrade(self) }),
+            groups: self.groups.iter().map(handle).collect(),
+            forward: Arc::new(MemoryTransport { from: me, cluster: Arc::downgrade(self) }),
             clock: Arc::clone(clock),
             bounds: BOUNDS,
             secret: KeySecret::new([7; 16]),
@@ -334,27 +342,27 @@ impl MemoryCluster {
     }
 }
 
-/// The way from one node to others.
-struct Wire {
+/// Forwards one node's batches to the others.
+struct MemoryTransport {
     from: NodeId,
     cluster: Weak<MemoryCluster>,
 }
 
-impl Forward for Wire {
+impl Forward for MemoryTransport {
     fn forward(
         &self,
         to: NodeId,
         group: GroupId,
         batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
-        let reached = self.cluster.upgrade().and_then(|cluster| {
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        let target = self.cluster.upgrade().and_then(|cluster| {
             let cut_off = cluster.cut_off.lock();
             let is_open = !cut_off.contains(&to) && !cut_off.contains(&self.from);
             is_open.then(|| cluster.nodes.lock().get(&to).cloned()).flatten()
         });
-        match reached {
+        match target {
             Some(node) => node.forwarded(self.from, group, batch),
-            None => Box::pin(async { Err(NotProposed::NotLeader(None)) }),
+            None => Box::pin(async { Err(ProposeError::NotLeader(None)) }),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! How a leader transfers its leadership to another member.
+//! Leadership transfer to another member.
 //!
-//! openraft's own transfer ends the leader's part before the other's has begun. Where its message is lost,
-//! the group takes no entries until somebody misses the heartbeats. Here the leader holds entries back for
-//! as long as the other one needs, and goes on leading if nothing comes of it.
+//! openraft's own transfer stops the leader before the target has taken over. If its message is
+//! lost, the group accepts no entries until an election timeout. Here the leader pauses proposals
+//! for as long as the target needs, and remains leader if the transfer fails.
 
 use std::time::Duration;
 
@@ -11,60 +11,61 @@ use openraft::raft::TransferLeaderRequest;
 use openraft_rt::WatchReceiver as _;
 
 use crate::group::Group;
-use crate::network::Factory;
+use crate::network::NetworkFactory;
 use crate::types::NodeId;
 
-/// Between two looks at who leads, and between two messages where the first did not arrive.
-const LOOK_PERIOD: Duration = Duration::from_millis(2);
+/// Interval for polling the leader state and for resending a lost message.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Why the leadership was not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotTransferred {
-    /// There is nothing to give, or nobody to give it to.
+pub(crate) enum TransferError {
+    /// This node is not the leader, or the target is not a member.
     #[error("this node does not lead the group, or the other one is no member of it")]
     NotLeader,
-    /// This node leads on.
+    /// This node remains leader.
     #[error("the other node did not take the lead in time")]
-    NotTaken,
+    TimedOut,
 }
 
 impl Group {
-    /// Transfers the leadership to another member, which has to have nearly all entries. No entry is taken
-    /// meanwhile: a member that lacks one cannot lead. Entries that wait are proposed to no avail once
-    /// the other one leads, and go to it.
+    /// Transfers leadership to a member that is nearly caught up. Proposals are paused meanwhile,
+    /// because a member that lacks an entry cannot be elected. Waiting proposals fail once the
+    /// target leads, and are redirected to it.
     ///
     /// # Errors
-    /// If this node leads on, or never did.
+    /// If this node is still the leader, or never was.
     pub(crate) async fn transfer_to(
         &self,
         to: NodeId,
-        factory: &Factory,
-    ) -> Result<(), NotTransferred> {
-        self.is_leader().ok_or(NotTransferred::NotLeader)?;
+        factory: &NetworkFactory,
+    ) -> Result<(), TransferError> {
+        self.is_leader().ok_or(TransferError::NotLeader)?;
         let member = {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
             metrics.membership_config.membership().get_node(&to).cloned()
         };
-        let member = member.ok_or(NotTransferred::NotLeader)?;
-        let _held_back = self.gate.write().await;
-        // Behind every entry that was taken before.
+        let member = member.ok_or(TransferError::NotLeader)?;
+        let _proposals_paused = self.proposal_lock.write().await;
+        // Ordered after all earlier proposals.
         let state = self.raft().with_raft_state(|state| {
             let last = state.log_ids.last().or(state.log_ids.purged()).copied();
             (*state.vote_ref(), last)
         });
-        let (vote, last) = state.await.map_err(|_| NotTransferred::NotLeader)?;
+        let (vote, last) = state.await.map_err(|_| TransferError::NotLeader)?;
         let request = TransferLeaderRequest::new(vote, to, last);
-        let mut way = factory.for_group(self.id()).new_heartbeat_client(to, &member).await;
-        let taken = async {
-            // A connection that a restart of the other node ended is made anew by the second message.
-            while way.transfer_leader(request.clone(), RPCOption::new(self.lease)).await.is_err() {
-                tokio::time::sleep(LOOK_PERIOD).await;
+        let mut client = factory.for_group(self.id()).new_heartbeat_client(to, &member).await;
+        let transfer = async {
+            // If the target's restart broke the connection, the second attempt reconnects.
+            while client.transfer_leader(request.clone(), RPCOption::new(self.lease)).await.is_err()
+            {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             while self.is_leader().is_some() {
-                tokio::time::sleep(LOOK_PERIOD).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        tokio::time::timeout(self.lease, taken).await.map_err(|_| NotTransferred::NotTaken)
+        tokio::time::timeout(self.lease, transfer).await.map_err(|_| TransferError::TimedOut)
     }
 }

@@ -1,4 +1,4 @@
-//! What openraft is told about our log: the one place that names its types for all groups.
+//! The openraft type configuration, shared by all groups.
 
 use std::fmt;
 
@@ -12,15 +12,15 @@ use openraft::{AnyError, EntryPayload, OptionalSend, RaftTypeConfig};
 
 use crate::runtime::Runtime;
 
-/// Names one start of a process. Never used again by another, so that a node that forgot its log
-/// cannot speak for the one that wrote it.
+/// Identifies one incarnation of a node. Never reused, so a node that lost its log cannot act as
+/// the one that wrote it.
 pub type NodeId = u64;
 
 /// The types of every group's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Types;
+pub struct TypeConfig;
 
-impl RaftTypeConfig for Types {
+impl RaftTypeConfig for TypeConfig {
     type D = Data;
     type R = Reply;
     type NodeId = NodeId;
@@ -52,7 +52,7 @@ impl fmt::Display for Data {
     }
 }
 
-/// The answers to a batch, encoded; empty where nobody waits for them.
+/// The encoded responses to a batch; empty if nobody awaits them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reply(pub Bytes);
 
@@ -77,25 +77,25 @@ impl fmt::Display for Member {
     }
 }
 
-/// Names one entry of a group's log: the term that it was written in, and where it stands.
-pub type LogId = LogIdOf<Types>;
+/// Identifies a log entry by term and index.
+pub type LogId = LogIdOf<TypeConfig>;
 
 /// One entry of a group's log.
-pub type Entry = EntryOf<Types>;
+pub type Entry = EntryOf<TypeConfig>;
 
-/// A moment, by the clock that openraft has its timers from.
-pub(crate) type Instant = InstantOf<Types>;
+/// An instant on openraft's timer clock.
+pub(crate) type Instant = InstantOf<TypeConfig>;
 
 /// Who a node votes for, and in which term.
-pub type RaftVote = VoteOf<Types>;
+pub type RaftVote = VoteOf<TypeConfig>;
 
 /// The members of a group, and the entry that named them.
-pub type Membership = StoredMembershipOf<Types>;
+pub type Membership = StoredMembershipOf<TypeConfig>;
 
 /// What a snapshot covers.
-pub type SnapshotMeta = SnapshotMetaOf<Types>;
+pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
 /// Names the entry at `index` that the leader of `term` wrote.
 pub fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(CommittedLeaderIdOf::<Types>::new(term), index)
+    LogId::new(CommittedLeaderIdOf::<TypeConfig>::new(term), index)
 }

@@ -1,20 +1,20 @@
-//! Who gets in where a listener is full, and who has to go for it.
+//! Tests of admission and eviction on a full listener.
 
 use super::*;
-use crate::drain::Draining;
+use crate::drain::DrainSignal;
 
 fn peer(address: &str) -> Peer {
     Peer::Address((address.parse::<IpAddr>().unwrap(), 9).into())
 }
 
-/// A listener with `most` connections, all of them held by one address.
-fn full(most: usize, evicts: Evicts) -> (Arc<Connections>, Vec<Connection>) {
-    let all = Connections::new(1, most, evicts);
-    let held = (0..most).map(|_| all.admit(0, peer("192.0.2.1")).unwrap()).collect();
-    (all, held)
+/// A full listener whose connections all come from one address.
+fn full(max: usize, eviction: EvictionPolicy) -> (Arc<Connections>, Vec<Connection>) {
+    let all = Connections::new(1, max, eviction);
+    let conns = (0..max).map(|_| all.admit(0, peer("192.0.2.1")).unwrap()).collect();
+    (all, conns)
 }
 
-fn pass(all: &Connections, seconds: u32) {
+fn advance(all: &Connections, seconds: u32) {
     (0..seconds).for_each(|_| all.tick());
 }
 
@@ -29,7 +29,7 @@ fn the_longest_idle_connection_goes_first() {
     let unused = Usage { was_used: false, ..usage(false, IDLE_MIN) };
     let (busy, fresh, idle, older) =
         (usage(true, 99), usage(false, 0), usage(false, IDLE_MIN), usage(false, 50));
-    for (all, of_idle, of_any) in [
+    for (all, for_idle, for_any) in [
         (vec![busy, fresh, idle, older], Some(3), Some(3)),
         (vec![idle, idle], Some(0), Some(0)),
         (vec![idle, unused, unused, fresh], Some(1), Some(1)),
@@ -37,114 +37,122 @@ fn the_longest_idle_connection_goes_first() {
         (vec![busy], None, Some(0)),
         (vec![], None, None),
     ] {
-        let chosen = |evicts| longest_idle(all.iter().copied().enumerate(), evicts);
-        assert_eq!((chosen(Evicts::Idle), chosen(Evicts::Any)), (of_idle, of_any), "{all:?}");
+        let chosen = |eviction| longest_idle(all.iter().copied().enumerate(), eviction);
+        assert_eq!(
+            (chosen(EvictionPolicy::Idle), chosen(EvictionPolicy::Any)),
+            (for_idle, for_any),
+            "{all:?}"
+        );
     }
 }
 
 #[test]
-fn a_full_listener_takes_a_newcomer_for_an_idle_connection() {
-    let (all, held) = full(4, Evicts::Idle);
-    pass(&all, IDLE_MIN);
-    // What is used stays: one now and then, the other for long.
-    held[0].touch();
-    let _in_use = held[1].begin();
+fn newcomer_evicts_an_idle_connection() {
+    let (all, conns) = full(4, EvictionPolicy::Idle);
+    advance(&all, IDLE_MIN);
+    // Active connections stay: one just used, one with a request in flight.
+    conns[0].touch();
+    let _in_use = conns[1].start_request();
     let newcomer = all.admit(0, peer("192.0.2.2"));
     assert!(newcomer.is_some());
-    assert_eq!((evicted(&held), all.open(0)), (vec![2], 4));
-    // Whoever holds the most gets no more of it.
+    assert_eq!((evicted(&conns), all.open(0)), (vec![2], 4));
+    // The address with the most gets no more.
     assert!(all.admit(0, peer("192.0.2.1")).is_none());
-    assert_eq!(evicted(&held), [2]);
-    held[2].forget();
+    assert_eq!(evicted(&conns), [2]);
+    conns[2].release();
     assert_eq!(all.open(0), 4, "it was counted out before");
-    newcomer.unwrap().forget();
+    newcomer.unwrap().release();
     assert_eq!(all.open(0), 3);
 }
 
 #[test]
-fn what_is_in_use_stays_but_among_operators() {
-    for (evicts, is_admitted) in [(Evicts::Idle, false), (Evicts::Any, true)] {
-        let (all, held) = full(4, evicts);
-        let _in_use: Vec<_> = held.iter().map(Connection::begin).collect();
-        pass(&all, 100);
-        assert_eq!(all.admit(0, peer("192.0.2.2")).is_some(), is_admitted, "{evicts:?}");
+fn busy_connection_eviction_depends_on_policy() {
+    for (eviction, is_admitted) in [(EvictionPolicy::Idle, false), (EvictionPolicy::Any, true)] {
+        let (all, conns) = full(4, eviction);
+        let _in_use: Vec<_> = conns.iter().map(Connection::start_request).collect();
+        advance(&all, 100);
+        assert_eq!(all.admit(0, peer("192.0.2.2")).is_some(), is_admitted, "{eviction:?}");
     }
 }
 
-/// But among operators, many addresses with a connection each keep no probe out.
+/// Except under the policy for operators, where a probe always gets in.
 #[test]
-fn equals_do_not_take_connections_from_each_other() {
-    for (evicts, gets_one) in [(Evicts::Idle, false), (Evicts::Any, true)] {
-        let all = Connections::new(1, 4, evicts);
+fn equal_clients_never_evict_each_other() {
+    for (eviction, gets_one) in [(EvictionPolicy::Idle, false), (EvictionPolicy::Any, true)] {
+        let all = Connections::new(1, 4, eviction);
         let peers = (0..4_u8).map(|last| peer(&format!("192.0.2.{last}")));
-        let held: Vec<_> = peers.map(|peer| all.admit(0, peer).unwrap()).collect();
-        pass(&all, 100);
-        assert_eq!(all.admit(0, peer("192.0.2.9")).is_some(), gets_one, "{evicts:?}");
-        evicted(&held).iter().for_each(|index| held[*index].forget());
+        let conns: Vec<_> = peers.map(|peer| all.admit(0, peer).unwrap()).collect();
+        advance(&all, 100);
+        assert_eq!(all.admit(0, peer("192.0.2.9")).is_some(), gets_one, "{eviction:?}");
+        evicted(&conns).iter().for_each(|index| conns[*index].release());
         let further = if gets_one { "192.0.2.9" } else { "192.0.2.8" };
-        assert!(all.admit(0, peer(further)).is_none(), "{evicts:?}");
+        assert!(all.admit(0, peer(further)).is_none(), "{eviction:?}");
     }
 }
 
 #[test]
-fn addresses_of_one_customer_are_one_origin() {
+fn subscriber_addresses_share_one_origin() {
     for (one, other, is_same) in [
         ("2001:db8:0:1::1", "2001:db8:0:1:ffff::2", true),
         ("2001:db8:0:1::1", "2001:db8:0:2::1", false),
         ("::ffff:192.0.2.1", "192.0.2.1", true),
         ("192.0.2.1", "192.0.2.2", false),
     ] {
-        assert_eq!(Origin::of(peer(one)) == Origin::of(peer(other)), is_same, "{one} {other}");
+        assert_eq!(
+            Origin::from_peer(peer(one)) == Origin::from_peer(peer(other)),
+            is_same,
+            "{one} {other}"
+        );
     }
 }
 
-/// Behind a proxy that says whom connections come from, its clients count and not the proxy.
+/// With the PROXY protocol, clients are counted instead of the proxy.
 #[test]
 fn clients_behind_a_proxy_count_separately() {
-    let (all, held) = full(4, Evicts::Idle);
-    held[..3].iter().for_each(|one| one.set_peer(peer("198.51.100.1")));
-    held[3].set_peer(peer("198.51.100.2"));
-    pass(&all, IDLE_MIN);
+    let (all, conns) = full(4, EvictionPolicy::Idle);
+    conns[..3].iter().for_each(|one| one.set_peer(peer("198.51.100.1")));
+    conns[3].set_peer(peer("198.51.100.2"));
+    advance(&all, IDLE_MIN);
     assert!(all.admit(0, peer("192.0.2.1")).is_some());
-    assert_eq!(evicted(&held), [0]);
-    held.iter().for_each(Connection::forget);
-    let left = all.held();
+    assert_eq!(evicted(&conns), [0]);
+    conns.iter().for_each(Connection::release);
+    let left = all.table();
     assert_eq!((all.open(0), left.by_origin.len(), left.ranks.len()), (1, 1, 1));
 }
 
-/// Of listeners that share connections, one that has no more than its part gives none of it up for another.
+/// A listener within its reservation loses no connection to another.
 #[test]
-fn a_listener_keeps_its_part_against_newcomers_of_another() {
-    let all = Connections::new(2, 16, Evicts::Idle);
-    let kept = 16 / (KEPT_PART * 2);
-    let others: Vec<_> = (0..kept).map(|_| all.admit(1, peer("192.0.2.1")).unwrap()).collect();
+fn listener_keeps_its_reserved_connections() {
+    let all = Connections::new(2, 16, EvictionPolicy::Idle);
+    let reserved = 16 / (RESERVED_DIVISOR * 2);
+    let others: Vec<_> = (0..reserved).map(|_| all.admit(1, peer("192.0.2.1")).unwrap()).collect();
     let own: Vec<_> = std::iter::from_fn(|| all.admit(0, peer("192.0.2.1"))).collect();
-    assert_eq!(own.len(), 16 - kept);
-    pass(&all, IDLE_MIN);
+    assert_eq!(own.len(), 16 - reserved);
+    advance(&all, IDLE_MIN);
     assert!(all.admit(0, peer("192.0.2.2")).is_some());
     assert_eq!((evicted(&others), evicted(&own)), (vec![], vec![0]));
 }
 
 #[test]
-fn few_connections_are_on_their_way_out_at_once() {
-    let (all, held) = full(64, Evicts::Any);
+fn concurrent_evictions_are_bounded() {
+    let (all, conns) = full(64, EvictionPolicy::Any);
     let newcomers = |from: u8| {
         let admitted = |last: &u8| all.admit(0, peer(&format!("192.0.2.{last}"))).is_some();
         (from..from + 20).filter(admitted).count()
     };
-    assert_eq!(newcomers(10), 64 / LEAVING_PART);
-    let leaving = evicted(&held);
-    leaving.iter().for_each(|index| held[*index].forget());
-    assert_eq!(newcomers(40), 64 / LEAVING_PART);
+    assert_eq!(newcomers(10), 64 / CLOSING_DIVISOR);
+    let closing = evicted(&conns);
+    closing.iter().for_each(|index| conns[*index].release());
+    assert_eq!(newcomers(40), 64 / CLOSING_DIVISOR);
 }
 
 #[test]
 fn an_evicted_connection_drains_alone() {
-    let (all, held) = full(4, Evicts::Any);
+    let (all, conns) = full(4, EvictionPolicy::Any);
     let drain = crate::drain::Drain::new();
-    let parts: Vec<_> = held.iter().map(|one| one.draining(&drain.watch())).collect();
+    let parts: Vec<_> = conns.iter().map(|one| one.draining(&drain.watch())).collect();
     assert!(all.admit(0, peer("192.0.2.2")).is_some());
-    let draining = |all: &[Draining]| all.iter().filter(|part| part.has_started()).count();
+    let draining = |all: &[DrainSignal]| all.iter().filter(|part| part.has_started()).count();
     assert_eq!((draining(&parts), drain.watch().has_started()), (1, false));
     drain.start();
     assert_eq!(draining(&parts), 4);

@@ -1,10 +1,10 @@
-//! One current-thread runtime a core, and an acceptor that hands each connection to the core with
+//! One current-thread runtime per core, and an acceptor that hands each connection to the core with
 //! the fewest.
 //!
 //! A connection lives on one core from its first byte to its last, so nothing of a call crosses
 //! threads. The acceptor balances by open connections: a proxy opens few and keeps them, and the
-//! kernel's own hashing would load one core with most of them. How many there may be, and who has to give one up, is
-//! in `connections.rs`.
+//! kernel's own hashing would load one core with most of them. Limits and eviction are in
+//! `connections.rs`.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -19,15 +19,15 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::connections::{Connection, Connections, Evicts};
-use crate::courier;
-use crate::drain::Draining;
-use crate::seldom::Seldom;
-use crate::stream::{Accepting, Listener, Loose, Peer, Stream};
-use crate::turns::{self, Owner};
+use crate::connections::{Connection, Connections, EvictionPolicy};
+use crate::drain::DrainSignal;
+use crate::log_throttle::LogThrottle;
+use crate::stream::{AsyncListener, Listener, Peer, StdStream, Stream};
+use crate::time_slice::{self, Owner};
+use crate::wake_batch;
 
 /// Accepted connections that may wait for a core to take them.
-const HANDOVER_MAX: usize = 1_024;
+const PENDING_MAX: usize = 1_024;
 
 /// The pause after an accept that failed for want of resources.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
@@ -38,28 +38,28 @@ const TICK: Duration = Duration::from_secs(1);
 /// How many cores to use, and what for.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// What their threads are called, with a number behind it: `top -H` tells listeners apart.
+    /// The thread name prefix, followed by an index, so that `top -H` distinguishes listeners.
     pub name: &'static str,
     /// Runtimes, each on a thread of its own.
     pub count: usize,
-    /// Connections open at the same time, over all cores and listeners; more are closed on arrival, unless
-    /// another one is closed for them.
+    /// Connections open at the same time, over all cores and listeners; more are closed on arrival,
+    /// unless another one is closed for them.
     pub connections_max: usize,
-    /// Which one that may be.
-    pub evicts: Evicts,
-    /// How long a core that ends waits for its connections.
+    /// Which connections may be evicted.
+    pub eviction: EvictionPolicy,
+    /// How long a core waits for its connections at shutdown.
     pub drain_max: Duration,
 }
 
 /// What a core does with each connection of a listener. One is made on every core.
 pub trait Serve: 'static {
-    /// Serves the connection to its end, and marks its use in `own`; returns soon after the drain has started, as
-    /// `own` passes it on.
+    /// Serves the connection until it closes, marking its use in the tracker. Returns soon after
+    /// the tracker signals a drain.
     fn connection(
         &self,
         stream: Stream,
         peer: Peer,
-        own: Connection,
+        tracker: Connection,
     ) -> impl Future<Output = ()> + 'static;
 }
 
@@ -89,48 +89,48 @@ pub struct Cores {
 /// Gives connections of one listener to the cores.
 #[derive(Debug)]
 pub struct Acceptor {
-    desks: Arc<[Desk]>,
-    /// Those of all listeners of these cores.
+    cores: Arc<[CoreHandle]>,
+    /// The connections of all listeners on these cores.
     all: Arc<Connections>,
-    /// Which listener is this one's.
+    /// This listener's index.
     listener: usize,
-    refused: Seldom,
-    failed: Seldom,
+    refused: LogThrottle,
+    failed: LogThrottle,
 }
 
-/// The way to one core.
+/// A handle for sending connections to one core.
 #[derive(Clone, Debug)]
-struct Desk {
-    sender: mpsc::Sender<Handover>,
+struct CoreHandle {
+    sender: mpsc::Sender<NewConnection>,
     open: Arc<AtomicUsize>,
 }
 
 #[derive(Debug)]
-struct Handover {
-    stream: Loose,
+struct NewConnection {
+    stream: StdStream,
     peer: Peer,
     listener: usize,
-    open: Open,
+    open: OpenGuard,
 }
 
 /// Counts a connection as open until it is dropped: on its core, and of its listener.
 #[derive(Debug)]
-struct Open {
+struct OpenGuard {
     on_core: Arc<AtomicUsize>,
-    own: Connection,
+    tracker: Connection,
 }
 
-impl Open {
-    fn count(on_core: &Arc<AtomicUsize>, own: Connection) -> Self {
+impl OpenGuard {
+    fn new(on_core: &Arc<AtomicUsize>, tracker: Connection) -> Self {
         on_core.fetch_add(1, Ordering::Relaxed);
-        Self { on_core: Arc::clone(on_core), own }
+        Self { on_core: Arc::clone(on_core), tracker }
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenGuard {
     fn drop(&mut self) {
         self.on_core.fetch_sub(1, Ordering::Relaxed);
-        self.own.forget();
+        self.tracker.release();
     }
 }
 
@@ -146,8 +146,8 @@ impl Cores {
         Self::shared(options, 1, Box::new(move |index| vec![make(index)]))
     }
 
-    /// Starts threads that several listeners share, so many. `make` gives on each thread what serves the
-    /// connections of each listener, in their order.
+    /// Starts threads shared by several listeners. `make` runs on each thread and returns one
+    /// handler per listener, in order.
     ///
     /// # Errors
     /// As of [`Cores::start`].
@@ -158,18 +158,18 @@ impl Cores {
     ) -> io::Result<Self> {
         let make = Arc::new(make);
         let closing = CancellationToken::new();
-        let (mut threads, mut desks) = (Vec::new(), Vec::new());
+        let (mut threads, mut cores) = (Vec::new(), Vec::new());
         for index in 0..options.count.max(1) {
-            let (sender, receiver) = mpsc::channel(HANDOVER_MAX);
+            let (sender, receiver) = mpsc::channel(PENDING_MAX);
             let (make, closing) = (Arc::clone(&make), closing.clone());
-            let (made, is_made) = std::sync::mpsc::sync_channel(1);
+            let (ready_tx, ready_rx) = std::sync::mpsc::sync_channel(1);
             let runtime = move || -> io::Result<()> {
                 let mut builder = tokio::runtime::Builder::new_current_thread();
                 let runtime = builder.enable_all().build_local(LocalOptions::default())?;
                 let serve = make(index);
-                // Whoever starts the cores waits for this.
-                let _ = made.send(());
-                runtime.block_on(work(&serve, receiver, closing, options.drain_max));
+                // The starting thread waits for this.
+                let _ = ready_tx.send(());
+                runtime.block_on(run_core(&serve, receiver, closing, options.drain_max));
                 Ok(())
             };
             let thread = std::thread::Builder::new()
@@ -179,23 +179,23 @@ impl Cores {
                         tracing::error!(event = "core_failed", index, %error);
                     }
                 })?;
-            if is_made.recv().is_err() {
+            if ready_rx.recv().is_err() {
                 return Err(io::Error::other(format!("core {index} could not be made")));
             }
             threads.push(thread);
-            desks.push(Desk { sender, open: Arc::default() });
+            cores.push(CoreHandle { sender, open: Arc::default() });
         }
-        let all = Connections::new(listeners, options.connections_max, options.evicts);
-        let acceptors = Acceptor::of_each(&all, &desks.into());
+        let all = Connections::new(listeners, options.connections_max, options.eviction);
+        let acceptors = Acceptor::per_listener(&all, &cores.into());
         Ok(Self { threads, acceptors, closing })
     }
 
-    /// What gives connections of the first listener to these cores; mostly there is no other.
+    /// The first listener's acceptor; usually the only one.
     pub fn acceptor(&self) -> Arc<Acceptor> {
         Arc::clone(&self.acceptors[0])
     }
 
-    /// What gives them connections, one for each listener.
+    /// One acceptor per listener.
     pub fn acceptors(&self) -> &[Arc<Acceptor>] {
         &self.acceptors
     }
@@ -214,42 +214,44 @@ impl Cores {
 
 impl Acceptor {
     /// One for each listener.
-    fn of_each(all: &Arc<Connections>, desks: &Arc<[Desk]>) -> Vec<Arc<Self>> {
-        let of = |listener| Self {
-            desks: Arc::clone(desks),
+    fn per_listener(all: &Arc<Connections>, cores: &Arc<[CoreHandle]>) -> Vec<Arc<Self>> {
+        let build = |listener| Self {
+            cores: Arc::clone(cores),
             all: Arc::clone(all),
             listener,
-            refused: Seldom::default(),
-            failed: Seldom::default(),
+            refused: LogThrottle::default(),
+            failed: LogThrottle::default(),
         };
-        (0..all.listeners()).map(|listener| Arc::new(of(listener))).collect()
+        (0..all.listeners()).map(|listener| Arc::new(build(listener))).collect()
     }
 
-    /// Accepts connections of everybody, as [`Acceptor::accept_from`].
+    /// Accepts connections from any peer, as [`Acceptor::accept_from`].
     ///
     /// # Errors
     /// If the listener cannot be used.
-    pub async fn accept(&self, listener: Listener, draining: Draining) -> io::Result<()> {
+    pub async fn accept(&self, listener: Listener, draining: DrainSignal) -> io::Result<()> {
         self.accept_from(listener, draining, |_| true).await
     }
 
-    /// Accepts connections until the drain starts, giving each to the core with the fewest. Those of peers that are
-    /// not allowed are closed, and take nobody's place.
+    /// Accepts connections until the drain starts, giving each to the core with the fewest. Those
+    /// of peers that are not allowed are closed, without evicting another.
     ///
     /// # Errors
     /// If the listener cannot be used.
     pub async fn accept_from(
         &self,
         listener: Listener,
-        draining: Draining,
+        draining: DrainSignal,
         is_allowed: impl Fn(Peer) -> bool,
     ) -> io::Result<()> {
-        // Its file goes when the accepting ends: who comes later finds nobody.
+        // The socket file is removed when accepting stops.
         let (listener, _file) = match listener {
-            Listener::Tcp(tcp) => (Accepting::Tcp(tokio::net::TcpListener::from_std(tcp)?), None),
+            Listener::Tcp(tcp) => {
+                (AsyncListener::Tcp(tokio::net::TcpListener::from_std(tcp)?), None)
+            }
             Listener::Unix(socket) => {
                 let (unix, file) = socket.into_parts();
-                (Accepting::Unix(tokio::net::UnixListener::from_std(unix)?), Some(file))
+                (AsyncListener::Unix(tokio::net::UnixListener::from_std(unix)?), Some(file))
             }
         };
         let mut seconds = tokio::time::interval(TICK);
@@ -265,7 +267,7 @@ impl Acceptor {
                 accepted = poll_fn(|cx| listener.poll(cx)) => accepted,
             };
             match accepted {
-                Ok((stream, peer)) if is_allowed(peer) => self.hand_over(stream, peer),
+                Ok((stream, peer)) if is_allowed(peer) => self.dispatch(stream, peer),
                 Ok(_) => {}
                 // The peer went away, or file descriptors ran out: neither ends the listener.
                 Err(error) => {
@@ -276,7 +278,7 @@ impl Acceptor {
                 }
             }
         }
-        self.take_rest(listener, is_allowed)
+        self.accept_backlog(listener, is_allowed)
     }
 
     /// Connections of this listener that are open now.
@@ -284,36 +286,40 @@ impl Acceptor {
         self.all.open(self.listener)
     }
 
-    /// Takes what the kernel has accepted already: for its clients these are connections like any
-    /// other, and what they send on them would be lost.
-    fn take_rest(&self, listener: Accepting, is_allowed: impl Fn(Peer) -> bool) -> io::Result<()> {
-        let listener = listener.leave()?;
-        for _ in 0..HANDOVER_MAX {
-            // Nobody waits any more, or the system refuses: either way this is the end.
+    /// Drains the kernel's accept queue: those clients are already connected, and their requests
+    /// would be lost.
+    fn accept_backlog(
+        &self,
+        listener: AsyncListener,
+        is_allowed: impl Fn(Peer) -> bool,
+    ) -> io::Result<()> {
+        let listener = listener.into_std()?;
+        for _ in 0..PENDING_MAX {
+            // Stop on an empty queue or any error.
             let Ok((stream, peer)) = listener.accept() else { break };
             if is_allowed(peer) {
-                self.hand_over(stream, peer);
+                self.dispatch(stream, peer);
             }
         }
         Ok(())
     }
 
-    fn hand_over(&self, stream: Loose, peer: Peer) {
-        // One that has ended has the fewest for ever.
-        let there = self.desks.iter().filter(|desk| !desk.sender.is_closed());
-        let least = there.min_by_key(|desk| desk.open.load(Ordering::Relaxed));
-        let Some(desk) = least else { return self.refuse(peer, "no core is left") };
+    fn dispatch(&self, stream: StdStream, peer: Peer) {
+        // Skip stopped cores, which would always have the fewest.
+        let alive = self.cores.iter().filter(|core| !core.sender.is_closed());
+        let least = alive.min_by_key(|core| core.open.load(Ordering::Relaxed));
+        let Some(core) = least else { return self.refuse(peer, "no core is left") };
         let listener = self.listener;
-        let Some(own) = self.all.admit(listener, peer) else {
+        let Some(tracker) = self.all.admit(listener, peer) else {
             return self.refuse(peer, "connections_max");
         };
-        let open = Open::count(&desk.open, own);
-        if desk.sender.try_send(Handover { stream, peer, listener, open }).is_err() {
+        let open = OpenGuard::new(&core.open, tracker);
+        if core.sender.try_send(NewConnection { stream, peer, listener, open }).is_err() {
             self.refuse(peer, "core is busy");
         }
     }
 
-    /// Whoever is refused can come back at once: the log must not be theirs to fill.
+    /// Throttled, because refused clients can reconnect at once and would fill the log.
     fn refuse(&self, peer: Peer, reason: &str) {
         if let Some(number) = self.refused.count() {
             tracing::warn!(event = "connection_refused", number, %peer, reason);
@@ -321,47 +327,46 @@ impl Acceptor {
     }
 }
 
-/// The life of one core: take connections until the end is near, then wait for them, within the
-/// bound.
-async fn work(
+/// Runs one core: serves connections until shutdown, then waits for them up to the drain timeout.
+async fn run_core(
     serve: &[BoxServe],
-    mut receiver: mpsc::Receiver<Handover>,
+    mut receiver: mpsc::Receiver<NewConnection>,
     closing: CancellationToken,
     drain_max: Duration,
 ) {
     // Ends with the core's runtime, when no task is left that it could wake.
-    let courier = TaskTracker::new();
-    courier.spawn_local(courier::serve());
-    courier.spawn_local(turns::serve());
+    let background = TaskTracker::new();
+    background.spawn_local(wake_batch::serve());
+    background.spawn_local(time_slice::serve());
     let connections = TaskTracker::new();
-    let take = |Handover { stream, peer, listener, open }: Handover| {
-        let (Ok(stream), Some(serve)) = (stream.settle(), serve.get(listener)) else { return };
-        let own = open.own.clone();
-        let owner = Owner::of_connection();
-        // Whatever it makes for its calls knows whose they are.
-        owner.begin();
-        let mut connection = serve.0(stream, peer, own.clone());
+    let spawn = |NewConnection { stream, peer, listener, open }: NewConnection| {
+        let (Ok(stream), Some(serve)) = (stream.into_tokio(), serve.get(listener)) else { return };
+        let tracker = open.tracker.clone();
+        let owner = Owner::unique();
+        // Anything created for its calls inherits the owner.
+        owner.set_current();
+        let mut connection = serve.0(stream, peer, tracker.clone());
         let task = connections.spawn_local(async move {
             let owned = poll_fn(|cx| {
-                owner.begin();
+                owner.set_current();
                 connection.as_mut().poll(cx)
             });
             owned.await;
             drop(connection);
             drop(open);
         });
-        own.is_served_by(task.abort_handle());
+        tracker.set_task(task.abort_handle());
     };
     loop {
-        let handover = tokio::select! {
+        let incoming = tokio::select! {
             () = closing.cancelled() => break,
-            handover = receiver.recv() => handover,
+            incoming = receiver.recv() => incoming,
         };
-        let Some(handover) = handover else { break };
-        take(handover);
+        let Some(incoming) = incoming else { break };
+        spawn(incoming);
     }
-    while let Ok(handover) = receiver.try_recv() {
-        take(handover);
+    while let Ok(incoming) = receiver.try_recv() {
+        spawn(incoming);
     }
     connections.close();
     if tokio::time::timeout(drain_max, connections.wait()).await.is_err() {

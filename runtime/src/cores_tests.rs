@@ -1,25 +1,29 @@
-//! Who is given a connection.
+//! Tests of connection dispatch.
 
 use super::*;
-use crate::connections::KEPT_PART;
+use crate::connections::RESERVED_DIVISOR;
 
-fn acceptors(listeners: usize, desks: Vec<Desk>, connections_max: usize) -> Vec<Arc<Acceptor>> {
-    let all = Connections::new(listeners, connections_max, Evicts::Idle);
-    Acceptor::of_each(&all, &desks.into())
+fn acceptors(
+    listeners: usize,
+    handles: Vec<CoreHandle>,
+    connections_max: usize,
+) -> Vec<Arc<Acceptor>> {
+    let all = Connections::new(listeners, connections_max, EvictionPolicy::Idle);
+    Acceptor::per_listener(&all, &handles.into())
 }
 
-/// A core that is still there, with what it is given, and one that has ended.
-fn desks() -> (Vec<Desk>, mpsc::Receiver<Handover>) {
-    let (sender, receiver) = mpsc::channel(HANDOVER_MAX);
-    let (ended, _) = mpsc::channel(HANDOVER_MAX);
-    let desk = |sender| Desk { sender, open: Arc::default() };
-    (vec![desk(ended), desk(sender)], receiver)
+/// A stopped core, and a live one with its receiver.
+fn handles() -> (Vec<CoreHandle>, mpsc::Receiver<NewConnection>) {
+    let (sender, receiver) = mpsc::channel(PENDING_MAX);
+    let (stopped, _) = mpsc::channel(PENDING_MAX);
+    let handle = |sender| CoreHandle { sender, open: Arc::default() };
+    (vec![handle(stopped), handle(sender)], receiver)
 }
 
 #[test]
-fn a_core_that_has_ended_is_given_nothing() {
-    let (desks, mut receiver) = desks();
-    let acceptor = acceptors(1, desks, 10).remove(0);
+fn stopped_core_gets_no_connections() {
+    let (handles, mut receiver) = handles();
+    let acceptor = acceptors(1, handles, 10).remove(0);
     for count in 1..=2 {
         connect(&acceptor);
         assert_eq!(acceptor.connections(), count);
@@ -32,48 +36,48 @@ fn a_core_that_has_ended_is_given_nothing() {
 
 fn connect(acceptor: &Acceptor) {
     let (stream, _) = std::os::unix::net::UnixStream::pair().unwrap();
-    acceptor.hand_over(Loose::Unix(stream), Peer::Local);
+    acceptor.dispatch(StdStream::Unix(stream), Peer::Local);
 }
 
-/// Whoever floods one of them keeps nobody from the others.
+/// A flood on one listener does not lock clients out of the others.
 #[test]
-fn a_flooded_listener_leaves_connections_to_the_others() {
+fn flooded_listener_cannot_starve_others() {
     for listeners in 1..=4 {
-        let (desks, mut receiver) = desks();
-        let all = acceptors(listeners, desks, 64);
-        let kept = 64 / (KEPT_PART * listeners);
+        let (handles, mut receiver) = handles();
+        let all = acceptors(listeners, handles, 64);
+        let reserved = 64 / (RESERVED_DIVISOR * listeners);
         (0..100).for_each(|_| connect(&all[0]));
-        assert_eq!(all[0].connections(), 64 - (listeners - 1) * kept, "{listeners}");
+        assert_eq!(all[0].connections(), 64 - (listeners - 1) * reserved, "{listeners}");
         for other in &all[1..] {
             (0..100).for_each(|_| connect(other));
-            assert_eq!(other.connections(), kept, "{listeners}");
+            assert_eq!(other.connections(), reserved, "{listeners}");
         }
         let waiting: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
         assert_eq!(waiting.len(), 64);
         drop(waiting);
-        // What one has left is there for another.
+        // Freed capacity is available to another listener.
         let last = all.last().unwrap();
         (0..100).for_each(|_| connect(last));
-        assert_eq!(last.connections(), 64 - (listeners - 1) * kept, "{listeners}");
+        assert_eq!(last.connections(), 64 - (listeners - 1) * reserved, "{listeners}");
     }
 }
 
-struct Nothing;
+struct NoopServer;
 
-impl Serve for Nothing {
+impl Serve for NoopServer {
     fn connection(&self, _: Stream, _: Peer, _: Connection) -> impl Future<Output = ()> + 'static {
         std::future::ready(())
     }
 }
 
 #[test]
-fn cores_of_which_one_cannot_be_made_do_not_start() {
-    let (drain_max, evicts) = (Duration::ZERO, Evicts::Idle);
-    let options = Options { name: "core", count: 2, connections_max: 1, evicts, drain_max };
+fn one_failed_core_fails_startup() {
+    let (drain_max, eviction) = (Duration::ZERO, EvictionPolicy::Idle);
+    let options = Options { name: "core", count: 2, connections_max: 1, eviction, drain_max };
     let start = |broken: Option<usize>| {
         Cores::start(options, move |index| {
             assert_ne!(Some(index), broken, "planted by this test");
-            BoxServe::new(Nothing)
+            BoxServe::new(NoopServer)
         })
     };
     assert!(start(Some(0)).is_err());

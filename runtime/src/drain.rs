@@ -1,7 +1,7 @@
 //! Drain: finish what is in flight, take nothing new, end within a bound.
 //!
-//! One [`Drain`] belongs to a process; parts of it hold a [`Draining`] and end when told. The first
-//! signal starts the drain, a second one ends the process at once.
+//! One [`Drain`] belongs to a process; parts of it hold a [`DrainSignal`] and stop when it fires.
+//! The first signal starts the drain, a second one ends the process at once.
 
 use std::future::Future;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::connections::Connection;
 
-/// What a peer is given that may be about to say something while a person waits for the end: as long as it takes
-/// on this machine.
-const MOMENT: Duration = Duration::from_millis(50);
+/// The grace period for a peer that may be about to send, when shutdown is urgent: enough for a
+/// local peer.
+const SHORT_GRACE: Duration = Duration::from_millis(50);
 
 /// Starts the drain.
 #[derive(Clone, Debug, Default)]
 pub struct Drain {
     token: CancellationToken,
-    hurry: CancellationToken,
+    expedite: CancellationToken,
 }
 
 impl Drain {
@@ -34,28 +34,28 @@ impl Drain {
         self.token.cancel();
     }
 
-    /// Has it wait for nobody who asks nothing: a person waits for the end.
-    pub fn hurry(&self) {
-        self.hurry.cancel();
+    /// Shortens the wait for idle peers, because a person is waiting for the exit.
+    pub fn expedite(&self) {
+        self.expedite.cancel();
     }
 
-    /// What a part of the process holds.
-    pub fn watch(&self) -> Draining {
+    /// A signal for one part of the process.
+    pub fn watch(&self) -> DrainSignal {
         let connection = Connection::default();
-        Draining { token: self.token.clone(), hurry: self.hurry.clone(), connection }
+        DrainSignal { token: self.token.clone(), expedite: self.expedite.clone(), connection }
     }
 }
 
-/// Tells a part of the process that the drain has started.
+/// Notifies a part of the process that the drain has started.
 #[derive(Clone, Debug)]
-pub struct Draining {
+pub struct DrainSignal {
     token: CancellationToken,
-    hurry: CancellationToken,
+    expedite: CancellationToken,
     /// The one connection that this is for, if it may have to end before the others.
     connection: Connection,
 }
 
-impl Draining {
+impl DrainSignal {
     /// Whether it has started.
     pub fn has_started(&self) -> bool {
         self.token.is_cancelled()
@@ -66,41 +66,41 @@ impl Draining {
         self.token.clone().cancelled_owned()
     }
 
-    /// The same for one connection, and what starts it for that one alone.
-    fn part(&self, connection: Connection) -> (Self, CancellationToken) {
+    /// A signal for one connection, and the token that fires only that signal.
+    fn for_connection(&self, connection: Connection) -> (Self, CancellationToken) {
         let token = self.token.child_token();
-        (Self { token: token.clone(), hurry: self.hurry.clone(), connection }, token)
+        (Self { token: token.clone(), expedite: self.expedite.clone(), connection }, token)
     }
 
-    /// Waits for as long as a peer is given that may be about to say something: `most`, or only a moment if a
-    /// person waits for the end, or if the peer has sent no request and others wait for its place.
-    pub async fn courtesy(&self, most: Duration) {
-        let most = if self.connection.is_evicted_unused() { MOMENT.min(most) } else { most };
-        // In a box: connections keep room for it as long as they last, and need it once.
+    /// Waits the given time for a peer that may be about to send. The wait is cut short if the
+    /// drain is expedited, or the connection was evicted without ever sending a request.
+    pub async fn grace_period(&self, max: Duration) {
+        let max = if self.connection.is_evicted_unused() { SHORT_GRACE.min(max) } else { max };
+        // Boxed: every connection's future would carry this state, but needs it only once.
         Box::pin(async {
-            let hurried = async {
-                self.hurry.cancelled().await;
-                sleep(MOMENT.min(most)).await;
+            let expedited = async {
+                self.expedite.cancelled().await;
+                sleep(SHORT_GRACE.min(max)).await;
             };
             tokio::select! {
-                () = sleep(most) => {}
-                () = hurried => {}
+                () = sleep(max) => {}
+                () = expedited => {}
             }
         })
         .await;
     }
 }
 
-/// The signals that ask for an end. Made before the first is waited for, so that none is missed.
+/// The shutdown signal handlers. Installed before the first wait, so that no signal is missed.
 #[derive(Debug)]
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
 
-/// Who asks for an end.
+/// The signal that requested shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum ShutdownSignal {
     /// SIGINT: a person at a terminal.
     Interrupt,
     /// SIGTERM: an orchestrator.
@@ -118,15 +118,15 @@ impl Signals {
     }
 
     /// The next one.
-    pub async fn next(&mut self) -> Asked {
+    pub async fn next(&mut self) -> ShutdownSignal {
         tokio::select! {
-            _ = self.interrupt.recv() => Asked::Interrupt,
-            _ = self.terminate.recv() => Asked::Terminate,
+            _ = self.interrupt.recv() => ShutdownSignal::Interrupt,
+            _ = self.terminate.recv() => ShutdownSignal::Terminate,
         }
     }
 }
 
-impl Asked {
+impl ShutdownSignal {
     /// The signal's name.
     pub fn name(self) -> &'static str {
         match self {
@@ -137,13 +137,13 @@ impl Asked {
 }
 
 impl Connection {
-    /// What ends this connection: the drain, or that it is evicted.
+    /// A drain signal that also fires when this connection is evicted.
     #[must_use]
-    pub fn draining(&self, draining: &Draining) -> Draining {
+    pub fn draining(&self, draining: &DrainSignal) -> DrainSignal {
         if !self.is_tracked() {
             return draining.clone();
         }
-        let (part, token) = draining.part(self.clone());
+        let (part, token) = draining.for_connection(self.clone());
         self.cancel_on_eviction(token);
         part
     }
@@ -154,12 +154,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_not_kept_waiting_by_courtesy() {
+    fn expedited_drain_shortens_grace_period() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let drain = Drain::new();
         let draining = drain.watch();
         // Longer than any test.
-        let courtesy = draining.courtesy(Duration::from_secs(3_600));
-        runtime.block_on(async { tokio::join!(courtesy, async { drain.hurry() }) });
+        let grace_period = draining.grace_period(Duration::from_secs(3_600));
+        runtime.block_on(async { tokio::join!(grace_period, async { drain.expedite() }) });
     }
 }

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the soft limit of open files as far as it goes, also for what this process starts from now on, and says how
-/// far that is.
+/// Raises the soft limit to the hard limit, also for future child processes, and returns the
+/// result.
 pub fn raise() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
@@ -18,19 +18,19 @@ pub fn raise() -> usize {
 }
 
 /// `O_NONBLOCK` of Linux: should a pipe take the file's place while it is opened, nobody waits.
-const OPEN_AT_ONCE: i32 = 0o4000;
+const O_NONBLOCK: i32 = 0o4000;
 
 /// Opens the file at `path` if it is a regular one, and never waits for it. A folder opens, too, as
 /// the system lets it.
 pub fn open_regular(path: &Path) -> io::Result<File> {
     let refused = |metadata: std::fs::Metadata| {
         let message = "it is no regular file; a node reads its file again, so it cannot be a pipe";
-        let is_right = metadata.is_file() || metadata.is_dir();
-        (!is_right).then(|| io::Error::new(io::ErrorKind::InvalidInput, message))
+        let is_supported = metadata.is_file() || metadata.is_dir();
+        (!is_supported).then(|| io::Error::new(io::ErrorKind::InvalidInput, message))
     };
     if let Some(error) = refused(path.metadata()?) {
         return Err(error);
     }
-    let file = OpenOptions::new().read(true).custom_flags(OPEN_AT_ONCE).open(path)?;
+    let file = OpenOptions::new().read(true).custom_flags(O_NONBLOCK).open(path)?;
     refused(file.metadata()?).map_or(Ok(file), Err)
 }

@@ -1,22 +1,22 @@
-//! What every process of Tollgate needs, and nothing of what it decides: the one real clock,
-//! listening sockets (TCP and Unix), as many open files as the system gives, a current-thread runtime a core,
-//! wake-ups between cores, turns of a core's connections, and drain.
+//! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, the
+//! open-file limit, one current-thread runtime per core, cross-core wake-ups, time slicing, and
+//! drain.
 
-pub mod alarm;
 pub mod clock;
-pub mod connect;
 pub mod connections;
 pub mod cores;
-pub mod courier;
 pub mod drain;
+pub mod fair_queue;
 pub mod files;
+pub mod io_timeout;
+pub mod keepalive;
 pub mod listen;
+pub mod log_throttle;
 mod owner;
-pub mod patience;
-pub mod private;
-pub mod rounds;
-pub mod seldom;
+pub mod poll_timer;
+pub mod private_fs;
 pub mod stream;
-pub mod turns;
+pub mod time_slice;
 pub mod unix;
+pub mod wake_batch;
 mod write_through;

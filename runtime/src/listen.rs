@@ -30,7 +30,7 @@ pub fn tcp(address: SocketAddr) -> Result<TcpListener, ListenError> {
 pub struct ListenError {
     /// The address as configured.
     pub address: SocketAddr,
-    /// What the system said.
+    /// The OS error.
     pub source: io::Error,
 }
 
@@ -50,7 +50,7 @@ fn is_wildcard(address: SocketAddrV6) -> bool {
     *address.ip() == Ipv6Addr::UNSPECIFIED
 }
 
-/// What the system says where IPv6 is compiled out or switched off.
+/// Whether the error means that IPv6 is compiled out or disabled.
 fn is_missing_ipv6(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::AddrNotAvailable | io::ErrorKind::Unsupported)
         || error.raw_os_error() == Some(97)
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_address_is_named_in_the_error() {
+    fn bind_error_names_the_address() {
         let first = tcp("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = first.local_addr().unwrap();
         let error = tcp(address).unwrap_err().to_string();

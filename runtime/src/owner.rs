@@ -13,22 +13,22 @@ thread_local! {
 pub struct Owner(pub(crate) u64);
 
 impl Owner {
-    /// That of a new connection: another one than all others of this process.
+    /// A process-unique owner for a new connection.
     #[must_use]
-    pub fn of_connection() -> Self {
-        static MADE: AtomicU64 = AtomicU64::new(1);
-        Self(MADE.fetch_add(1, Ordering::Relaxed))
+    pub fn unique() -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+        Self(NEXT_ID.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// That of the work that is done now.
+    /// The owner of the running work.
     #[must_use]
     pub fn current() -> Self {
         OWNER.get()
     }
 
-    /// Says whose work is done from now on. Every task of a connection says it whenever it is polled, so
-    /// nobody has to take it back.
-    pub fn begin(self) {
+    /// Makes this the current owner. Every connection task does so on each poll, so it is never
+    /// unset.
+    pub fn set_current(self) {
         OWNER.set(self);
     }
 }

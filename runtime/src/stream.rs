@@ -1,4 +1,4 @@
-//! Connections of either kind that a node listens for: TCP and Unix sockets.
+//! TCP and Unix listeners and streams behind common types.
 
 use std::fmt;
 use std::io;
@@ -14,7 +14,7 @@ use crate::unix::UnixSocket;
 pub enum Listener {
     /// TCP.
     Tcp(TcpListener),
-    /// A Unix socket, whose file goes when this does.
+    /// A Unix socket, whose file is removed on drop.
     Unix(UnixSocket),
 }
 
@@ -28,8 +28,8 @@ impl Listener {
     /// Where it listens, with the port that the system chose.
     ///
     /// # Errors
-    /// If the system does not tell.
-    pub fn place(&self) -> io::Result<String> {
+    /// If the local address is unavailable.
+    pub fn local_address(&self) -> io::Result<String> {
         match self {
             Self::Tcp(listener) => Ok(listener.local_addr()?.to_string()),
             Self::Unix(socket) => Ok(socket.path().display().to_string()),
@@ -62,20 +62,19 @@ impl fmt::Display for Peer {
 /// A connection, on the core that serves it.
 pub type Stream = Either<tokio::net::TcpStream, tokio::net::UnixStream>;
 
-/// A connection between two cores: it belongs to no runtime.
+/// A connection in transit between threads, not registered with a runtime.
 #[derive(Debug)]
-pub(crate) enum Loose {
+pub(crate) enum StdStream {
     Tcp(std::net::TcpStream),
     Unix(std::os::unix::net::UnixStream),
 }
 
-impl Loose {
-    /// Takes the connection into the runtime of this thread.
-    pub(crate) fn settle(self) -> io::Result<Stream> {
+impl StdStream {
+    /// Registers the connection with this thread's runtime.
+    pub(crate) fn into_tokio(self) -> io::Result<Stream> {
         match self {
             Self::Tcp(stream) => {
-                // Answers are small and must not wait for each other; where the system refuses,
-                // they are late.
+                // Small responses must not be delayed; a failure here only adds latency.
                 let _ = stream.set_nodelay(true);
                 tokio::net::TcpStream::from_std(stream).map(Stream::Left)
             }
@@ -85,62 +84,61 @@ impl Loose {
 }
 
 /// A listener in the runtime of the thread that accepts.
-pub(crate) enum Accepting {
+pub(crate) enum AsyncListener {
     Tcp(tokio::net::TcpListener),
     Unix(tokio::net::UnixListener),
 }
 
-impl Accepting {
-    /// The next connection that waits, and who asks for it.
-    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<io::Result<(Loose, Peer)>> {
+impl AsyncListener {
+    /// Polls for the next connection and its peer.
+    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<io::Result<(StdStream, Peer)>> {
         match self {
             Self::Tcp(listener) => listener.poll_accept(cx).map(|accepted| {
                 let (stream, peer) = accepted?;
-                Ok((Loose::Tcp(stream.into_std()?), Peer::Address(peer)))
+                Ok((StdStream::Tcp(stream.into_std()?), Peer::Address(peer)))
             }),
             Self::Unix(listener) => listener.poll_accept(cx).map(|accepted| {
                 let (stream, _) = accepted?;
-                Ok((Loose::Unix(stream.into_std()?), Peer::Local))
+                Ok((StdStream::Unix(stream.into_std()?), Peer::Local))
             }),
         }
     }
 
     /// Takes the listener out of its runtime.
-    pub(crate) fn leave(self) -> io::Result<Left> {
+    pub(crate) fn into_std(self) -> io::Result<StdListener> {
         Ok(match self {
-            Self::Tcp(listener) => Left::Tcp(listener.into_std()?),
-            Self::Unix(listener) => Left::Unix(listener.into_std()?),
+            Self::Tcp(listener) => StdListener::Tcp(listener.into_std()?),
+            Self::Unix(listener) => StdListener::Unix(listener.into_std()?),
         })
     }
 }
 
 /// A listener that belongs to no runtime any more. It does not block.
-pub(crate) enum Left {
+pub(crate) enum StdListener {
     Tcp(TcpListener),
     Unix(std::os::unix::net::UnixListener),
 }
 
-impl Left {
+impl StdListener {
     /// A connection that waits already; an error if there is none.
-    pub(crate) fn accept(&self) -> io::Result<(Loose, Peer)> {
+    pub(crate) fn accept(&self) -> io::Result<(StdStream, Peer)> {
         match self {
             Self::Tcp(listener) => {
                 let (stream, peer) = listener.accept()?;
                 stream.set_nonblocking(true)?;
-                Ok((Loose::Tcp(stream), Peer::Address(peer)))
+                Ok((StdStream::Tcp(stream), Peer::Address(peer)))
             }
             Self::Unix(listener) => {
                 let (stream, _) = listener.accept()?;
                 stream.set_nonblocking(true)?;
-                Ok((Loose::Unix(stream), Peer::Local))
+                Ok((StdStream::Unix(stream), Peer::Local))
             }
         }
     }
 }
 
-/// The address that stands for all of one subscriber: of IPv6 the network of 64 bits, in which it
-/// has the rest.
-pub fn subscriber(address: IpAddr) -> IpAddr {
+/// The address that identifies a subscriber: an IPv4 address, or an IPv6 /64.
+pub fn subscriber_prefix(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address @ IpAddr::V4(_) => address,
@@ -152,13 +150,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_is_called_the_same_on_a_listener_for_both_families() {
-        for (address, shown) in [
+    fn mapped_ipv4_peer_displays_as_ipv4() {
+        for (address, expected) in [
             ("192.0.2.7:5", "192.0.2.7:5"),
             ("[::ffff:192.0.2.7]:5", "192.0.2.7:5"),
             ("[2001:db8::7]:5", "[2001:db8::7]:5"),
         ] {
-            assert_eq!(Peer::Address(address.parse().unwrap()).to_string(), shown);
+            assert_eq!(Peer::Address(address.parse().unwrap()).to_string(), expected);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Unix sockets that belong to one process: bound with a mode, never taken from a process that
-//! lives, removed at the end.
+//! Unix sockets owned by one process: bound with a mode, never taken from a live process, and
+//! removed on drop.
 //!
 //! A lock file beside the socket, held as long as the process lives, says whether a socket that is
 //! found belongs to a running process; a killed one leaves the socket behind and the lock free.
@@ -21,10 +21,10 @@ use socket2::{Domain, SockAddr, Socket, Type};
 /// Connections that the kernel holds before they are accepted.
 const BACKLOG: i32 = 1_024;
 
-/// `O_NONBLOCK` and `O_NOFOLLOW` of Linux, whose value depends on the machine: what stands in the
-/// lock file's place neither holds us up nor leads us elsewhere.
-const OPEN_ONLY_A_FILE: i32 = 0o4000 | OPEN_NO_LINK;
-const OPEN_NO_LINK: i32 = if cfg!(any(
+/// Linux's `O_NONBLOCK` and the architecture-dependent `O_NOFOLLOW`, so that opening the lock path
+/// neither blocks nor follows a link.
+const LOCK_OPEN_FLAGS: i32 = 0o4000 | O_NOFOLLOW;
+const O_NOFOLLOW: i32 = if cfg!(any(
     target_arch = "aarch64",
     target_arch = "arm",
     target_arch = "powerpc",
@@ -35,24 +35,24 @@ const OPEN_NO_LINK: i32 = if cfg!(any(
     0o400_000
 };
 
-/// Why a socket could not be had.
+/// Why a socket could not be bound.
 #[derive(Debug, thiserror::Error)]
 pub enum UnixError {
     /// A running process has it.
     #[error("{} belongs to a running node", .0.display())]
-    Taken(PathBuf),
-    /// Something else is in its place.
+    InUse(PathBuf),
+    /// The path exists and is not a socket.
     #[error("{} is there and is no socket", .0.display())]
-    NoSocket(PathBuf),
-    /// Something else is in the place of its lock file.
+    NotASocket(PathBuf),
+    /// The lock path is not a regular file.
     #[error("{} is there and is no regular file", .0.display())]
-    NoLock(PathBuf),
-    /// The system refuses.
+    InvalidLock(PathBuf),
+    /// An I/O error.
     #[error("{}: {source}", path.display())]
     System {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system says.
+        /// The OS error.
         source: io::Error,
     },
 }
@@ -76,15 +76,15 @@ pub struct SocketFile {
 }
 
 impl UnixSocket {
-    /// Listens on a socket at `path` that those may connect to who `mode` lets write. The file of a
-    /// process that is gone is replaced.
+    /// Listens at `path`; the write bits of `mode` decide who may connect. A dead process's socket
+    /// is replaced.
     ///
     /// # Errors
     /// [`UnixError`], which names the path.
     pub fn bind(path: &Path, mode: u32) -> Result<Self, UnixError> {
         let failed = |source| UnixError::System { path: path.to_owned(), source };
         let lock = lock(path)?;
-        make_way(path)?;
+        remove_stale(path)?;
         let socket = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed)?;
         let address = SockAddr::unix(path).map_err(failed)?;
         socket.bind(&address).map_err(failed)?;
@@ -100,27 +100,27 @@ impl UnixSocket {
     /// Binds the abstract socket of this name, which has neither a file nor permissions.
     ///
     /// # Errors
-    /// If somebody has the name, or it is too long.
+    /// If the name is taken or too long.
     pub fn bind_abstract(name: &Path) -> io::Result<Self> {
         let address = SocketAddr::from_abstract_name(name.as_os_str().as_bytes())?;
         let listener = UnixListener::bind_addr(&address)?;
         listener.set_nonblocking(true)?;
-        let mut shown = OsString::from("@");
-        shown.push(name);
-        Ok(Self { listener, path: shown.into(), file: None })
+        let mut display = OsString::from("@");
+        display.push(name);
+        Ok(Self { listener, path: display.into(), file: None })
     }
 
-    /// The same socket for somebody else, who accepts from it before or after; its file goes with the last
-    /// of them.
+    /// Duplicates the listener for an earlier or later acceptor. The file is removed with the last
+    /// clone.
     ///
     /// # Errors
     /// If the system has no descriptor for it.
-    pub fn share(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         let listener = self.listener.try_clone()?;
         Ok(Self { listener, path: self.path.clone(), file: self.file.clone() })
     }
 
-    /// Where it lies; an abstract one is shown with `@` before its name.
+    /// Its path; an abstract one is shown with `@` before its name.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -135,7 +135,7 @@ impl Drop for SocketFile {
     fn drop(&mut self) {
         let is_ours = |file: &fs::Metadata| identity(file) == self.identity;
         if fs::symlink_metadata(&self.path).is_ok_and(|file| is_ours(&file)) {
-            // The next node replaces what stays.
+            // On failure, the next node replaces the file.
             drop(fs::remove_file(&self.path));
         }
     }
@@ -143,44 +143,51 @@ impl Drop for SocketFile {
 
 /// Takes the lock beside `path`, which only the process that has the socket holds.
 fn lock(path: &Path) -> Result<File, UnixError> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".lock");
-    let beside = PathBuf::from(beside);
-    let failed = |source| UnixError::System { path: beside.clone(), source };
+    let mut lock_path = path.as_os_str().to_owned();
+    lock_path.push(".lock");
+    let lock_path = PathBuf::from(lock_path);
+    let failed = |source| UnixError::System { path: lock_path.clone(), source };
     let mut options = OpenOptions::new();
-    options.create(true).truncate(false).write(true).mode(0o600).custom_flags(OPEN_ONLY_A_FILE);
-    let file = match options.open(&beside) {
+    options.create(true).truncate(false).write(true).mode(0o600).custom_flags(LOCK_OPEN_FLAGS);
+    let file = match options.open(&lock_path) {
         Ok(file) => file,
         Err(source) => {
-            let is_else = fs::symlink_metadata(&beside).is_ok_and(|found| !found.is_file());
-            return Err(if is_else { UnixError::NoLock(beside) } else { failed(source) });
+            let is_special =
+                fs::symlink_metadata(&lock_path).is_ok_and(|metadata| !metadata.is_file());
+            return Err(if is_special {
+                UnixError::InvalidLock(lock_path)
+            } else {
+                failed(source)
+            });
         }
     };
     if !file.metadata().map_err(failed)?.is_file() {
-        return Err(UnixError::NoLock(beside));
+        return Err(UnixError::InvalidLock(lock_path));
     }
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(UnixError::Taken(path.to_owned())),
+        Err(TryLockError::WouldBlock) => Err(UnixError::InUse(path.to_owned())),
         Err(TryLockError::Error(source)) => Err(failed(source)),
     }
 }
 
 /// Removes a socket that nobody listens on.
-fn make_way(path: &Path) -> Result<(), UnixError> {
+fn remove_stale(path: &Path) -> Result<(), UnixError> {
     let failed = |source| UnixError::System { path: path.to_owned(), source };
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(failed(error)),
-        Ok(found) if !found.file_type().is_socket() => Err(UnixError::NoSocket(path.to_owned())),
-        // Somebody who does not know of the lock may listen on it.
-        Ok(_) if is_in_use(path).map_err(failed)? => Err(UnixError::Taken(path.to_owned())),
+        Ok(metadata) if !metadata.file_type().is_socket() => {
+            Err(UnixError::NotASocket(path.to_owned()))
+        }
+        // A process that ignores the lock may be listening.
+        Ok(_) if is_in_use(path).map_err(failed)? => Err(UnixError::InUse(path.to_owned())),
         Ok(_) => fs::remove_file(path).map_err(failed),
     }
 }
 
-/// Whether a process has the socket, of whatever kind: unless the system says that nobody is there,
-/// somebody may be, also one whose queue is full, who speaks otherwise, or who does not let us in.
+/// Whether any process may own the socket. Only a refused connection proves otherwise; a full
+/// backlog, another socket type or denied access count as in use.
 fn is_in_use(path: &Path) -> io::Result<bool> {
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
@@ -199,9 +206,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_has_its_mode_and_goes_with_its_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
+    fn socket_gets_mode_and_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
         for mode in [0o600, 0o660] {
             let socket = UnixSocket::bind(&path, mode).unwrap();
             assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, mode);
@@ -212,23 +219,23 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_socket_stays_for_who_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
+    fn socket_outlives_a_dropped_clone() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
         let socket = UnixSocket::bind(&path, 0o600).unwrap();
-        drop(socket.share().unwrap());
+        drop(socket.try_clone().unwrap());
         UnixStream::connect(&path).unwrap();
         drop(socket);
         assert!(!path.exists());
     }
 
     #[test]
-    fn a_running_node_keeps_its_socket_and_a_dead_one_leaves_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
+    fn only_stale_sockets_are_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
         let first = UnixSocket::bind(&path, 0o600).unwrap();
         let error = UnixSocket::bind(&path, 0o600).unwrap_err();
-        assert!(matches!(error, UnixError::Taken(_)), "{error}");
+        assert!(matches!(error, UnixError::InUse(_)), "{error}");
         assert!(error.to_string().contains("node.sock"), "{error}");
         UnixStream::connect(&path).unwrap();
         drop(first);
@@ -239,32 +246,32 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_without_the_lock_is_respected_and_another_file_too() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
-        let stranger = UnixListener::bind(&path).unwrap();
-        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::Taken(_))));
-        drop(stranger);
-        let file = folder.path().join("notes");
+    fn foreign_listeners_and_files_are_preserved() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
+        let foreign = UnixListener::bind(&path).unwrap();
+        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::InUse(_))));
+        drop(foreign);
+        let file = dir.path().join("notes");
         fs::write(&file, "mine").unwrap();
-        assert!(matches!(UnixSocket::bind(&file, 0o600), Err(UnixError::NoSocket(_))));
+        assert!(matches!(UnixSocket::bind(&file, 0o600), Err(UnixError::NotASocket(_))));
         assert_eq!(fs::read(&file).unwrap(), b"mine");
     }
 
     #[test]
-    fn a_socket_that_takes_no_connection_and_is_in_use_is_left_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let taken = |path: &Path| {
+    fn datagram_and_busy_sockets_are_preserved() {
+        let dir = tempfile::tempdir().unwrap();
+        let assert_in_use = |path: &Path| {
             let bound = UnixSocket::bind(path, 0o600);
-            assert!(matches!(bound, Err(UnixError::Taken(_))), "{bound:?}");
+            assert!(matches!(bound, Err(UnixError::InUse(_))), "{bound:?}");
             assert!(path.exists());
         };
         // Another kind of socket, such as a log's.
-        let datagrams = folder.path().join("log.sock");
+        let datagrams = dir.path().join("log.sock");
         let _log = UnixDatagram::bind(&datagrams).unwrap();
-        taken(&datagrams);
-        // One whose queue is full: asking it must not wait for its turn.
-        let busy = folder.path().join("busy.sock");
+        assert_in_use(&datagrams);
+        // The probe must not block on a full backlog.
+        let busy = dir.path().join("busy.sock");
         let listener = Socket::new(Domain::UNIX, Type::STREAM, None).unwrap();
         let address = SockAddr::unix(&busy).unwrap();
         listener.bind(&address).unwrap();
@@ -278,43 +285,43 @@ mod tests {
             }
             queue.push(socket);
         }
-        taken(&busy);
+        assert_in_use(&busy);
     }
 
     #[test]
-    fn a_link_in_the_sockets_place_is_left_alone_and_so_is_what_it_leads_to() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, target) = (folder.path().join("node.sock"), folder.path().join("target"));
+    fn symlink_at_socket_path_is_preserved() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, target) = (dir.path().join("node.sock"), dir.path().join("target"));
         fs::write(&target, "mine").unwrap();
         std::os::unix::fs::symlink(&target, &path).unwrap();
-        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::NoSocket(_))));
+        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::NotASocket(_))));
         assert!(fs::symlink_metadata(&path).unwrap().is_symlink());
         assert_eq!(fs::read(&target).unwrap(), b"mine");
     }
 
     #[test]
-    fn what_stands_in_the_lock_files_place_neither_holds_up_nor_leads_elsewhere() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
-        let lock = folder.path().join("node.sock.lock");
-        let target = folder.path().join("target");
+    fn symlink_or_fifo_lock_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
+        let lock = dir.path().join("node.sock.lock");
+        let target = dir.path().join("target");
         std::os::unix::fs::symlink(&target, &lock).unwrap();
         let error = UnixSocket::bind(&path, 0o600).unwrap_err();
-        assert!(matches!(error, UnixError::NoLock(_)), "{error}");
+        assert!(matches!(error, UnixError::InvalidLock(_)), "{error}");
         assert!(!target.exists());
         fs::remove_file(&lock).unwrap();
         assert!(std::process::Command::new("mkfifo").arg(&lock).status().unwrap().success());
-        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::NoLock(_))));
+        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::InvalidLock(_))));
         let _reader = OpenOptions::new().read(true).custom_flags(0o4000).open(&lock).unwrap();
-        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::NoLock(_))));
+        assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::InvalidLock(_))));
     }
 
     #[test]
-    fn a_file_that_was_replaced_is_not_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("node.sock");
+    fn replaced_file_is_not_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
         let socket = UnixSocket::bind(&path, 0o600).unwrap();
-        fs::rename(&path, folder.path().join("moved")).unwrap();
+        fs::rename(&path, dir.path().join("moved")).unwrap();
         fs::write(&path, "somebody else's").unwrap();
         drop(socket);
         assert!(path.exists());

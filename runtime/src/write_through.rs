@@ -1,7 +1,7 @@
-//! Wrappers of a stream that change what is read, and nothing of what is written.
+//! Write delegation for stream wrappers that only change reads.
 
-/// Implements `AsyncWrite` for a wrapper by handing every write to its field `stream`. Before the
-/// type stand its generic parameters.
+/// Implements `AsyncWrite` for a wrapper by handing every write to its field `stream`. Generic
+/// parameters precede the type.
 #[macro_export]
 macro_rules! write_through {
     ([$($parameters:tt)*] $wrapper:ty) => {

@@ -4,6 +4,6 @@ mod demo;
 mod log;
 mod log_targets;
 mod node;
-mod start;
+mod serve;
 
-pub use self::start::launch;
+pub use self::serve::launch;

@@ -13,16 +13,16 @@ const MOVED: &[(&str, &str)] = &[
     ("allow_from", "tollgate_listen::allow_from"),
     ("authorize", "tollgate_service::authorize"),
     ("budget", "tollgate_listen::budget"),
-    ("cli", "tollgate_server::start"),
+    ("cli", "tollgate_server::serve"),
     ("cluster", "tollgate_cluster"),
     ("config", "tollgate_config"),
     ("decide", "tollgate_service::decide"),
-    ("drained", "tollgate_listen::drained"),
+    ("drained", "tollgate_listen::drain"),
     ("edge", "tollgate_proxy"),
-    ("edges", "tollgate_service::edges"),
-    ("exposed", "tollgate_listen::exposed"),
+    ("edges", "tollgate_service::edge_control"),
+    ("exposed", "tollgate_listen::secret_permissions"),
     ("grpc", "tollgate_service::grpc"),
-    ("guard", "tollgate_telemetry::guard"),
+    ("guard", "tollgate_telemetry::catch_panic"),
     ("http", "tollgate_service::http"),
     ("http::admin", "tollgate_admin::listener"),
     ("native", "tollgate_service::native"),
@@ -36,11 +36,11 @@ const MOVED: &[(&str, &str)] = &[
 
 /// The filter of a `RUST_LOG` value; `None` if it is invalid.
 pub(crate) fn parse(directives: &str) -> Option<EnvFilter> {
-    let mut given: Vec<_> = directives.split(',').map(split_target).collect();
+    let mut entry: Vec<_> = directives.split(',').map(split_target).collect();
     // Of two directives for one target the later wins, and that has to be the more specific one.
-    given.sort_by_key(|(target, _)| target.len());
+    entry.sort_by_key(|(target, _)| target.len());
     let mut all = Vec::new();
-    for &(target, rest) in given.iter().filter(|(target, _)| target.starts_with("tollgate_server"))
+    for &(target, rest) in entry.iter().filter(|(target, _)| target.starts_with("tollgate_server"))
     {
         for (module, today) in MOVED {
             let earlier = format!("tollgate_server::{module}");
@@ -60,21 +60,21 @@ fn split_target(directive: &str) -> (&str, &str) {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_testing::logs::logged_through;
+    use tollgate_testing::logs::capture_filtered;
 
     #[test]
     fn earlier_targets_select_todays_crates() {
         for (directives, expected) in [
             ("tollgate_server=debug", &["reload", "tls"][..]),
             ("tollgate_server::reload=debug", &["reload"]),
-            ("tollgate_server::tls::renewal", &["tls"]),
+            ("tollgate_server::tls::cert_reload", &["tls"]),
             ("tollgate_server::reload=off,tollgate_server=debug", &["tls"]),
             ("tollgate_reload=debug,tollgate_server=off", &["reload"]),
             ("debug,tollgate_server=warn", &["raft"]),
         ] {
-            let ((), lines) = logged_through(super::parse(directives).unwrap(), || {
+            let ((), lines) = capture_filtered(super::parse(directives).unwrap(), || {
                 tracing::debug!(target: "tollgate_reload::watch", event = "reload");
-                tracing::debug!(target: "tollgate_listen::tls::renewal", event = "tls");
+                tracing::debug!(target: "tollgate_listen::tls::cert_reload", event = "tls");
                 tracing::debug!(target: "tollgate_raft", event = "raft");
             });
             let events: Vec<_> = lines.iter().filter_map(|line| line["event"].as_str()).collect();

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use tollgate_cli::{Cli, run, tell};
+use tollgate_cli::{Cli, print_error, run};
 
 /// Fewer cycles and less memory per call than the system's allocator: see docs/performance.md.
 #[global_allocator]
@@ -12,7 +12,7 @@ fn main() -> ExitCode {
     match run(Cli::from_process(), tollgate_server::launch) {
         Ok(exit) => exit.into(),
         Err(failure) => {
-            tell(&failure);
+            print_error(&failure);
             failure.exit().into()
         }
     }

@@ -1,6 +1,6 @@
-//! An xDS server with the manners of go-control-plane, which is what the servers of this market
-//! are built on: it answers a request whose version is not its snapshot's at once, a refusal
-//! included, and parks one whose version is.
+//! A fake ADS server that behaves like go-control-plane, on which most real ones are built: it
+//! responds at once to a request whose version differs from its snapshot's, even a NACK, and parks
+//! the others.
 //!
 //! It runs on a runtime of its own, so that stopping it is what a crash looks like: every
 //! connection breaks.
@@ -30,7 +30,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status, Streaming};
 
-/// What resources of limits call themselves.
+/// The type URL of rate-limit resources.
 pub const RATE_LIMIT_CONFIG: &str =
     "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 
@@ -45,28 +45,28 @@ pub struct Snapshot {
     ended: usize,
 }
 
-/// A request that came.
+/// A received request.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct RecordedRequest {
     /// On which stream, from 0.
     pub stream: usize,
-    /// It.
+    /// The request.
     pub request: DiscoveryRequest,
-    /// What came with the call.
+    /// The call's metadata.
     pub metadata: MetadataMap,
 }
 
 /// A running server. Dropped, it breaks every connection.
 #[derive(Debug)]
-pub struct Ads {
+pub struct FakeAds {
     address: SocketAddr,
     snapshot: watch::Sender<Snapshot>,
-    seen: watch::Receiver<Vec<Seen>>,
+    recorded: watch::Receiver<Vec<RecordedRequest>>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-impl Ads {
+impl FakeAds {
     /// Starts one that offers `resources` as `version`; in TLS, if there is a configuration for it.
     ///
     /// # Errors
@@ -91,14 +91,17 @@ impl Ads {
     ) -> anyhow::Result<Self> {
         let first = Snapshot { version: version.to_owned(), resources, ended: 0 };
         let (snapshot, offered) = watch::channel(first);
-        let (told, seen) = watch::channel(Vec::new());
+        let (recorder, recorded) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = std::net::TcpListener::bind(address).context("ads")?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        let service =
-            Service { offered, told: Arc::new(told), streams: Arc::new(AtomicUsize::new(0)) };
+        let service = Service {
+            offered,
+            recorder: Arc::new(recorder),
+            streams: Arc::new(AtomicUsize::new(0)),
+        };
         let acceptor = tls.map(|config| TlsAcceptor::from(Arc::new(config)));
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {
@@ -109,7 +112,7 @@ impl Ads {
             });
             // Dropped with it: every task and every connection.
         });
-        Ok(Self { address, snapshot, seen, stop: Some(stop), thread: Some(thread) })
+        Ok(Self { address, snapshot, recorded, stop: Some(stop), thread: Some(thread) })
     }
 
     /// Where it listens.
@@ -119,7 +122,7 @@ impl Ads {
     }
 
     /// Offers other resources.
-    pub fn offer(&self, version: &str, resources: Vec<Any>) {
+    pub fn set_snapshot(&self, version: &str, resources: Vec<Any>) {
         self.snapshot.send_modify(|snapshot| {
             version.clone_into(&mut snapshot.version);
             snapshot.resources = resources;
@@ -134,21 +137,21 @@ impl Ads {
 
     /// The requests so far.
     #[must_use]
-    pub fn seen(&self) -> Vec<Seen> {
-        self.seen.borrow().clone()
+    pub fn recorded(&self) -> Vec<RecordedRequest> {
+        self.recorded.borrow().clone()
     }
 
     /// Breaks every connection and stops listening.
     pub fn stop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // A server that panicked has told so on standard error.
+            // A server that panicked has reported it on standard error.
             let _ = thread.join();
         }
     }
 }
 
-impl Drop for Ads {
+impl Drop for FakeAds {
     fn drop(&mut self) {
         self.stop();
     }
@@ -182,7 +185,7 @@ async fn serve(listener: std::net::TcpListener, tls: Option<TlsAcceptor>, servic
 #[derive(Clone)]
 struct Service {
     offered: watch::Receiver<Snapshot>,
-    told: Arc<watch::Sender<Vec<Seen>>>,
+    recorder: Arc<watch::Sender<Vec<RecordedRequest>>>,
     streams: Arc<AtomicUsize>,
 }
 
@@ -195,10 +198,10 @@ impl AggregatedDiscoveryService for Service {
         &self,
         request: Request<Streaming<DiscoveryRequest>>,
     ) -> Result<Response<Self::StreamAggregatedResourcesStream>, Status> {
-        let (answers, outgoing) = mpsc::channel(16);
+        let (responses, outgoing) = mpsc::channel(16);
         let stream = self.streams.fetch_add(1, Ordering::SeqCst);
         let metadata = request.metadata().clone();
-        tokio::spawn(self.clone().follow(stream, metadata, request.into_inner(), answers));
+        tokio::spawn(self.clone().serve_stream(stream, metadata, request.into_inner(), responses));
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 
@@ -211,12 +214,12 @@ impl AggregatedDiscoveryService for Service {
 }
 
 impl Service {
-    async fn follow(
+    async fn serve_stream(
         mut self,
         stream: usize,
         metadata: MetadataMap,
         mut requests: Streaming<DiscoveryRequest>,
-        answers: mpsc::Sender<Result<DiscoveryResponse, Status>>,
+        responses: mpsc::Sender<Result<DiscoveryResponse, Status>>,
     ) {
         let ended = self.offered.borrow().ended;
         let mut nonce = 0_u32;
@@ -226,8 +229,8 @@ impl Service {
             if offered.ended != ended {
                 return;
             }
-            let is_news = |request: &DiscoveryRequest| request.version_info != offered.version;
-            if parked.as_ref().is_some_and(is_news) && !offered.version.is_empty() {
+            let is_stale = |request: &DiscoveryRequest| request.version_info != offered.version;
+            if parked.as_ref().is_some_and(is_stale) && !offered.version.is_empty() {
                 parked = None;
                 nonce += 1;
                 let response = DiscoveryResponse {
@@ -237,15 +240,15 @@ impl Service {
                     nonce: format!("{stream}-{nonce}"),
                     ..DiscoveryResponse::default()
                 };
-                if answers.send(Ok(response)).await.is_err() {
+                if responses.send(Ok(response)).await.is_err() {
                     return;
                 }
             }
             tokio::select! {
                 request = requests.message() => {
                     let Ok(Some(request)) = request else { return };
-                    let seen = Seen { stream, request: request.clone(), metadata: metadata.clone() };
-                    self.told.send_modify(|told| told.push(seen));
+                    let recorded = RecordedRequest { stream, request: request.clone(), metadata: metadata.clone() };
+                    self.recorder.send_modify(|recorder| recorder.push(recorded));
                     parked = Some(request);
                 }
                 changed = self.offered.changed() => {

@@ -1,4 +1,4 @@
-//! The binary under test: where it lies and with which environment it runs.
+//! Locates the binary under test and sets its environment.
 //!
 //! The tests never build it: a test that built would hold cargo's lock and hide what was built.
 
@@ -11,26 +11,25 @@ use serde_json::Value;
 /// The variable that names the binary to test.
 const BINARY_VARIABLE: &str = "TOLLGATE_BIN";
 
-/// What a child gets of the test's own environment: a variable of the machine that Tollgate reads
-/// would make a test's outcome depend on the machine.
-const KEPT_VARIABLES: [&str; 3] = ["PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
+/// The only variables a child inherits; others could make a test's outcome depend on the machine.
+const INHERITED_VARIABLES: [&str; 3] = ["PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
 
 /// A command for the binary under test, without arguments and with a bare environment.
 ///
 /// # Errors
 /// When the binary is not there.
 pub fn command() -> anyhow::Result<Command> {
-    command_of(None)
+    command_for(None)
 }
 
 /// The same for another binary of Tollgate, if there is one.
 ///
 /// # Errors
 /// When the binary is not there.
-pub fn command_of(other: Option<&Path>) -> anyhow::Result<Command> {
+pub fn command_for(other: Option<&Path>) -> anyhow::Result<Command> {
     let mut command = Command::new(other.map_or_else(binary, |other| Ok(other.to_owned()))?);
     command.env_clear();
-    for name in KEPT_VARIABLES {
+    for name in INHERITED_VARIABLES {
         if let Some(value) = std::env::var_os(name) {
             command.env(name, value);
         }
@@ -42,8 +41,8 @@ pub fn command_of(other: Option<&Path>) -> anyhow::Result<Command> {
 pub(crate) fn run_json(command: &mut Command, arguments: &[&str]) -> anyhow::Result<Value> {
     let output =
         command.args(arguments).args(["-o", "json"]).output().context("cannot run tollgate")?;
-    let words = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "tollgate {arguments:?}: {}: {words}", output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "tollgate {arguments:?}: {}: {stderr}", output.status);
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
@@ -55,7 +54,7 @@ pub fn command_with_open_files(most: usize) -> anyhow::Result<Command> {
     let binary = binary()?;
     let mut command = Command::new("sh");
     command.env_clear();
-    for name in KEPT_VARIABLES {
+    for name in INHERITED_VARIABLES {
         if let Some(value) = std::env::var_os(name) {
             command.env(name, value);
         }
@@ -70,7 +69,7 @@ pub fn command_with_open_files(most: usize) -> anyhow::Result<Command> {
 fn binary() -> anyhow::Result<PathBuf> {
     let path = match std::env::var_os(BINARY_VARIABLE) {
         Some(given) => PathBuf::from(given),
-        None => profile_folder()?.join(format!("tollgate{}", std::env::consts::EXE_SUFFIX)),
+        None => profile_dir()?.join(format!("tollgate{}", std::env::consts::EXE_SUFFIX)),
     };
     ensure!(
         path.is_file(),
@@ -84,8 +83,8 @@ fn binary() -> anyhow::Result<PathBuf> {
 ///
 /// # Errors
 /// When this executable lies in no target folder.
-pub fn profile_folder() -> anyhow::Result<PathBuf> {
+pub fn profile_dir() -> anyhow::Result<PathBuf> {
     let executable = std::env::current_exe()?;
-    let folder = executable.parent().and_then(Path::parent);
-    Ok(folder.with_context(|| format!("{} is in no target folder", executable.display()))?.into())
+    let dir = executable.parent().and_then(Path::parent);
+    Ok(dir.with_context(|| format!("{} is in no target folder", executable.display()))?.into())
 }

@@ -1,4 +1,4 @@
-//! Certificates made for a test, and a look at the one that a server shows.
+//! Issues test certificates and inspects the one a server presents.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -21,16 +21,16 @@ use tokio_rustls::client::TlsStream;
 use crate::issuer;
 
 /// For a connection and its handshake.
-const HANDSHAKE_BOUND: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who vouches for certificates.
-pub struct Authority {
+/// A certificate authority.
+pub struct TestCa {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
 /// A certificate and its key, in PEM.
 #[derive(Debug, Clone)]
-pub struct Issued {
+pub struct IssuedCert {
     /// The certificate.
     pub cert: String,
     /// Its key.
@@ -38,7 +38,7 @@ pub struct Issued {
     der: CertificateDer<'static>,
 }
 
-impl Authority {
+impl TestCa {
     /// A new one.
     ///
     /// # Errors
@@ -61,12 +61,11 @@ impl Authority {
     ///
     /// # Errors
     /// When it cannot be made.
-    pub fn issue(&self, name: &str) -> anyhow::Result<Issued> {
+    pub fn issue(&self, name: &str) -> anyhow::Result<IssuedCert> {
         self.issue_as(&[SanType::DnsName(name.try_into()?)], "*", false)
     }
 
-    /// A certificate with these alternative names and this one in its subject (CN), which may have
-    /// ended.
+    /// A certificate with these SANs and this CN, optionally expired.
     ///
     /// # Errors
     /// When it cannot be made.
@@ -74,46 +73,47 @@ impl Authority {
         &self,
         names: &[SanType],
         common: &str,
-        has_ended: bool,
-    ) -> anyhow::Result<Issued> {
+        is_expired: bool,
+    ) -> anyhow::Result<IssuedCert> {
         let mut params = CertificateParams::default();
         params.subject_alt_names = names.to_vec();
         params.distinguished_name.push(DnType::CommonName, common);
-        if has_ended {
+        if is_expired {
             params.not_after = date_time_ymd(2001, 1, 1);
             params.not_before = date_time_ymd(2000, 1, 1);
         }
         self.sign(&params)
     }
 
-    /// A certificate with this name that ends after this time.
+    /// A certificate with this name that expires after this time.
     ///
     /// # Errors
     /// When it cannot be made.
-    pub fn issue_for(&self, name: &str, life: Duration) -> anyhow::Result<Issued> {
+    pub fn issue_for(&self, name: &str, lifetime: Duration) -> anyhow::Result<IssuedCert> {
         let mut params = CertificateParams::new([name.to_owned()])?;
-        params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(issuer::now()) + life;
+        params.not_after =
+            date_time_ymd(1970, 1, 1) + Duration::from_secs(issuer::now()) + lifetime;
         self.sign(&params)
     }
 
-    fn sign(&self, params: &CertificateParams) -> anyhow::Result<Issued> {
+    fn sign(&self, params: &CertificateParams) -> anyhow::Result<IssuedCert> {
         let key = KeyPair::generate()?;
         let cert = params.signed_by(&key, &self.issuer)?;
         let der = cert.der().clone();
-        Ok(Issued { cert: cert.pem(), key: key.serialize_pem(), der })
+        Ok(IssuedCert { cert: cert.pem(), key: key.serialize_pem(), der })
     }
 
-    /// The certificate that the server at `address` shows to a client that asks for no name.
+    /// The certificate that the server at `address` presents without SNI.
     ///
     /// # Errors
     /// When the handshake fails, or the certificate is not this authority's for `name`.
-    pub async fn shown(&self, address: SocketAddr, name: &str) -> anyhow::Result<Vec<u8>> {
+    pub async fn server_cert(&self, address: SocketAddr, name: &str) -> anyhow::Result<Vec<u8>> {
         let stream = self.connect(address, name).await?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        Ok(shown.context("no certificate")?.to_vec())
+        let presented = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        Ok(presented.context("no certificate")?.to_vec())
     }
 
-    /// A connection to the server at `address` that asks for no name.
+    /// Connects to `address` without SNI.
     ///
     /// # Errors
     /// When the handshake fails, or the certificate is not this authority's for `name`.
@@ -125,7 +125,7 @@ impl Authority {
         self.connect_as(address, name, None, &[]).await
     }
 
-    /// As [`Authority::connect`], showing a certificate, and naming protocols (ALPN).
+    /// As [`TestCa::connect`], with a client certificate, and naming protocols (ALPN).
     ///
     /// # Errors
     /// As there.
@@ -133,7 +133,7 @@ impl Authority {
         &self,
         address: SocketAddr,
         name: &str,
-        client: Option<&Issued>,
+        client: Option<&IssuedCert>,
         protocols: &[&[u8]],
     ) -> anyhow::Result<TlsStream<TcpStream>> {
         let mut roots = RootCertStore::empty();
@@ -152,20 +152,20 @@ impl Authority {
         config.enable_sni = false;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
         let name = ServerName::try_from(name.to_owned())?;
-        let shaken = async {
+        let handshake = async {
             let stream = TcpStream::connect(address).await?;
             TlsConnector::from(Arc::new(config)).connect(name, stream).await
         };
-        let shaken = tokio::time::timeout(HANDSHAKE_BOUND, shaken).await;
-        Ok(shaken.context("no handshake in time")??)
+        let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+        Ok(handshake.context("no handshake in time")??)
     }
 }
 
-impl Issued {
-    /// Whether it is the certificate that was shown.
+impl IssuedCert {
+    /// Whether this is the presented certificate.
     #[must_use]
-    pub fn is(&self, shown: &[u8]) -> bool {
-        *self.der == *shown
+    pub fn matches_der(&self, presented: &[u8]) -> bool {
+        *self.der == *presented
     }
 
     /// Writes both files as Kubernetes does: into a folder of their own, to which the link `..data`
@@ -173,22 +173,22 @@ impl Issued {
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn mount(&self, folder: &Path, name: &str, version: &str) -> anyhow::Result<()> {
+    pub fn mount(&self, dir: &Path, name: &str, version: &str) -> anyhow::Result<()> {
         use std::os::unix::fs::symlink;
 
         let target = format!("..{version}");
-        fs::create_dir(folder.join(&target))?;
+        fs::create_dir(dir.join(&target))?;
         for (kind, text) in [("crt", &self.cert), ("key", &self.key)] {
             let file = format!("{name}.{kind}");
-            fs::write(folder.join(&target).join(&file), text)?;
-            if !folder.join(&file).is_symlink() {
-                symlink(format!("..data/{file}"), folder.join(&file))?;
+            fs::write(dir.join(&target).join(&file), text)?;
+            if !dir.join(&file).is_symlink() {
+                symlink(format!("..data/{file}"), dir.join(&file))?;
             }
         }
-        let next = folder.join("..data_tmp");
+        let next = dir.join("..data_tmp");
         symlink(&target, &next)?;
-        fs::rename(&next, folder.join("..data"))?;
-        ensure!(folder.join(format!("{name}.crt")).is_file(), "the mount leads nowhere");
+        fs::rename(&next, dir.join("..data"))?;
+        ensure!(dir.join(format!("{name}.crt")).is_file(), "the mount leads nowhere");
         Ok(())
     }
 }

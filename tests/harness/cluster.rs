@@ -1,7 +1,7 @@
 //! Three nodes of one cluster, each a process with a file of its own.
 //!
-//! Their peers' addresses must stand in the file before anybody listens, so the ports are taken from
-//! the system and held, so that a node that was lost can come back to its own.
+//! Their peers' addresses must stand in the file before anybody listens, so the ports are taken
+//! from the system and held, so that a node that was lost can come back to its own.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,12 +12,12 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::certificates::{Authority, Issued, SanType};
+use crate::certificates::{IssuedCert, SanType, TestCa};
 pub use crate::cluster_node::Node;
 use crate::cluster_node::{command, config_file, run_json, socket};
-use crate::failing::Failing;
+use crate::fault_injector::FaultInjector;
 use crate::held_port::HeldPort;
-use crate::links::{End, Links};
+use crate::network::{LinkEndpoint, Links};
 use crate::process::{Process, Signal};
 use crate::wait::{self, Probe};
 
@@ -25,28 +25,28 @@ use crate::wait::{self, Probe};
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
 
 /// From the start of the last node until every group has a leader that every node knows.
-pub(crate) const WHOLE_BOUND: Duration = Duration::from_secs(20);
+pub(crate) const HEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// From SIGTERM to the end of a node that nobody asks any more.
-const END_BOUND: Duration = Duration::from_secs(20);
+/// From SIGTERM to the exit of an idle node.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Of nodes that meet over links: each message takes the time of one process more, which a busy machine
-/// has not always within the default timers. Keys of a plan may have others.
+/// Timers for nodes behind simulated links: the extra hop can exceed the defaults on a busy
+/// machine. The options' keys may override them.
 const LINKED_TIMERS: &str = "  heartbeat: 60ms\n  election: 300ms\n";
 
 const SECRET_FILE: &str = "cluster.secret";
 const LIMITS_FILE: &str = "limits.yaml";
 
-/// What the nodes show each other.
+/// The cluster's shared secret.
 pub const SECRET: &str = "the secret of three nodes under test";
 
-/// How the line of a configuration begins that gives its node TLS towards its peers.
+/// The prefix of the configuration line that enables peer TLS.
 pub const TLS_KEY: &str = "  tls: ";
 
 /// What a cluster is started with.
 #[derive(Default)]
 #[expect(missing_debug_implementations, reason = "an authority holds a key")]
-pub struct Plan<'a> {
+pub struct ClusterOptions<'a> {
     /// Keys of the section `cluster` beside its members, a line each.
     pub keys: &'a str,
     /// The text of the rate-limit file.
@@ -55,14 +55,14 @@ pub struct Plan<'a> {
     pub sections: &'a str,
     /// Further listeners, a line each.
     pub listeners: &'a str,
-    /// Whether the nodes meet over links that can fail: [`Cluster::links`].
+    /// Whether the nodes connect over links that can fail: [`Cluster::links`].
     pub has_links: bool,
     /// Whether the decide listener of a node that starts again has the port that it had before.
     pub has_fixed_decide: bool,
-    /// What lets their disks and clocks fail, if they are to.
-    pub failing: Option<Failing>,
-    /// Who vouches for them, if they are to meet over TLS: see [`Cluster::certify`].
-    pub authority: Option<&'a Authority>,
+    /// Injects disk and clock faults, if set.
+    pub faults: Option<FaultInjector>,
+    /// The CA for peer TLS, if any: see [`Cluster::install_cert`].
+    pub ca: Option<&'a TestCa>,
     /// What the nodes run until [`Cluster::upgrade`], if that is not the binary under test.
     pub binary: Option<&'a Path>,
 }
@@ -71,18 +71,18 @@ pub struct Plan<'a> {
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
-    folder: TempDir,
+    dir: TempDir,
     links: Option<Links>,
-    failing: Option<Failing>,
-    /// Another one than is under test.
+    faults: Option<FaultInjector>,
+    /// Overrides the binary under test.
     binary: Option<PathBuf>,
     /// The ports that the nodes come back to.
     _held: Vec<HeldPort>,
 }
 
 impl Cluster {
-    /// Starts three nodes with these rate-limit files' text and these sections beside the cluster's,
-    /// and waits until the cluster is whole for each of them.
+    /// Starts three nodes with these limits and extra sections, and waits until each reports a
+    /// healthy cluster.
     ///
     /// # Errors
     /// When it is not in time, with what the nodes logged.
@@ -95,57 +95,66 @@ impl Cluster {
     /// # Errors
     /// As of [`Cluster::start`].
     pub async fn start_with(keys: &str, limits: &str, sections: &str) -> anyhow::Result<Self> {
-        Self::start_as(Plan { keys, limits, sections, ..Plan::default() }).await
+        Self::start_with_options(ClusterOptions {
+            keys,
+            limits,
+            sections,
+            ..ClusterOptions::default()
+        })
+        .await
     }
 
-    /// The same over TLS, by certificates of this authority.
+    /// The same over TLS, with certificates from this CA.
     ///
     /// # Errors
     /// As of [`Cluster::start`].
-    pub async fn start_over_tls(
-        limits: &str,
-        sections: &str,
-        authority: &Authority,
-    ) -> anyhow::Result<Self> {
-        let authority = Some(authority);
-        Self::start_as(Plan { limits, sections, authority, ..Plan::default() }).await
+    pub async fn start_over_tls(limits: &str, sections: &str, ca: &TestCa) -> anyhow::Result<Self> {
+        let ca = Some(ca);
+        Self::start_with_options(ClusterOptions {
+            limits,
+            sections,
+            ca,
+            ..ClusterOptions::default()
+        })
+        .await
     }
 
-    /// The same, by a whole plan.
+    /// The same, with full options.
     ///
     /// # Errors
     /// As of [`Cluster::start`].
-    pub async fn start_as(plan: Plan<'_>) -> anyhow::Result<Self> {
-        let Plan {
-            keys, limits, sections, listeners, has_links, failing, authority, binary, ..
-        } = plan;
-        let folder = tempfile::tempdir()?;
-        fs::write(folder.path().join(SECRET_FILE), SECRET)?;
-        fs::write(folder.path().join(LIMITS_FILE), limits)?;
-        let (mut members, mut own, mut held, mut ends) = (String::new(), vec![], vec![], vec![]);
+    pub async fn start_with_options(options: ClusterOptions<'_>) -> anyhow::Result<Self> {
+        let ClusterOptions {
+            keys, limits, sections, listeners, has_links, faults, ca, binary, ..
+        } = options;
+        let dir = tempfile::tempdir()?;
+        fs::write(dir.path().join(SECRET_FILE), SECRET)?;
+        fs::write(dir.path().join(LIMITS_FILE), limits)?;
+        let (mut members, mut own, mut held, mut endpoints) =
+            (String::new(), vec![], vec![], vec![]);
         for name in NAMES {
             let port = HeldPort::any()?;
-            let listens = port.address()?;
+            let listen_addr = port.address()?;
             held.push(port);
-            let mut address = listens;
+            let mut address = listen_addr;
             if has_links {
-                let reached = std::net::TcpListener::bind(("127.0.0.1", 0))?;
-                address = reached.local_addr()?;
-                ends.push(End { name, listens, reached });
+                let proxy = std::net::TcpListener::bind(("127.0.0.1", 0))?;
+                address = proxy.local_addr()?;
+                endpoints.push(LinkEndpoint { name, listen_addr, proxy });
             }
-            own.push((name, listens));
+            own.push((name, listen_addr));
             members.push_str(&format!("    {name}: {{address: \"{address}\"}}\n"));
         }
         let has_timers = !has_links || keys.contains("election:");
         let timers = if has_timers { "" } else { LINKED_TIMERS };
-        for (name, listens) in own {
+        for (name, listen_addr) in own {
             let mut tls = String::new();
-            if let Some(authority) = authority {
-                certify(folder.path(), name, &issue(authority)?, &authority.pem())?;
+            if let Some(ca) = ca {
+                install_cert(dir.path(), name, &issue(ca)?, &ca.pem())?;
                 tls = format!("{TLS_KEY}{{cert: {name}.crt, key: {name}.key, ca: {name}.ca}}\n");
             }
             let mut decide = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-            if plan.has_fixed_decide {
+            if options.has_fixed_decide {
                 held.push(HeldPort::any()?);
                 decide = held.last().context("no port")?.address()?;
             }
@@ -153,14 +162,14 @@ impl Cluster {
                 "node: {{workers: 1, drain_notice: 0s}}\n\
                  listeners:\n  decide: {{address: \"{decide}\"}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
                  admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
-                 cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listens}\"\n{tls}{timers}{keys}  members:\n{members}\
+                 cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{tls}{timers}{keys}  members:\n{members}\
                  ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"
             );
-            fs::write(config_file(folder.path(), name), config)?;
+            fs::write(config_file(dir.path(), name), config)?;
         }
-        let links = if has_links { Some(Links::start(ends)?) } else { None };
+        let links = if has_links { Some(Links::start(endpoints)?) } else { None };
         let binary = binary.map(Path::to_owned);
-        let mut cluster = Self { nodes: Vec::new(), folder, links, failing, binary, _held: held };
+        let mut cluster = Self { nodes: Vec::new(), dir, links, faults, binary, _held: held };
         cluster.start_all_again(&NAMES).await?;
         Ok(cluster)
     }
@@ -190,19 +199,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks a node to end, and waits for it.
+    /// Stops a node gracefully and waits for its exit.
     ///
     /// # Errors
     /// When there is none of this name, or it does not end in time.
-    pub async fn end(&mut self, name: &str) -> anyhow::Result<()> {
+    pub async fn stop(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.node(name)?;
         node.process.signal(Signal::Terminate)?;
-        node.process.wait_exit(END_BOUND).await?;
+        node.process.wait_exit(STOP_TIMEOUT).await?;
         self.nodes.retain(|node| node.name != name);
         Ok(())
     }
 
-    /// Starts a node that has ended anew, and waits until it is a member again.
+    /// Restarts a stopped node and waits until it rejoins.
     ///
     /// # Errors
     /// When that takes too long.
@@ -210,7 +219,7 @@ impl Cluster {
         self.start_all_again(&[name]).await
     }
 
-    /// Starts nodes that have ended anew, all at once, and waits until they are members again.
+    /// Restarts stopped nodes at once and waits until they rejoin.
     ///
     /// # Errors
     /// When that takes too long.
@@ -220,7 +229,7 @@ impl Cluster {
         for (name, process) in launched {
             self.add(name, process).await?;
         }
-        self.wait_whole().await
+        self.wait_healthy().await
     }
 
     /// Starts the process of a node, which may never be a member.
@@ -228,31 +237,32 @@ impl Cluster {
     /// # Errors
     /// When it cannot be started.
     pub fn launch(&self, name: &'static str) -> anyhow::Result<Process> {
-        self.launch_by(name, name)
+        self.launch_with_config(name, name)
     }
 
     /// The same by another file of the folder, `FILE.yaml`.
     ///
     /// # Errors
     /// As of [`Cluster::launch`].
-    pub fn launch_by(&self, name: &'static str, file: &str) -> anyhow::Result<Process> {
-        let mut command = command(self.folder.path(), name, file, self.binary.as_deref())?;
-        if let Some(failing) = &self.failing {
-            failing.let_fail(name, &mut command)?;
+    pub fn launch_with_config(&self, name: &'static str, file: &str) -> anyhow::Result<Process> {
+        let mut command = command(self.dir.path(), name, file, self.binary.as_deref())?;
+        if let Some(faults) = &self.faults {
+            faults.attach(name, &mut command)?;
         }
         let process = Process::start(name, &mut command)?;
         if let Some(links) = &self.links {
-            links.belongs(process.pid(), name);
+            links.register_pid(process.pid(), name);
         }
         Ok(process)
     }
 
-    /// What `tollgate ARGUMENTS -o json` prints of a node that was launched, and may be no member yet.
+    /// What `tollgate ARGUMENTS -o json` prints of a node that was launched, and may be no member
+    /// yet.
     ///
     /// # Errors
     /// When that fails or is no JSON.
     pub fn run_json(&self, name: &str, arguments: &[&str]) -> anyhow::Result<Value> {
-        run_json(&socket(self.folder.path(), name), arguments, self.binary.as_deref())
+        run_json(&socket(self.dir.path(), name), arguments, self.binary.as_deref())
     }
 
     /// Has every node that is started from now on run the binary under test.
@@ -261,7 +271,7 @@ impl Cluster {
     }
 
     async fn add(&mut self, name: &'static str, process: Process) -> anyhow::Result<()> {
-        let node = Node::ready(self.folder.path(), name, process, self.binary.clone()).await?;
+        let node = Node::ready(self.dir.path(), name, process, self.binary.clone()).await?;
         self.nodes.push(node);
         Ok(())
     }
@@ -270,51 +280,56 @@ impl Cluster {
     ///
     /// # Errors
     /// When that takes too long.
-    pub async fn take_back(&mut self, name: &'static str, process: Process) -> anyhow::Result<()> {
+    pub async fn rejoin(&mut self, name: &'static str, process: Process) -> anyhow::Result<()> {
         self.add(name, process).await?;
-        self.wait_whole().await
+        self.wait_healthy().await
     }
 
-    /// Starts a node that has ended, as a new cluster that goes on from the copy in `from`.
+    /// Starts a stopped node as a new cluster restored from the backup in `from`.
     ///
     /// # Errors
     /// When that takes too long.
     pub async fn start_recovered(&mut self, name: &'static str, from: &Path) -> anyhow::Result<()> {
-        let mut command = command(self.folder.path(), name, name, self.binary.as_deref())?;
+        let mut command = command(self.dir.path(), name, name, self.binary.as_deref())?;
         let process = Process::start(name, command.arg("--recover-from").arg(from))?;
-        self.take_back(name, process).await
+        self.rejoin(name, process).await
     }
 
-    /// Waits until every node counts these votes in every group, and no others.
+    /// Waits until every node sees exactly these voters in every group.
     ///
     /// # Errors
     /// When that takes too long.
     pub async fn wait_members(&self, names: &[&str]) -> anyhow::Result<()> {
         for node in &self.nodes {
-            wait::until("members", WHOLE_BOUND, async || {
+            wait::until("members", HEALTHY_TIMEOUT, async || {
                 let status = match node.status() {
                     Ok(status) => status,
                     Err(error) => return Probe::NotYet(format!("{error:#}")),
                 };
                 let members = status["members"].as_array().into_iter().flatten();
                 let members: Vec<_> = members.filter_map(|one| one["name"].as_str()).collect();
-                let is_so = members == names && status["is_whole"] == true;
-                if is_so { Probe::Holds(()) } else { Probe::NotYet(status.to_string()) }
+                let is_match = members == names && status["is_whole"] == true;
+                if is_match { Probe::Ready(()) } else { Probe::NotYet(status.to_string()) }
             })
             .await?;
         }
         Ok(())
     }
 
-    /// Gives a node another certificate, and others whom it trusts (in PEM).
+    /// Replaces a node's certificate and trusted CAs (in PEM).
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn certify(&self, name: &str, issued: &Issued, trusted: &str) -> anyhow::Result<()> {
-        certify(self.folder.path(), name, issued, trusted)
+    pub fn install_cert(
+        &self,
+        name: &str,
+        issued: &IssuedCert,
+        trusted: &str,
+    ) -> anyhow::Result<()> {
+        install_cert(self.dir.path(), name, issued, trusted)
     }
 
-    /// What the nodes meet over.
+    /// The simulated network.
     ///
     /// # Errors
     /// When they were started without links.
@@ -322,40 +337,41 @@ impl Cluster {
         self.links.as_ref().context("a cluster without links")
     }
 
-    /// What lets their disks and clocks fail.
+    /// The disk and clock fault injector.
     ///
     /// # Errors
     /// When they were started without.
-    pub fn failing(&self) -> anyhow::Result<&Failing> {
-        self.failing.as_ref().context("a cluster that cannot fail")
+    pub fn faults(&self) -> anyhow::Result<&FaultInjector> {
+        self.faults.as_ref().context("a cluster that cannot fail")
     }
 
     /// Waits until every group has a leader that every node knows.
     ///
     /// # Errors
     /// When that takes too long.
-    pub async fn wait_whole(&self) -> anyhow::Result<()> {
+    pub async fn wait_healthy(&self) -> anyhow::Result<()> {
         for node in &self.nodes {
-            let whole = wait::until("a whole cluster", WHOLE_BOUND, async || match node.status() {
-                Ok(status) if status["is_whole"] == true => Probe::Holds(()),
-                Ok(status) => Probe::NotYet(status.to_string()),
-                Err(error) => Probe::NotYet(format!("{error:#}")),
-            });
-            whole.await.with_context(|| node.process.story())?;
+            let healthy =
+                wait::until("a whole cluster", HEALTHY_TIMEOUT, async || match node.status() {
+                    Ok(status) if status["is_whole"] == true => Probe::Ready(()),
+                    Ok(status) => Probe::NotYet(status.to_string()),
+                    Err(error) => Probe::NotYet(format!("{error:#}")),
+                });
+            healthy.await.with_context(|| node.process.log_tail())?;
         }
         Ok(())
     }
 
     /// The folder with its files.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// The file that a node is started with.
     #[must_use]
     pub fn config_file(&self, name: &str) -> PathBuf {
-        config_file(self.folder.path(), name)
+        config_file(self.dir.path(), name)
     }
 
     /// Replaces `from` by `to` in that file. A node that runs reads it again.
@@ -374,14 +390,14 @@ impl Cluster {
 ///
 /// # Errors
 /// When it cannot be made.
-pub fn issue(authority: &Authority) -> anyhow::Result<Issued> {
-    authority.issue_as(&[SanType::IpAddress(Ipv4Addr::LOCALHOST.into())], "node", false)
+pub fn issue(ca: &TestCa) -> anyhow::Result<IssuedCert> {
+    ca.issue_as(&[SanType::IpAddress(Ipv4Addr::LOCALHOST.into())], "node", false)
 }
 
-/// Writes what stands in `cluster.tls`. One file after another, as people do.
-fn certify(folder: &Path, name: &str, issued: &Issued, trusted: &str) -> anyhow::Result<()> {
+/// Writes the files of `cluster.tls`. One file after another, as people do.
+fn install_cert(dir: &Path, name: &str, issued: &IssuedCert, trusted: &str) -> anyhow::Result<()> {
     for (kind, text) in [("ca", trusted), ("key", &issued.key), ("crt", &issued.cert)] {
-        fs::write(folder.join(format!("{name}.{kind}")), text)?;
+        fs::write(dir.join(format!("{name}.{kind}")), text)?;
     }
     Ok(())
 }

@@ -9,13 +9,13 @@ use serde_json::Value;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::binary;
-use crate::launched::{self, Addresses};
 use crate::process::{Process, Signal};
 use crate::rls::RateLimitServiceClient;
+use crate::startup::{self, Addresses};
 use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 
 /// For connecting, and for one call on the typed client.
-const CALL_BOUND: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One node of a cluster. Dropped, its process is killed.
 #[derive(Debug)]
@@ -24,31 +24,30 @@ pub struct Node {
     pub(crate) process: Process,
     addresses: Addresses,
     socket: PathBuf,
-    /// Another one than is under test.
+    /// Overrides the binary under test.
     binary: Option<PathBuf>,
 }
 
 /// The file that a node is started with.
-pub(crate) fn config_file(folder: &Path, name: &str) -> PathBuf {
-    folder.join(format!("{name}.yaml"))
+pub(crate) fn config_file(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.yaml"))
 }
 
-/// How a node is started by a file of the folder, `FILE.yaml`, and by another binary than is under test if there is
-/// one.
+/// The command that starts a node from `FILE.yaml`, optionally with another binary.
 pub(crate) fn command(
-    folder: &Path,
+    dir: &Path,
     name: &str,
     file: &str,
     binary: Option<&Path>,
 ) -> anyhow::Result<std::process::Command> {
-    let mut command = binary::command_of(binary)?;
+    let mut command = binary::command_for(binary)?;
     command.args(["serve", "--node", name, "--config"]);
-    command.arg(config_file(folder, file)).env(ADMIN_SOCKET_VARIABLE, socket(folder, file));
+    command.arg(config_file(dir, file)).env(ADMIN_SOCKET_VARIABLE, socket(dir, file));
     Ok(command)
 }
 
-pub(crate) fn socket(folder: &Path, name: &str) -> PathBuf {
-    folder.join(format!("{name}.sock"))
+pub(crate) fn socket(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.sock"))
 }
 
 /// What `tollgate ARGUMENTS -o json` prints of the node with this admin socket.
@@ -57,19 +56,19 @@ pub(crate) fn run_json(
     arguments: &[&str],
     binary: Option<&Path>,
 ) -> anyhow::Result<Value> {
-    let mut command = binary::command_of(binary)?;
+    let mut command = binary::command_for(binary)?;
     binary::run_json(command.env(ADMIN_SOCKET_VARIABLE, socket), arguments)
 }
 
 impl Node {
     pub(crate) async fn ready(
-        folder: &Path,
+        dir: &Path,
         name: &'static str,
         mut process: Process,
         binary: Option<PathBuf>,
     ) -> anyhow::Result<Self> {
-        let addresses = launched::ready(&mut process).await?;
-        Ok(Self { name, process, addresses, socket: socket(folder, name), binary })
+        let addresses = startup::ready(&mut process).await?;
+        Ok(Self { name, process, addresses, socket: socket(dir, name), binary })
     }
 
     /// Its name.
@@ -90,7 +89,7 @@ impl Node {
         &self.process
     }
 
-    /// Has it stand still until [`Node::resume`], as a long pause of its machine would.
+    /// Suspends it until [`Node::resume`], like a long machine pause.
     ///
     /// # Errors
     /// When it has ended.
@@ -98,7 +97,7 @@ impl Node {
         self.process.signal(Signal::Stop)
     }
 
-    /// Has it go on.
+    /// Resumes it.
     ///
     /// # Errors
     /// When it has ended.
@@ -111,7 +110,7 @@ impl Node {
     /// # Errors
     /// When it has none.
     pub fn edge_addr(&self) -> anyhow::Result<SocketAddr> {
-        let listening = launched::events(&self.process, "listening");
+        let listening = startup::events(&self.process, "listening");
         let found = listening.iter().rfind(|event| event["listener"] == "edge");
         let address = found.and_then(|event| event["address"].as_str());
         Ok(address.context("the node has no edge")?.parse()?)
@@ -150,8 +149,8 @@ impl Node {
     /// When it cannot be made.
     pub async fn rls(&self) -> anyhow::Result<RateLimitServiceClient<Channel>> {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.addresses.decide))?;
-        let endpoint = endpoint.connect_timeout(CALL_BOUND).timeout(CALL_BOUND);
-        let channel = endpoint.connect().await.with_context(|| self.process.story())?;
+        let endpoint = endpoint.connect_timeout(CALL_TIMEOUT).timeout(CALL_TIMEOUT);
+        let channel = endpoint.connect().await.with_context(|| self.process.log_tail())?;
         Ok(RateLimitServiceClient::new(channel))
     }
 }

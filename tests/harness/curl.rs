@@ -1,4 +1,4 @@
-//! Reading a printed `curl` line and doing what it says, without curl.
+//! Parses and executes a printed `curl` command without curl.
 //!
 //! Knows the options that Tollgate's own texts use; an option it does not know is an error, so that
 //! a text cannot drift away from what is tested.
@@ -9,7 +9,7 @@ use ::http::Method;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 
-use crate::http::{self, Answer};
+use crate::http::{self, HttpResponse};
 
 /// Options without a value that change nothing in what is sent.
 const QUIET_FLAGS: [&str; 8] = ["-s", "-i", "-v", "-S", "-sS", "-si", "--silent", "--include"];
@@ -59,7 +59,7 @@ impl Curl {
     ///
     /// # Errors
     /// When there is no whole answer.
-    pub async fn perform(&self) -> anyhow::Result<Answer> {
+    pub async fn perform(&self) -> anyhow::Result<HttpResponse> {
         let headers: Vec<(&str, &str)> =
             self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let body = Bytes::from(self.body.clone());
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_a_line_as_a_shell_and_curl_would() {
+    fn parses_like_shell_and_curl() {
         let line = r#"curl -s -X POST localhost:8080/json -H 'Content-Type: application/json' \
             -d '{"domain": "it"}' | jq"#
             .replace("\\\n", "");
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_implies_post_and_none_implies_get() {
+    fn body_selects_post_over_get() {
         let all = ["curl http://127.0.0.1:1/a?b -i", "curl 127.0.0.1:1 -d x"];
         let [first, second] = all.map(|line| Curl::parse(line).unwrap());
         assert_eq!((first.method, first.path.as_str()), (Method::GET, "/a?b"));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_it_does_not_know() {
+    fn unknown_syntax_is_refused() {
         for line in ["curl --proxy x 127.0.0.1:1", "curl", "curl 'open", "curl -d", "curl host:1"] {
             assert!(Curl::parse(line).is_err(), "{line}");
         }

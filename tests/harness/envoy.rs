@@ -1,6 +1,6 @@
 //! A real Envoy in front of the node under test.
 //!
-//! Envoy chooses its ports and tells them: the admin port in a file, the listener's over admin. A
+//! Envoy chooses its ports and reports them: the admin port in a file, the listener's over admin. A
 //! machine without Envoy skips these tests by name; a machine that names one which is not there
 //! fails them. The bootstrap itself is written in [`crate::envoy_bootstrap`].
 
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::binary;
 use crate::envoy_bootstrap::{self, Bootstrap};
-use crate::http::{self, Answer};
+use crate::http::{self, HttpResponse};
 use crate::process::Process;
 use crate::skip::skip;
 use crate::wait::{self, Probe};
@@ -28,7 +28,7 @@ const BINARY_VARIABLE: &str = "TOLLGATE_ENVOY";
 const OLDER_VARIABLE: &str = "TOLLGATE_OLDER_ENVOY";
 
 /// From the start of the process to its first answer.
-const START_BOUND: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ADMIN_ADDRESS_FILE: &str = "admin-address";
 // JSON is YAML, too.
@@ -44,19 +44,19 @@ pub fn binary_or_skip(name: &str) -> anyhow::Result<Option<PathBuf>> {
         ensure!(path.is_file(), "{BINARY_VARIABLE}: no file {}", path.display());
         return Ok(Some(path));
     }
-    let installed = installed(&binary::profile_folder()?);
+    let installed = installed(&binary::profile_dir()?);
     if installed.is_none() {
         skip(name, &format!("no Envoy: set {BINARY_VARIABLE} or run `cargo xtask test`"));
     }
     Ok(installed)
 }
 
-/// The Envoy of this machine and an older one (1.36), of what there is; without any the test `name` is
-/// recorded as skipped.
+/// The Envoy of this machine and an older one (1.36), of what there is; without any the test `name`
+/// is recorded as skipped.
 ///
 /// # Errors
 /// When a variable names one which does not exist.
-pub fn every_or_skip(name: &str) -> anyhow::Result<Vec<PathBuf>> {
+pub fn all_or_skip(name: &str) -> anyhow::Result<Vec<PathBuf>> {
     let older = std::env::var_os(OLDER_VARIABLE).map(PathBuf::from);
     if older.is_none() {
         skip(name, &format!("only with the newest Envoy: {OLDER_VARIABLE} names no older one"));
@@ -72,7 +72,7 @@ pub struct Envoy {
     process: Process,
     address: SocketAddr,
     admin: SocketAddr,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Envoy {
@@ -95,9 +95,9 @@ impl Envoy {
         bootstrap: &str,
         arguments: &[&str],
     ) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let config = folder.path().join(BOOTSTRAP_FILE);
-        let admin_file = folder.path().join(ADMIN_ADDRESS_FILE);
+        let dir = tempfile::tempdir()?;
+        let config = dir.path().join(BOOTSTRAP_FILE);
+        let admin_file = dir.path().join(ADMIN_ADDRESS_FILE);
         fs::write(&config, bootstrap)?;
         let mut command = Command::new(binary);
         command.arg("--config-path").arg(&config);
@@ -106,13 +106,13 @@ impl Envoy {
         command.args(["--concurrency", "1", "--log-level", "warn"]).args(arguments);
         let mut process = Process::start("envoy", &mut command)?;
         let started =
-            wait::until("a serving Envoy", START_BOUND, async || match process.exited() {
-                Ok(None) => started(&admin_file).await,
+            wait::until("a serving Envoy", START_TIMEOUT, async || match process.exited() {
+                Ok(None) => probe_ready(&admin_file).await,
                 ended => Probe::Never(format!("Envoy ended: {ended:?}")),
             });
         let started = started.await;
-        let (admin, address) = started.with_context(|| process.story())?;
-        Ok(Self { process, address, admin, _folder: folder })
+        let (admin, address) = started.with_context(|| process.log_tail())?;
+        Ok(Self { process, address, admin, _dir: dir })
     }
 
     /// Where clients connect.
@@ -125,9 +125,9 @@ impl Envoy {
     ///
     /// # Errors
     /// When there is no whole answer in time.
-    pub async fn get(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<Answer> {
-        let answer = http::get(self.address, path, headers).await;
-        answer.with_context(|| self.process.story())
+    pub async fn get(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<HttpResponse> {
+        let response = http::get(self.address, path, headers).await;
+        response.with_context(|| self.process.log_tail())
     }
 
     /// The lines of its access log so far.
@@ -147,8 +147,11 @@ impl Envoy {
         statuses: &[u16],
     ) -> anyhow::Result<()> {
         for (index, status) in statuses.iter().enumerate() {
-            let answer = self.get(path, headers).await?;
-            ensure!(answer.status == *status, "{path} {headers:?}, request {index}: {answer:?}");
+            let response = self.get(path, headers).await?;
+            ensure!(
+                response.status == *status,
+                "{path} {headers:?}, request {index}: {response:?}"
+            );
         }
         Ok(())
     }
@@ -156,7 +159,7 @@ impl Envoy {
     /// One of Envoy's own counters; nought if it does not exist yet.
     ///
     /// # Errors
-    /// When Envoy does not tell.
+    /// When the stats cannot be read.
     pub async fn counter(&self, name: &str) -> anyhow::Result<u64> {
         let path = format!("/stats?format=json&filter=^{name}$");
         let stats = http::get(self.admin, &path, &[]).await?;
@@ -167,11 +170,11 @@ impl Envoy {
     }
 }
 
-/// Looks whether Envoy tells its addresses and has opened its listener.
-async fn started(admin_file: &Path) -> Probe<(SocketAddr, SocketAddr)> {
-    let told = fs::read_to_string(admin_file).unwrap_or_default();
-    let Ok(admin) = told.trim().parse::<SocketAddr>() else {
-        return Probe::NotYet(format!("admin address {told:?}"));
+/// Checks whether Envoy has reported its addresses and opened its listener.
+async fn probe_ready(admin_file: &Path) -> Probe<(SocketAddr, SocketAddr)> {
+    let text = fs::read_to_string(admin_file).unwrap_or_default();
+    let Ok(admin) = text.trim().parse::<SocketAddr>() else {
+        return Probe::NotYet(format!("admin address {text:?}"));
     };
     match http::get(admin, "/ready", &[]).await {
         Ok(ready) if ready.status == 200 => {}
@@ -179,14 +182,14 @@ async fn started(admin_file: &Path) -> Probe<(SocketAddr, SocketAddr)> {
         Err(error) => return Probe::NotYet(format!("{error:#}")),
     }
     match listener_address(admin).await {
-        Ok(address) => Probe::Holds((admin, address)),
+        Ok(address) => Probe::Ready((admin, address)),
         Err(error) => Probe::NotYet(format!("{error:#}")),
     }
 }
 
 async fn listener_address(admin: SocketAddr) -> anyhow::Result<SocketAddr> {
-    let answer = http::get(admin, "/listeners?format=json", &[]).await?;
-    let listeners: Value = serde_json::from_slice(&answer.body)?;
+    let response = http::get(admin, "/listeners?format=json", &[]).await?;
+    let listeners: Value = serde_json::from_slice(&response.body)?;
     let all = listeners["listener_statuses"].as_array().map_or(&[][..], Vec::as_slice);
     let named = all.iter().find(|listener| listener["name"] == envoy_bootstrap::LISTENER);
     let only = all.first().filter(|_| all.len() == 1);
@@ -198,8 +201,8 @@ async fn listener_address(admin: SocketAddr) -> anyhow::Result<SocketAddr> {
 }
 
 /// The one that the project's tools install: a Python wheel that carries the binary.
-fn installed(profile_folder: &Path) -> Option<PathBuf> {
-    let libraries = profile_folder.parent()?.join("tools").join("venv").join("lib");
+fn installed(profile_dir: &Path) -> Option<PathBuf> {
+    let libraries = profile_dir.parent()?.join("tools").join("venv").join("lib");
     let pythons = fs::read_dir(libraries).ok()?.flatten();
     let mut binaries = pythons
         .map(|python| python.path().join("site-packages").join("envoy").join("_bin").join("envoy"));
@@ -211,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_installed_binary_beside_the_profile_folder() {
+    fn finds_binary_beside_profile_dir() {
         let target = tempfile::tempdir().unwrap();
         let profile = target.path().join("debug");
         assert_eq!(installed(&profile), None);

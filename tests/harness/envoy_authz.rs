@@ -1,4 +1,4 @@
-//! How Envoy asks whether a request may go on. Names and meaning of the fields are Envoy's own.
+//! Configures Envoy's ext_authz filter. Field names and meanings are Envoy's.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,11 +14,11 @@ pub(crate) const HTTP_CLUSTER: &str = "tollgate-http";
 /// What a test may vary.
 #[derive(Debug, Clone, Default)]
 pub struct ExtAuthz {
-    /// Whether requests pass while nobody answers.
+    /// Whether requests pass while the service is unavailable.
     pub failure_mode_allow: bool,
     /// Sends each header line by itself, as bytes.
     pub encode_raw_headers: bool,
-    /// Asks over HTTP, at this address.
+    /// Uses the HTTP service at this address.
     pub http: Option<SocketAddr>,
 }
 

@@ -26,7 +26,7 @@ pub struct Bootstrap {
     pub decide: SocketAddr,
     /// The protected service.
     pub upstream: SocketAddr,
-    /// The domain that Envoy asks in.
+    /// The rate-limit domain.
     pub domain: String,
     /// Whether requests are refused while the rate-limit service does not answer.
     pub failure_mode_deny: bool,
@@ -35,18 +35,18 @@ pub struct Bootstrap {
     pub timeout: Duration,
     /// A Unix socket of the rate-limit service, instead of its address.
     pub decide_pipe: Option<PathBuf>,
-    /// More nodes of the rate-limit service; with them, Envoy asks each for its health, often.
-    pub more: Vec<SocketAddr>,
+    /// More nodes of the rate-limit service; they enable frequent health checks.
+    pub extra_endpoints: Vec<SocketAddr>,
     /// TLS to the rate-limit service.
     pub tls: Option<ClientTls>,
     /// The lines of Envoy's access log on its standard output, as one of its format strings; none
     /// is written unless a test asks for it.
     pub access_log: Option<String>,
-    /// Asks about every request whether it may go on, too.
+    /// The ext_authz filter, if any.
     pub ext_authz: Option<ExtAuthz>,
     /// Filters before all others, as Envoy has them.
     pub first_filters: Vec<Value>,
-    /// Domains that a route may be asked about beside that one, each by a filter of its own.
+    /// Further domains, each with its own filter.
     pub shared_domains: Vec<String>,
     /// What is limited, first match first; anything else goes to the upstream unlimited.
     pub routes: Vec<Route>,
@@ -55,7 +55,7 @@ pub struct Bootstrap {
 /// How Envoy speaks TLS to the rate-limit service; it never names the server (SNI).
 #[derive(Debug, Clone, Default)]
 pub struct ClientTls {
-    /// The file with who vouches for the server.
+    /// The CA file.
     pub ca: PathBuf,
     /// The files of Envoy's own certificate and key, if it shows one.
     pub pair: Option<[PathBuf; 2]>,
@@ -74,7 +74,7 @@ impl Bootstrap {
             failure_mode_deny: false,
             timeout: Duration::from_millis(250),
             decide_pipe: None,
-            more: Vec::new(),
+            extra_endpoints: Vec::new(),
             tls: None,
             access_log: None,
             ext_authz: None,
@@ -84,14 +84,14 @@ impl Bootstrap {
         }
     }
 
-    /// Adds a filter that asks in this domain, for the routes that say so.
+    /// Adds a filter for this domain, used by routes that opt in.
     #[must_use]
     pub fn shared_domain(mut self, domain: &str) -> Self {
         self.shared_domains.push(domain.to_owned());
         self
     }
 
-    /// Asks whether requests may go on.
+    /// Enables ext_authz.
     #[must_use]
     pub fn ext_authz(mut self, ext_authz: ExtAuthz) -> Self {
         self.ext_authz = Some(ext_authz);
@@ -115,12 +115,12 @@ impl Bootstrap {
     /// Waits for a decision as long as this: for tests in which a call that fails is a defect, and
     /// one that is late on a busy machine is not.
     #[must_use]
-    pub fn waiting(mut self, timeout: Duration) -> Self {
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Asks over a Unix socket.
+    /// Connects over a Unix socket.
     #[must_use]
     pub fn pipe(mut self, path: &Path) -> Self {
         self.decide_pipe = Some(path.to_owned());
@@ -129,12 +129,12 @@ impl Bootstrap {
 
     /// Adds a node of the rate-limit service.
     #[must_use]
-    pub fn and(mut self, decide: SocketAddr) -> Self {
-        self.more.push(decide);
+    pub fn add_endpoint(mut self, decide: SocketAddr) -> Self {
+        self.extra_endpoints.push(decide);
         self
     }
 
-    /// Asks over TLS.
+    /// Connects over TLS.
     #[must_use]
     pub fn tls(mut self, tls: ClientTls) -> Self {
         self.tls = Some(tls);
@@ -174,12 +174,12 @@ impl Bootstrap {
             Some(path) => json!({"pipe": {"path": path}}),
             None => socket(self.decide),
         };
-        let more = self.more.iter().map(|address| socket(*address));
-        let places: Vec<_> = [first].into_iter().chain(more).collect();
+        let extra_endpoints = self.extra_endpoints.iter().map(|address| socket(*address));
+        let addresses: Vec<_> = [first].into_iter().chain(extra_endpoints).collect();
         let protocol = json!({"http2_protocol_options": {}});
-        let mut cluster = cluster(TOLLGATE_CLUSTER, &places, &protocol);
+        let mut cluster = cluster(TOLLGATE_CLUSTER, &addresses, &protocol);
         cluster["connect_timeout"] = json!(format!("{}s", self.timeout.as_secs_f64()));
-        if !self.more.is_empty() {
+        if !self.extra_endpoints.is_empty() {
             cluster["health_checks"] = json!([{
                 "timeout": "1s",
                 "interval": "0.1s",
@@ -195,7 +195,7 @@ impl Bootstrap {
         cluster
     }
 
-    /// Tollgate's http listener; nobody asks there unless a test says so.
+    /// Tollgate's http listener; unused unless a test selects it.
     fn http_cluster(&self) -> Value {
         let address = self.ext_authz.as_ref().and_then(|own| own.http).unwrap_or(self.decide);
         let protocol = json!({"http_protocol_options": {}});
@@ -282,7 +282,7 @@ impl Bootstrap {
             json!({
                 "match": {"prefix": route.prefix},
                 "route": {"cluster": UPSTREAM_CLUSTER, "rate_limits": route.rate_limits},
-                "response_headers_to_add": route.answer_headers,
+                "response_headers_to_add": route.response_headers,
                 "typed_per_filter_config": route.per_filter,
             })
         });
@@ -320,9 +320,9 @@ fn socket(address: SocketAddr) -> Value {
     json!({"socket_address": {"address": address.ip().to_string(), "port_value": address.port()}})
 }
 
-fn cluster(name: &str, places: &[Value], protocol: &Value) -> Value {
+fn cluster(name: &str, addresses: &[Value], protocol: &Value) -> Value {
     let endpoints: Vec<_> =
-        places.iter().map(|place| json!({"endpoint": {"address": place}})).collect();
+        addresses.iter().map(|address| json!({"endpoint": {"address": address}})).collect();
     json!({
         "name": name,
         "type": "STATIC",

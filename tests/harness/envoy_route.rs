@@ -1,5 +1,4 @@
-//! What Envoy asks the rate-limit service about the requests of a route. Names and meaning of the
-//! fields are Envoy's own.
+//! Configures an Envoy route's rate-limit actions. Field names and meanings are Envoy's.
 
 use serde_json::{Map, Value, json};
 
@@ -7,23 +6,23 @@ use crate::envoy_authz::EXT_AUTHZ_FILTER;
 
 pub(crate) const RATELIMIT_FILTER: &str = "envoy.filters.http.ratelimit";
 
-/// The requests under one path prefix and the descriptors they are asked with.
+/// A path prefix and the descriptors sent for its requests.
 #[derive(Debug, Clone)]
 pub struct Route {
     pub(crate) prefix: String,
     pub(crate) rate_limits: Vec<Value>,
-    pub(crate) answer_headers: Vec<Value>,
+    pub(crate) response_headers: Vec<Value>,
     pub(crate) per_filter: Map<String, Value>,
 }
 
 impl Route {
-    /// A route without descriptors: nothing is asked.
+    /// A route without descriptors, which makes no calls.
     #[must_use]
     pub fn new(prefix: &str) -> Self {
         Self {
             prefix: prefix.to_owned(),
             rate_limits: Vec::new(),
-            answer_headers: Vec::new(),
+            response_headers: Vec::new(),
             per_filter: Map::new(),
         }
     }
@@ -43,7 +42,7 @@ impl Route {
         self.filter_rate_limit(RATELIMIT_FILTER.to_owned(), entry)
     }
 
-    /// Has this route asked about in a shared domain, by one `RateLimit`.
+    /// Adds a `RateLimit` in a shared domain.
     #[must_use]
     pub fn shared_rate_limit(self, domain: &str, entry: Value) -> Self {
         self.filter_rate_limit(shared_filter(domain), entry)
@@ -64,7 +63,7 @@ impl Route {
         self
     }
 
-    /// Says of this route what ext_authz is told of it, as `context_extensions`.
+    /// Sets the route's `context_extensions` for ext_authz.
     #[must_use]
     pub fn context(mut self, key: &str, value: &str) -> Self {
         let config = json!({
@@ -75,11 +74,11 @@ impl Route {
         self
     }
 
-    /// Has Envoy answer with a header that tells what it knows: `format` is one of its format
-    /// strings, such as `%DYNAMIC_METADATA(namespace:key)%`.
+    /// Adds a response header: `format` is one of Envoy's format strings, such as
+    /// `%DYNAMIC_METADATA(namespace:key)%`.
     #[must_use]
-    pub fn answer_header(mut self, name: &str, format: &str) -> Self {
-        self.answer_headers.push(json!({"header": {"key": name, "value": format}}));
+    pub fn response_header(mut self, name: &str, format: &str) -> Self {
+        self.response_headers.push(json!({"header": {"key": name, "value": format}}));
         self
     }
 }
@@ -111,7 +110,7 @@ pub fn remote_address() -> Value {
     json!({"remote_address": {}})
 }
 
-/// The filter that asks in a shared domain, as Envoy Gateway names it.
+/// The filter for a shared domain, as Envoy Gateway names it.
 pub(crate) fn shared_filter(domain: &str) -> String {
     format!("{RATELIMIT_FILTER}/{domain}")
 }

@@ -24,8 +24,8 @@ impl HeldPort {
     /// When there is none.
     pub fn any() -> anyhow::Result<Self> {
         let socket = TcpSocket::new_v4()?;
-        // Not before it has a port: the system gives one port to several sockets that ask for SO_REUSEADDR
-        // and do not listen.
+        // Not before it has a port: the system gives one port to several sockets that ask for
+        // SO_REUSEADDR and do not listen.
         socket.set_reuseaddr(false)?;
         socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).context("no port is free")?;
         socket.set_reuseaddr(true)?;
@@ -46,7 +46,7 @@ impl HeldPort {
     /// What is held.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// When the address cannot be read.
     pub fn address(&self) -> anyhow::Result<SocketAddr> {
         Ok(self.socket.local_addr()?)
     }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn any_port_is_nobody_elses_and_admits_its_server() {
+    async fn held_ports_are_unique_and_bindable() {
         let held: Vec<_> = (0..200).map(|_| HeldPort::any().unwrap()).collect();
         let mut addresses: Vec<_> = held.iter().map(|held| held.address().unwrap()).collect();
         let server = TcpListener::bind(addresses[0]).await.unwrap();
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_held_port_refuses_clients_and_admits_its_server() {
+    async fn held_port_refuses_until_server_binds() {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = server.local_addr().unwrap();
         let client = TcpStream::connect(address).await.unwrap();

@@ -1,25 +1,24 @@
-//! What callers of several nodes saw, and whether a shared limit explains it.
+//! Checks call histories from several nodes against a shared limit.
 //!
-//! Every call has the time it was sent and the time its answer was there, on the one clock of the
-//! test's process. Of a call without an answer nobody knows whether it was counted. The checks are
-//! those that hold whatever happened in between: they never accuse a right answer, and they find a
-//! limit that was exceeded, an answer that was lost and one that counted twice.
+//! Every call has a send and a response time on the test process's clock. A call without a response
+//! may or may not have been counted. The checks hold for any interleaving: they never flag a
+//! correct response, and they detect an exceeded limit, a lost charge and a double count.
 
 use std::time::Duration;
 
 use anyhow::ensure;
 
-/// What a caller knows of its call.
+/// A call's outcome as the caller sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It may.
+    /// Admitted.
     Allowed,
-    /// It may not.
+    /// Over the limit.
     Denied,
-    /// Nothing, or that nobody knows: it may have been counted.
+    /// In doubt: it may have been counted.
     Unknown,
-    /// That nothing was done.
-    NotDone,
+    /// Certainly not executed.
+    NotExecuted,
 }
 
 /// One call.
@@ -48,17 +47,17 @@ impl History {
     }
 
     /// Expects that a limit whose window covers the whole history admitted no more than it may, and
-    /// all that it may if more were asked for.
+    /// all that it may if more were requested.
     ///
     /// # Errors
-    /// With the figures.
+    /// With the counts.
     pub fn expect_shared(&self, limit: usize) -> anyhow::Result<()> {
         let (allowed, denied) = (self.count(Outcome::Allowed), self.count(Outcome::Denied));
         let unknown = self.count(Outcome::Unknown);
-        let figures = format!("{allowed} allowed, {denied} denied, {unknown} unknown of {limit}");
-        ensure!(allowed <= limit, "over the limit: {figures}");
-        // A denial means that all were taken, by those who know it or by those who do not.
-        ensure!(denied == 0 || allowed + unknown >= limit, "denied too early: {figures}");
+        let counts = format!("{allowed} allowed, {denied} denied, {unknown} unknown of {limit}");
+        ensure!(allowed <= limit, "over the limit: {counts}");
+        // A denial means that allowed and in-doubt calls used up the limit.
+        ensure!(denied == 0 || allowed + unknown >= limit, "denied too early: {counts}");
         Ok(())
     }
 
@@ -66,12 +65,12 @@ impl History {
     /// some of those without an answer.
     ///
     /// # Errors
-    /// With the figures.
+    /// With the counts.
     pub fn expect_counted(&self, hits: usize) -> anyhow::Result<()> {
         let (allowed, unknown) = (self.count(Outcome::Allowed), self.count(Outcome::Unknown));
-        let figures = format!("{hits} counted, {allowed} allowed, {unknown} unknown");
-        ensure!(hits >= allowed, "answered calls were lost: {figures}");
-        ensure!(hits <= allowed + unknown, "calls counted twice: {figures}");
+        let counts = format!("{hits} counted, {allowed} allowed, {unknown} unknown");
+        ensure!(hits >= allowed, "answered calls were lost: {counts}");
+        ensure!(hits <= allowed + unknown, "calls counted twice: {counts}");
         Ok(())
     }
 
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn one_too_many_is_found_and_one_denied_too_early() {
+    fn detects_excess_and_early_denial() {
         use Outcome::{Allowed, Denied, Unknown};
         let two = history(&[(0, Allowed), (1, Allowed), (2, Denied)]);
         two.expect_shared(2).unwrap();
@@ -140,16 +139,16 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_answer_and_a_double_count_are_found() {
-        use Outcome::{Allowed, NotDone, Unknown};
-        let two = history(&[(0, Allowed), (1, Allowed), (2, Unknown), (3, NotDone)]);
+    fn detects_lost_and_double_counts() {
+        use Outcome::{Allowed, NotExecuted, Unknown};
+        let two = history(&[(0, Allowed), (1, Allowed), (2, Unknown), (3, NotExecuted)]);
         for (hits, fits) in [(1, false), (2, true), (3, true), (4, false)] {
             assert_eq!(two.expect_counted(hits).is_ok(), fits, "{hits}");
         }
     }
 
     #[test]
-    fn a_window_is_judged_wherever_it_starts() {
+    fn windows_are_checked_at_every_offset() {
         use Outcome::Allowed;
         let three = history(&[(0, Allowed), (60, Allowed), (90, Allowed), (140, Allowed)]);
         let length = Duration::from_millis(100);

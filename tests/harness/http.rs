@@ -17,14 +17,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 
 /// For connecting and the whole exchange; a peer that needs longer hangs.
-const EXCHANGE_BOUND: Duration = Duration::from_secs(10);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The largest answer taken; `/metrics` is the largest expected.
+/// The largest response accepted; `/metrics` is the largest expected.
 const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status line's code.
     pub status: StatusCode,
     /// The headers; names are lower-case.
@@ -33,7 +33,7 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl HttpResponse {
     /// A header's first value, if it has one that is text.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -74,7 +74,7 @@ pub async fn get(
     address: SocketAddr,
     path: &str,
     headers: &[(&str, &str)],
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     send(address, Method::GET, path, headers, Bytes::new()).await
 }
 
@@ -87,7 +87,7 @@ pub async fn post(
     path: &str,
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     send(address, Method::POST, path, headers, body.into()).await
 }
 
@@ -102,16 +102,16 @@ pub async fn send(
     path: &str,
     headers: &[(&str, &str)],
     body: Bytes,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     let connected = async { anyhow::Ok(TcpStream::connect(address).await?) };
-    let connected = tokio::time::timeout(EXCHANGE_BOUND, connected).await;
-    let stream = connected.map_err(|_| anyhow!("no connection in {EXCHANGE_BOUND:?}")).flatten();
+    let connected = tokio::time::timeout(EXCHANGE_TIMEOUT, connected).await;
+    let stream = connected.map_err(|_| anyhow!("no connection in {EXCHANGE_TIMEOUT:?}")).flatten();
     let what = || format!("{method} http://{address}{path}");
     let stream = stream.with_context(what)?;
     send_over(stream, address, method, path, headers, body).await
 }
 
-/// Sends one request on a connection that is there; `address` is whose it is.
+/// Sends one request on an existing connection to `address`.
 ///
 /// # Errors
 /// When there is no whole answer in time.
@@ -122,7 +122,7 @@ pub async fn send_over(
     path: &str,
     headers: &[(&str, &str)],
     body: Bytes,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     let what = format!("{method} http://{address}{path}");
     let mut request = Request::builder().method(method).uri(path);
     if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("host")) {
@@ -132,26 +132,26 @@ pub async fn send_over(
         request = request.header(*name, *value);
     }
     let request = request.body(Full::new(body)).with_context(|| what.clone())?;
-    let exchange = tokio::time::timeout(EXCHANGE_BOUND, exchange(stream, request));
-    exchange.await.map_err(|_| anyhow!("no answer in {EXCHANGE_BOUND:?}")).flatten().context(what)
+    let exchange = tokio::time::timeout(EXCHANGE_TIMEOUT, exchange(stream, request));
+    exchange.await.map_err(|_| anyhow!("no answer in {EXCHANGE_TIMEOUT:?}")).flatten().context(what)
 }
 
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let answer = async {
+    let response = async {
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
         let body = body.map_err(|error| anyhow!("body: {error}"))?.to_bytes();
-        anyhow::Ok(Answer { status: head.status, headers: head.headers, body })
+        anyhow::Ok(HttpResponse { status: head.status, headers: head.headers, body })
     };
-    let mut answer = std::pin::pin!(answer);
+    let mut response = std::pin::pin!(response);
     // Driven here instead of in a task: nothing is left over when the exchange ends.
     tokio::select! {
         biased;
-        answer = &mut answer => answer,
-        _ended = connection => answer.await,
+        response = &mut response => response,
+        _ended = connection => response.await,
     }
 }

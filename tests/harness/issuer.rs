@@ -1,4 +1,4 @@
-//! An issuer of tokens, as a company has one: it signs what it is asked to, and publishes its keys.
+//! A fake identity provider that signs JWTs and publishes its JWKS.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -63,7 +63,7 @@ impl Issuer {
         Ok(Self { kid: kid.to_owned(), key, algorithm: Algorithm::RS256 })
     }
 
-    /// A token that counts for ten minutes; `more` adds to what it says, or says otherwise.
+    /// A token valid for ten minutes; `more` adds or overrides claims.
     ///
     /// # Errors
     /// When it cannot be signed.
@@ -72,8 +72,9 @@ impl Issuer {
         let mut claims = json!({
             "iss": ISSUER, "aud": AUDIENCE, "sub": user, "iat": now, "exp": now + 600,
         });
-        let told = claims.as_object_mut().zip(more.as_object()).context("claims are an object")?;
-        told.0.extend(told.1.clone());
+        let objects =
+            claims.as_object_mut().zip(more.as_object()).context("claims are an object")?;
+        objects.0.extend(objects.1.clone());
         let header = Header { kid: Some(self.kid.clone()), ..Header::new(self.algorithm) };
         Ok(jsonwebtoken::encode(&header, &claims, &self.key)?)
     }
@@ -82,13 +83,13 @@ impl Issuer {
     ///
     /// # Errors
     /// When it cannot be signed.
-    pub fn signed(&self, header: &str, payload: &str) -> anyhow::Result<String> {
+    pub fn sign_raw(&self, header: &str, payload: &str) -> anyhow::Result<String> {
         let message = [header, payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
         let signature = jsonwebtoken::crypto::sign(message.as_bytes(), &self.key, self.algorithm)?;
         Ok(format!("{message}.{signature}"))
     }
 
-    /// The set of its one public key.
+    /// The JWKS with its public key.
     ///
     /// # Errors
     /// When it cannot be written.
@@ -99,12 +100,12 @@ impl Issuer {
     }
 }
 
-/// A server of keys, whose answers a test changes. It ends when it is dropped.
+/// A JWKS server whose response a test can change. Stops when dropped.
 #[derive(Debug)]
 pub struct KeyServer {
     address: SocketAddr,
-    answer: Arc<Mutex<(u16, String)>>,
-    asked: Arc<AtomicU64>,
+    reply: Arc<Mutex<(u16, String)>>,
+    fetches: Arc<AtomicU64>,
     _accepting: JoinSet<()>,
 }
 
@@ -116,10 +117,10 @@ impl KeyServer {
     pub async fn start(keys: &Value) -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("key server")?;
         let address = listener.local_addr()?;
-        let (answer, asked) = (Arc::new(Mutex::new((200, keys.to_string()))), Arc::default());
+        let (reply, fetches) = (Arc::new(Mutex::new((200, keys.to_string()))), Arc::default());
         let mut accepting = JoinSet::new();
-        accepting.spawn(accept(listener, Arc::clone(&answer), Arc::clone(&asked)));
-        Ok(Self { address, answer, asked, _accepting: accepting })
+        accepting.spawn(accept(listener, Arc::clone(&reply), Arc::clone(&fetches)));
+        Ok(Self { address, reply, fetches, _accepting: accepting })
     }
 
     /// Where the set is.
@@ -128,30 +129,30 @@ impl KeyServer {
         format!("http://{}/keys", self.address)
     }
 
-    /// Answers like this from now on.
-    pub fn answer(&self, status: u16, body: &Value) {
-        *self.answer.lock() = (status, body.to_string());
+    /// Sets the response.
+    pub fn set_response(&self, status: u16, body: &Value) {
+        *self.reply.lock() = (status, body.to_string());
     }
 
-    /// How often it was asked.
+    /// Requests received.
     #[must_use]
-    pub fn asked(&self) -> u64 {
-        self.asked.load(Ordering::SeqCst)
+    pub fn fetches(&self) -> u64 {
+        self.fetches.load(Ordering::SeqCst)
     }
 }
 
-async fn accept(listener: TcpListener, answer: Arc<Mutex<(u16, String)>>, asked: Arc<AtomicU64>) {
+async fn accept(listener: TcpListener, reply: Arc<Mutex<(u16, String)>>, fetches: Arc<AtomicU64>) {
     // Owned by this task, so the connections end with it.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((stream, _peer)) = accepted else { return };
-                let (answer, asked) = (Arc::clone(&answer), Arc::clone(&asked));
+                let (reply, fetches) = (Arc::clone(&reply), Arc::clone(&fetches));
                 connections.spawn(async move {
                     let service = service_fn(|_request| {
-                        asked.fetch_add(1, Ordering::SeqCst);
-                        let (status, body) = answer.lock().clone();
+                        fetches.fetch_add(1, Ordering::SeqCst);
+                        let (status, body) = reply.lock().clone();
                         let mut response = Response::new(Full::new(Bytes::from(body)));
                         *response.status_mut() = status.try_into().unwrap_or_default();
                         async { Ok::<_, Infallible>(response) }

@@ -1,4 +1,4 @@
-//! The harness: what the suites start, ask and stop.
+//! The integration test harness: processes, clients and fakes.
 //!
 //! Tests here run the real `tollgate` binary against real peers (Envoy, gRPC and HTTP clients) over
 //! loopback. The harness owns every process it starts and every task it spawns, bounds every wait,
@@ -16,28 +16,28 @@ pub mod envoy;
 pub mod envoy_authz;
 pub mod envoy_bootstrap;
 pub mod envoy_route;
-pub mod failing;
-pub mod greedy;
+pub mod fault_injector;
+pub mod greedy_client;
 pub mod held_port;
 pub mod history;
 pub mod http;
 pub mod issuer;
-pub mod launched;
-pub mod lines;
-pub mod links;
+pub mod memory_usage;
+pub mod network;
+mod node_config;
+pub mod output_capture;
 pub mod process;
 pub mod proxy;
 pub mod python;
 pub mod raw_grpc;
 pub mod raw_h2;
 pub mod released;
-pub mod resident;
 pub mod rls;
 pub mod seed;
-mod shape;
 pub mod skip;
+mod socket_owner;
+pub mod startup;
 pub mod terminal;
 pub mod tollgate;
 pub mod upstream;
 pub mod wait;
-mod whose;

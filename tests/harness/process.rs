@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 
-use crate::lines::Lines;
+use crate::output_capture::CapturedLines;
 use crate::wait::{self, Probe};
 
 /// Lines of each stream in a failure message.
-const STORY_LINES: usize = 40;
+const TAIL_LINES: usize = 40;
 
 /// The signals that the suites send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,9 +23,9 @@ pub enum Signal {
     Interrupt,
     /// SIGHUP: read your files again.
     Hangup,
-    /// SIGSTOP: it stands still, and does not know.
+    /// SIGSTOP: suspends it.
     Stop,
-    /// SIGCONT: it goes on.
+    /// SIGCONT: resumes it.
     Continue,
 }
 
@@ -47,8 +47,8 @@ pub struct Process {
     name: String,
     child: Child,
     exit: Option<ExitStatus>,
-    stdout: Lines,
-    stderr: Lines,
+    stdout: CapturedLines,
+    stderr: CapturedLines,
 }
 
 impl Process {
@@ -59,8 +59,8 @@ impl Process {
     pub fn start(name: &str, command: &mut Command) -> anyhow::Result<Self> {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("cannot start {name}"))?;
-        let stdout = child.stdout.take().map(Lines::collect).unwrap_or_default();
-        let stderr = child.stderr.take().map(Lines::collect).unwrap_or_default();
+        let stdout = child.stdout.take().map(CapturedLines::collect).unwrap_or_default();
+        let stderr = child.stderr.take().map(CapturedLines::collect).unwrap_or_default();
         Ok(Self { name: name.to_owned(), child, exit: None, stdout, stderr })
     }
 
@@ -72,17 +72,17 @@ impl Process {
 
     /// What it wrote to standard output.
     #[must_use]
-    pub fn stdout(&self) -> &Lines {
+    pub fn stdout(&self) -> &CapturedLines {
         &self.stdout
     }
 
     /// What it wrote to standard error.
     #[must_use]
-    pub fn stderr(&self) -> &Lines {
+    pub fn stderr(&self) -> &CapturedLines {
         &self.stderr
     }
 
-    /// The exit status, if it has ended and its last words are in.
+    /// The exit status, if it has ended and its output is captured.
     ///
     /// # Errors
     /// When the system does not say.
@@ -97,7 +97,7 @@ impl Process {
     /// When it has ended, or the signal cannot be sent.
     pub fn signal(&mut self, signal: Signal) -> anyhow::Result<()> {
         if let Some(exit) = self.reap()? {
-            bail!("{} has ended: {exit}\n{}", self.name, self.story());
+            bail!("{} has ended: {exit}\n{}", self.name, self.log_tail());
         }
         // The shell's own `kill`: a slim image has no other.
         let status = Command::new("sh")
@@ -115,12 +115,12 @@ impl Process {
     pub async fn wait_exit(&mut self, bound: Duration) -> anyhow::Result<ExitStatus> {
         let what = format!("the end of {} (pid {})", self.name, self.pid());
         let ended = wait::until(&what, bound, async || match self.exited() {
-            Ok(Some(exit)) => Probe::Holds(exit),
+            Ok(Some(exit)) => Probe::Ready(exit),
             Ok(None) => Probe::NotYet("still running".into()),
             Err(error) => Probe::Never(format!("{error:#}")),
         })
         .await;
-        ended.with_context(|| self.story())
+        ended.with_context(|| self.log_tail())
     }
 
     /// Ends it at once, with SIGKILL, and reaps it.
@@ -145,14 +145,14 @@ impl Process {
 
     /// The last lines of both streams, for a failure message.
     #[must_use]
-    pub fn story(&self) -> String {
-        let mut story = String::new();
+    pub fn log_tail(&self) -> String {
+        let mut log_tail = String::new();
         for (stream, lines) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
-            for line in lines.last(STORY_LINES) {
-                story.push_str(&format!("{} {stream}| {line}\n", self.name));
+            for line in lines.last(TAIL_LINES) {
+                log_tail.push_str(&format!("{} {stream}| {line}\n", self.name));
             }
         }
-        if story.is_empty() { format!("{} wrote nothing", self.name) } else { story }
+        if log_tail.is_empty() { format!("{} wrote nothing", self.name) } else { log_tail }
     }
 }
 
@@ -162,7 +162,7 @@ impl Drop for Process {
             eprintln!("{error:#}");
         }
         // The test runner shows this for a failed test only.
-        eprintln!("{}", self.story());
+        eprintln!("{}", self.log_tail());
     }
 }
 
@@ -170,18 +170,18 @@ impl Drop for Process {
 mod tests {
     use super::*;
 
-    const BOUND: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
     fn shell(script: &str) -> Process {
         Process::start("shell", Command::new("sh").args(["-c", script])).unwrap()
     }
 
     #[tokio::test]
-    async fn reports_the_exit_code_and_keeps_both_streams() {
+    async fn captures_exit_code_and_output() {
         let mut process = shell("echo out; echo err >&2; exit 3");
-        assert_eq!(process.wait_exit(BOUND).await.unwrap().code(), Some(3));
-        let story = process.story();
-        assert!(story.contains("stdout| out") && story.contains("stderr| err"), "{story}");
+        assert_eq!(process.wait_exit(TIMEOUT).await.unwrap().code(), Some(3));
+        let log_tail = process.log_tail();
+        assert!(log_tail.contains("stdout| out") && log_tail.contains("stderr| err"), "{log_tail}");
     }
 
     #[tokio::test]
@@ -189,20 +189,20 @@ mod tests {
         // The shell says when its handler is in place.
         let mut process =
             shell("trap 'exit 7' TERM; echo set; while :; do read -r x < /dev/null; done");
-        wait::until("the trap", BOUND, async || match process.stdout().all().is_empty() {
-            false => Probe::Holds(()),
+        wait::until("the trap", TIMEOUT, async || match process.stdout().all().is_empty() {
+            false => Probe::Ready(()),
             true => Probe::NotYet("no line".into()),
         })
         .await
         .unwrap();
         process.signal(Signal::Terminate).unwrap();
-        assert_eq!(process.wait_exit(BOUND).await.unwrap().code(), Some(7));
+        assert_eq!(process.wait_exit(TIMEOUT).await.unwrap().code(), Some(7));
         let refused = process.signal(Signal::Interrupt).unwrap_err().to_string();
         assert!(refused.contains("has ended"), "{refused}");
     }
 
     #[tokio::test]
-    async fn a_wait_that_is_over_tells_the_story() {
+    async fn wait_timeout_reports_process_state() {
         let mut process = shell("echo stuck; exec tail -f /dev/null");
         let waited = process.wait_exit(Duration::from_millis(300)).await.unwrap_err();
         assert!(format!("{waited:#}").contains("still running"), "{waited:#}");

@@ -1,4 +1,4 @@
-//! Other people's proxies, which ask over HTTP whether a request may go on: nginx, Traefik, Caddy.
+//! Third-party proxies that use forward auth: nginx, Traefik, Caddy.
 //!
 //! They come from PyPI as Envoy does; a machine without one skips its test by name.
 
@@ -12,19 +12,19 @@ use anyhow::Context as _;
 use tempfile::TempDir;
 
 use crate::held_port::HeldPort;
-use crate::http::{self, Answer};
+use crate::http::{self, HttpResponse};
 use crate::process::Process;
 use crate::skip::skip;
 use crate::wait::{self, Probe};
 
 /// The variable that names the folder into which they were installed.
-const FOLDER_VARIABLE: &str = "TOLLGATE_PROXIES";
+const DIR_VARIABLE: &str = "TOLLGATE_PROXIES";
 
 /// The variable that names an older Caddy, by its absolute path.
 const OLDER_CADDY_VARIABLE: &str = "TOLLGATE_OLDER_CADDY";
 
 /// From the start of the process to its first answer.
-const START_BOUND: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Which one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,18 +51,18 @@ impl Kind {
     /// Its program; without it the test `name` is recorded as skipped.
     #[must_use]
     pub fn or_skip(self, name: &str) -> Option<PathBuf> {
-        let folder = std::env::var_os(FOLDER_VARIABLE).map(PathBuf::from);
-        let program = folder.map(|folder| folder.join(self.program()));
+        let dir = std::env::var_os(DIR_VARIABLE).map(PathBuf::from);
+        let program = dir.map(|dir| dir.join(self.program()));
         let program = program.filter(|program| program.is_file());
         if program.is_none() {
-            skip(name, &format!("no {self:?}: {FOLDER_VARIABLE} names no folder that has it"));
+            skip(name, &format!("no {self:?}: {DIR_VARIABLE} names no folder that has it"));
         }
         program
     }
 }
 
-/// A Caddy before 2.11.2, which copies no header that an answer lacks, and leaves the client's there; without it
-/// that part of the test `name` is recorded as skipped.
+/// A Caddy before 2.11.2, which copies no header that an answer lacks, and leaves the client's
+/// there; without it that part of the test `name` is recorded as skipped.
 #[must_use]
 pub fn older_caddy_or_skip(name: &str) -> Option<PathBuf> {
     let program = std::env::var_os(OLDER_CADDY_VARIABLE).map(PathBuf::from);
@@ -82,12 +82,13 @@ pub struct Proxy {
     process: Process,
     address: SocketAddr,
     _held: HeldPort,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Proxy {
-    /// Starts `program` in an empty folder, and waits until `/open/x` is answered 200. `arrange` is given that folder and the address to listen on,
-    /// writes the files that are needed, and gives the arguments.
+    /// Starts `program` in an empty folder, and waits until `/open/x` is answered 200. `arrange` is
+    /// given that folder and the address to listen on, writes the files that are needed, and gives
+    /// the arguments.
     ///
     /// # Errors
     /// When it does not serve in time, with what it logged.
@@ -95,24 +96,24 @@ impl Proxy {
         program: &Path,
         arrange: impl FnOnce(&TempDir, SocketAddr) -> anyhow::Result<Vec<String>>,
     ) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
+        let dir = tempfile::tempdir()?;
         let held = HeldPort::any()?;
         let address = held.address()?;
-        let arguments = arrange(&folder, address)?;
+        let arguments = arrange(&dir, address)?;
         let mut command = Command::new(program);
-        command.args(arguments).current_dir(folder.path()).env("HOME", folder.path());
+        command.args(arguments).current_dir(dir.path()).env("HOME", dir.path());
         let mut process = Process::start("proxy", &mut command)?;
         let started =
-            wait::until("a serving proxy", START_BOUND, async || match process.exited() {
+            wait::until("a serving proxy", START_TIMEOUT, async || match process.exited() {
                 Ok(None) => match http::get(address, "/open/x", &[]).await {
-                    Ok(answer) if answer.status == 200 => Probe::Holds(()),
+                    Ok(response) if response.status == 200 => Probe::Ready(()),
                     other => Probe::NotYet(format!("{other:?}")),
                 },
                 ended => Probe::Never(format!("it ended: {ended:?}")),
             });
         let started = started.await;
-        started.with_context(|| process.story())?;
-        Ok(Self { process, address, _held: held, _folder: folder })
+        started.with_context(|| process.log_tail())?;
+        Ok(Self { process, address, _held: held, _dir: dir })
     }
 
     /// Where it listens.
@@ -131,9 +132,9 @@ impl Proxy {
     ///
     /// # Errors
     /// When there is no whole answer in time.
-    pub async fn get(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<Answer> {
-        let answer = http::get(self.address, path, headers).await;
-        answer.with_context(|| self.process.story())
+    pub async fn get(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<HttpResponse> {
+        let response = http::get(self.address, path, headers).await;
+        response.with_context(|| self.process.log_tail())
     }
 }
 
@@ -141,8 +142,8 @@ impl Proxy {
 ///
 /// # Errors
 /// When it cannot be written.
-pub fn file(folder: &TempDir, name: &str, text: &str) -> anyhow::Result<String> {
-    let path = folder.path().join(name);
+pub fn file(dir: &TempDir, name: &str, text: &str) -> anyhow::Result<String> {
+    let path = dir.path().join(name);
     fs::write(&path, text)?;
     Ok(path.display().to_string())
 }

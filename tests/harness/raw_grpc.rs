@@ -22,13 +22,13 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// For one call. An answer to hostile input that takes longer counts as a hang.
-pub const CALL_BOUND: Duration = Duration::from_secs(5);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The largest answer taken.
+/// The largest response accepted.
 const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Pieces of a body that may wait for the connection.
-const PIECES_MAX: usize = 16;
+const CHUNKS_MAX: usize = 16;
 
 /// A gRPC message with its five-byte prefix.
 #[must_use]
@@ -40,9 +40,9 @@ pub fn framed(message: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// A well-formed end of a call.
+/// A well-formed response.
 #[derive(Debug, Clone)]
-pub struct RawAnswer {
+pub struct RawResponse {
     /// The number in `grpc-status`.
     pub code: tonic::Code,
     /// The text in `grpc-message`, as sent.
@@ -55,7 +55,7 @@ pub struct RawAnswer {
 #[derive(Debug)]
 pub struct RawGrpc {
     authority: String,
-    sender: http2::SendRequest<Pieces>,
+    sender: http2::SendRequest<ChannelBody>,
     _connection: JoinSet<()>,
 }
 
@@ -71,20 +71,20 @@ impl RawGrpc {
             stream.set_nodelay(true)?;
             anyhow::Ok(stream)
         };
-        let connected = tokio::time::timeout(CALL_BOUND, connected).await;
-        Self::over(connected.context("no connection in time")??, address).await
+        let connected = tokio::time::timeout(CALL_TIMEOUT, connected).await;
+        Self::from_stream(connected.context("no connection in time")??, address).await
     }
 
-    /// Speaks over a connection that is there; `address` is whose it is.
+    /// Uses an existing connection to `address`.
     ///
     /// # Errors
     /// When the handshake fails.
-    pub async fn over(
+    pub async fn from_stream(
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         address: SocketAddr,
     ) -> anyhow::Result<Self> {
         let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
-        let handshake = tokio::time::timeout(CALL_BOUND, handshake).await;
+        let handshake = tokio::time::timeout(CALL_TIMEOUT, handshake).await;
         let (sender, connection) = handshake.context("no handshake in time")??;
         let mut driving = JoinSet::new();
         driving.spawn(async move {
@@ -98,7 +98,7 @@ impl RawGrpc {
     ///
     /// # Errors
     /// When there is no well-formed answer in time.
-    pub async fn call(&mut self, method: &str, message: &[u8]) -> anyhow::Result<RawAnswer> {
+    pub async fn call(&mut self, method: &str, message: &[u8]) -> anyhow::Result<RawResponse> {
         self.call_unframed(method, framed(message)).await
     }
 
@@ -106,7 +106,11 @@ impl RawGrpc {
     ///
     /// # Errors
     /// When there is no well-formed answer in time.
-    pub async fn call_unframed(&mut self, method: &str, bytes: Bytes) -> anyhow::Result<RawAnswer> {
+    pub async fn call_unframed(
+        &mut self,
+        method: &str,
+        bytes: Bytes,
+    ) -> anyhow::Result<RawResponse> {
         let mut call = self.open(method)?;
         call.send(bytes).await?;
         call.finish().await
@@ -129,22 +133,22 @@ impl RawGrpc {
         method: &str,
         headers: &[(&str, &str)],
     ) -> anyhow::Result<OpenCall> {
-        let (pieces, body) = mpsc::channel(PIECES_MAX);
+        let (chunks, body) = mpsc::channel(CHUNKS_MAX);
         let request = Request::post(format!("http://{}{method}", self.authority))
             .header(header::CONTENT_TYPE, "application/grpc")
             .header(header::TE, "trailers");
         let more = headers.iter();
         let request = more.fold(request, |request, (name, value)| request.header(*name, *value));
-        let request = request.body(Pieces { coming: body })?;
-        let answer = Box::pin(self.sender.send_request(request));
-        Ok(OpenCall { pieces, answer })
+        let request = request.body(ChannelBody { receiver: body })?;
+        let response = Box::pin(self.sender.send_request(request));
+        Ok(OpenCall { chunks, response })
     }
 }
 
 /// A call whose body is still being sent.
 pub struct OpenCall {
-    pieces: mpsc::Sender<Bytes>,
-    answer: Pin<Box<dyn Future<Output = hyper::Result<Response<Incoming>>> + Send>>,
+    chunks: mpsc::Sender<Bytes>,
+    response: Pin<Box<dyn Future<Output = hyper::Result<Response<Incoming>>> + Send>>,
 }
 
 impl OpenCall {
@@ -152,8 +156,8 @@ impl OpenCall {
     ///
     /// # Errors
     /// When the piece is not taken in time.
-    pub async fn send(&mut self, piece: Bytes) -> anyhow::Result<()> {
-        let sent = tokio::time::timeout(CALL_BOUND, self.pieces.send(piece)).await;
+    pub async fn send(&mut self, chunk: Bytes) -> anyhow::Result<()> {
+        let sent = tokio::time::timeout(CALL_TIMEOUT, self.chunks.send(chunk)).await;
         // A server may answer and close before it has read all: then the answer says why.
         let _closed_early = sent.context("the connection takes no more")?;
         Ok(())
@@ -163,40 +167,40 @@ impl OpenCall {
     ///
     /// # Errors
     /// When there is no well-formed answer in time.
-    pub async fn finish(self) -> anyhow::Result<RawAnswer> {
-        let Self { pieces, answer } = self;
-        drop(pieces);
+    pub async fn finish(self) -> anyhow::Result<RawResponse> {
+        let Self { chunks, response } = self;
+        drop(chunks);
         let read = async {
-            let answer = answer.await.context("no answer")?;
-            let (head, body) = answer.into_parts();
+            let response = response.await.context("no answer")?;
+            let (head, body) = response.into_parts();
             let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
             let body = body.map_err(|error| anyhow!("body: {error}"))?;
             let trailers = body.trailers().cloned().unwrap_or_default();
             let headers = if trailers.is_empty() { &head.headers } else { &trailers };
             read_status(head.status, headers, body.to_bytes())
         };
-        let read = tokio::time::timeout(CALL_BOUND, read).await;
-        read.with_context(|| format!("no answer in {CALL_BOUND:?}"))?
+        let read = tokio::time::timeout(CALL_TIMEOUT, read).await;
+        read.with_context(|| format!("no answer in {CALL_TIMEOUT:?}"))?
     }
 }
 
-fn read_status(http: StatusCode, headers: &HeaderMap, body: Bytes) -> anyhow::Result<RawAnswer> {
+fn read_status(http: StatusCode, headers: &HeaderMap, body: Bytes) -> anyhow::Result<RawResponse> {
     ensure!(http == StatusCode::OK, "gRPC answered with HTTP status {http}");
     let field = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let status = field("grpc-status").with_context(|| format!("no grpc-status: {headers:?}"))?;
     let number: i32 = status.parse().with_context(|| format!("grpc-status {status:?}"))?;
     ensure!((0..=16).contains(&number), "grpc-status {number} does not exist");
     let message = field("grpc-message").unwrap_or_default().to_owned();
-    Ok(RawAnswer { code: tonic::Code::from(number), message, body })
+    Ok(RawResponse { code: tonic::Code::from(number), message, body })
 }
 
 /// A request body whose pieces come through a channel; it ends when the sender is dropped.
 #[derive(Debug)]
-struct Pieces {
-    coming: mpsc::Receiver<Bytes>,
+struct ChannelBody {
+    receiver: mpsc::Receiver<Bytes>,
 }
 
-impl Body for Pieces {
+impl Body for ChannelBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -204,6 +208,6 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.coming.poll_recv(context).map(|piece| piece.map(|bytes| Ok(Frame::data(bytes))))
+        self.receiver.poll_recv(context).map(|chunk| chunk.map(|bytes| Ok(Frame::data(bytes))))
     }
 }

@@ -17,26 +17,26 @@ use tokio::task::JoinHandle;
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// For one write or the end of a connection; a peer that needs longer hangs.
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a frame is.
+/// A frame type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Bytes of a body.
     Data,
     /// The start of a header block.
     Headers,
-    /// Advice that nobody follows any more.
+    /// PRIORITY, which is deprecated.
     Priority,
-    /// The end of a stream by force.
+    /// RST_STREAM.
     Reset,
     /// Bounds for the other side.
     Settings,
-    /// A question that must be answered.
+    /// PING, which must be acknowledged.
     Ping,
     /// The end of a connection.
     GoAway,
-    /// Leave to send more.
+    /// Flow-control credit.
     WindowUpdate,
     /// More of a header block.
     Continuation,
@@ -138,18 +138,18 @@ pub fn call_head(method: &str) -> Vec<u8> {
 #[derive(Debug)]
 pub struct RawH2 {
     writer: OwnedWriteHalf,
-    reading: Reading,
+    reading: ReadMode,
 }
 
 #[derive(Debug)]
-enum Reading {
+enum ReadMode {
     /// Ends with the connection and returns what was read.
     Drains(JoinHandle<Vec<u8>>),
     /// Reads nothing, so that the peer's writes stall.
     Stalls(#[expect(dead_code, reason = "holds the connection open")] OwnedReadHalf),
 }
 
-/// What is kept of what came back.
+/// Most received bytes retained.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 impl RawH2 {
@@ -169,7 +169,7 @@ impl RawH2 {
             }
             all
         };
-        Ok(Self { writer, reading: Reading::Drains(tokio::spawn(drains)) })
+        Ok(Self { writer, reading: ReadMode::Drains(tokio::spawn(drains)) })
     }
 
     /// As [`RawH2::connect`], but reads nothing, ever.
@@ -178,19 +178,19 @@ impl RawH2 {
     /// When the connection fails.
     pub async fn connect_stalled(address: SocketAddr, settings: &[u8]) -> anyhow::Result<Self> {
         let (reader, writer) = start(address, settings).await?;
-        Ok(Self { writer, reading: Reading::Stalls(reader) })
+        Ok(Self { writer, reading: ReadMode::Stalls(reader) })
     }
 
     /// Writes bytes as they are; false once the peer takes no more.
     pub async fn send(&mut self, bytes: &[u8]) -> bool {
-        let written = tokio::time::timeout(BOUND, self.writer.write_all(bytes)).await;
+        let written = tokio::time::timeout(TIMEOUT, self.writer.write_all(bytes)).await;
         matches!(written, Ok(Ok(())))
     }
 
     /// Whether the peer has ended the connection.
     #[must_use]
-    pub fn has_ended(&self) -> bool {
-        matches!(&self.reading, Reading::Drains(reading) if reading.is_finished())
+    pub fn is_closed(&self) -> bool {
+        matches!(&self.reading, ReadMode::Drains(reading) if reading.is_finished())
     }
 
     /// Closes this side and returns what came back.
@@ -198,12 +198,12 @@ impl RawH2 {
     /// # Errors
     /// When the peer does not end the connection in time, or nothing was to be read.
     pub async fn finish(self) -> anyhow::Result<Vec<u8>> {
-        let Reading::Drains(reading) = self.reading else {
+        let ReadMode::Drains(reading) = self.reading else {
             anyhow::bail!("this side reads nothing");
         };
         let mut writer = self.writer;
         let _already_closed: io::Result<()> = writer.shutdown().await;
-        let read = tokio::time::timeout(BOUND, reading).await;
+        let read = tokio::time::timeout(TIMEOUT, reading).await;
         Ok(read.context("the peer keeps the connection open")??)
     }
 }
@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_reads_as_it_was_written() {
+    fn frames_round_trip_through_parser() {
         let bytes = [frame(Kind::Ping, ACK, 0, &[7; 8]), frame(Kind::Data, 0, 5, b"abc")].concat();
         let read = frames(&bytes);
         assert_eq!(read, [(6, 1, 0, &[7; 8][..]), (0, 0, 5, &b"abc"[..])]);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_has_a_long_length() {
+    fn long_literal_uses_multibyte_length() {
         assert_eq!(field("a", "b"), [0, 1, b'a', 1, b'b']);
         assert_eq!(field("a", &"b".repeat(127))[3..5], [127, 0]);
         assert_eq!(field("a", &"b".repeat(127 + 128))[3..6], [127, 0x80, 1]);

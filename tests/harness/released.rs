@@ -1,7 +1,7 @@
 //! Earlier versions: their binaries, and what users of each rely on.
 //!
-//! They are not part of this repository. `TOLLGATE_RELEASED` names a folder that has one for each version; the
-//! README there says what its files promise, and none of them is ever changed.
+//! They are not part of this repository. `TOLLGATE_RELEASED` names a folder that has one for each
+//! version; the README there says what its files promise, and none of them is ever changed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 
 /// The variable that names the folder.
-const FOLDER_VARIABLE: &str = "TOLLGATE_RELEASED";
+const DIR_VARIABLE: &str = "TOLLGATE_RELEASED";
 
 /// An earlier version.
 #[derive(Debug)]
 pub struct Version {
     /// What its folder is called.
     pub name: String,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 /// All of them, in the order of their names.
@@ -24,19 +24,19 @@ pub struct Version {
 /// # Errors
 /// When the variable names no folder that has one.
 pub fn versions() -> anyhow::Result<Vec<Version>> {
-    let folder = std::env::var_os(FOLDER_VARIABLE).map(PathBuf::from);
-    let folder = folder.with_context(|| {
-        format!("{FOLDER_VARIABLE} names no folder: run `cargo xtask released`, which sets it")
+    let dir = std::env::var_os(DIR_VARIABLE).map(PathBuf::from);
+    let dir = dir.with_context(|| {
+        format!("{DIR_VARIABLE} names no folder: run `cargo xtask released`, which sets it")
     })?;
     let mut versions = Vec::new();
-    for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
+    for entry in fs::read_dir(&dir).with_context(|| dir.display().to_string())? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            versions.push(Version { name, folder: entry.path() });
+            versions.push(Version { name, dir: entry.path() });
         }
     }
-    ensure!(!versions.is_empty(), "{} has no version", folder.display());
+    ensure!(!versions.is_empty(), "{} has no version", dir.display());
     versions.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(versions)
 }
@@ -51,10 +51,10 @@ impl Version {
     /// The file of this name.
     #[must_use]
     pub fn file(&self, name: impl AsRef<Path>) -> PathBuf {
-        self.folder.join(name)
+        self.dir.join(name)
     }
 
-    /// What stands in it.
+    /// A file's content.
     ///
     /// # Errors
     /// When it is not there.
@@ -67,7 +67,7 @@ impl Version {
     ///
     /// # Errors
     /// With each place where something is missing.
-    pub fn expect_kept(&self, file: &str, broken: &[String]) -> anyhow::Result<()> {
+    pub fn expect_compatible(&self, file: &str, broken: &[String]) -> anyhow::Result<()> {
         let (name, count, places) = (&self.name, broken.len(), broken.join("\n  "));
         ensure!(
             broken.is_empty(),

@@ -1,4 +1,4 @@
-//! Short ways to write rate-limit requests and to read their answers.
+//! Helpers to build rate-limit requests and read their responses.
 //!
 //! Only the wire types: nothing here knows what an answer should be.
 

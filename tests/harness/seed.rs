@@ -1,5 +1,5 @@
-//! Random bytes that can be made again: a failing run prints its seed, and the variable
-//! `TOLLGATE_SEED` gives that seed to the next run. Not for secrets.
+//! Reproducible random bytes: a failing run prints its seed, and the variable `TOLLGATE_SEED` gives
+//! that seed to the next run. Not for secrets.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
@@ -26,7 +26,7 @@ impl Seed {
 
     /// From a given number.
     #[must_use]
-    pub fn of(state: u64) -> Self {
+    pub fn new(state: u64) -> Self {
         Self { state }
     }
 
@@ -57,9 +57,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_bytes() {
-        assert_eq!(Seed::of(7).bytes(64), Seed::of(7).bytes(64));
-        assert_ne!(Seed::of(7).number(), Seed::of(8).number());
-        assert_eq!(Seed::of(7).below(0), 0);
+    fn same_seed_gives_same_bytes() {
+        assert_eq!(Seed::new(7).bytes(64), Seed::new(7).bytes(64));
+        assert_ne!(Seed::new(7).number(), Seed::new(8).number());
+        assert_eq!(Seed::new(7).below(0), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Skipping a test by name, so that a run says aloud what it did not check.
+//! Records skipped tests by name, so a run reports what it did not check.
 //!
 //! A skipped test passes in the eyes of the test runner: only this record tells it from a checked
 //! one. It decides nothing about when to skip.

@@ -1,7 +1,8 @@
-//! A terminal as a reader of the docs has it: one command after another, and what they leave running.
+//! A shell that runs the docs' commands in sequence, with their background processes.
 //!
-//! Its shell leads a process group, so whatever was started ends with the terminal. Commands find Tollgate and a few
-//! tools, and no way beyond this machine. It knows nothing of what they should print.
+//! Its shell leads a process group, so whatever was started ends with the terminal. Commands find
+//! Tollgate and a few tools, and no way beyond this machine. It knows nothing of what they should
+//! print.
 
 use std::fs;
 use std::io::Write as _;
@@ -23,13 +24,13 @@ use crate::wait::{self, Probe};
 const TOOLS: [&str; 5] = ["cat", "cp", "curl", "mkdir", "openssl"];
 
 /// For one command, on a busy machine.
-const BOUND: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Of what each command printed, in a failure message.
-const STORY_LINES: usize = 20;
+const TAIL_LINES: usize = 20;
 
-/// All that was started is killed when the test is, too; and an answer like 401 is a failure.
-const MANNERS: &str = "trap 'kill -s KILL 0' EXIT
+/// Kills all children when the test dies, and makes HTTP errors such as 401 fail.
+const PRELUDE: &str = "trap 'kill -s KILL 0' EXIT
 curl() { command curl --fail-with-body \"$@\"; }
 ";
 
@@ -38,16 +39,16 @@ curl() { command curl --fail-with-body \"$@\"; }
 pub struct Terminal {
     shell: Child,
     /// The tools, and what commands have printed.
-    folder: TempDir,
+    dir: TempDir,
     commands: usize,
     /// The proxy for all addresses of other machines: it refuses.
-    _nowhere: HeldPort,
+    _dead_proxy: HeldPort,
 }
 
 /// A tool that commands may use, and that this machine lacks.
 #[must_use]
-pub fn lacking() -> Option<&'static str> {
-    TOOLS.into_iter().find(|tool| found(tool).is_none())
+pub fn missing_tool() -> Option<&'static str> {
+    TOOLS.into_iter().find(|tool| find_tool(tool).is_none())
 }
 
 impl Terminal {
@@ -56,25 +57,25 @@ impl Terminal {
     /// # Errors
     /// When a tool is missing, or no shell can be started.
     pub fn open(at: &Path) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
+        let dir = tempfile::tempdir()?;
         let tollgate = binary::command()?;
-        symlink(fs::canonicalize(tollgate.get_program())?, folder.path().join("tollgate"))?;
+        symlink(fs::canonicalize(tollgate.get_program())?, dir.path().join("tollgate"))?;
         for tool in TOOLS {
-            let file = found(tool).with_context(|| format!("there is no {tool}"))?;
-            symlink(file, folder.path().join(tool))?;
+            let file = find_tool(tool).with_context(|| format!("there is no {tool}"))?;
+            symlink(file, dir.path().join(tool))?;
         }
-        let nowhere = HeldPort::any()?;
-        let proxy = format!("http://{}", nowhere.address()?);
-        let kept = tollgate.get_envs().filter_map(|(name, value)| Some((name, value?)));
+        let dead_proxy = HeldPort::any()?;
+        let proxy = format!("http://{}", dead_proxy.address()?);
+        let inherited = tollgate.get_envs().filter_map(|(name, value)| Some((name, value?)));
         let mut shell = Command::new("/bin/sh");
-        shell.env_clear().envs(kept).env("PATH", folder.path());
+        shell.env_clear().envs(inherited).env("PATH", dir.path());
         shell.env(ADMIN_SOCKET_VARIABLE, at.join("admin.sock"));
         shell.env("http_proxy", &proxy).env("https_proxy", &proxy);
         shell.env("no_proxy", "127.0.0.1,localhost,tollgate");
         shell.current_dir(at).process_group(0).stdin(Stdio::piped()).stdout(Stdio::null());
         let shell = shell.spawn().context("cannot start a shell")?;
-        let mut terminal = Self { shell, folder, commands: 0, _nowhere: nowhere };
-        terminal.say(MANNERS)?;
+        let mut terminal = Self { shell, dir, commands: 0, _dead_proxy: dead_proxy };
+        terminal.write_stdin(PRELUDE)?;
         Ok(terminal)
     }
 
@@ -83,16 +84,16 @@ impl Terminal {
     /// # Errors
     /// When it fails or does not end in time: with what was printed here so far.
     pub async fn run(&mut self, command: &str) -> anyhow::Result<String> {
-        self.give(command, "")?;
+        self.submit(command, "")?;
         let file = self.file("ended", self.commands);
-        let ended = wait::until(command, BOUND, async || match fs::read_to_string(&file) {
-            Ok(code) if code.ends_with('\n') => Probe::Holds(code),
+        let ended = wait::until(command, TIMEOUT, async || match fs::read_to_string(&file) {
+            Ok(code) if code.ends_with('\n') => Probe::Ready(code),
             _ => Probe::NotYet("it has not ended".into()),
         });
-        let code = ended.await.with_context(|| self.story())?;
+        let code = ended.await.with_context(|| self.log_tail())?;
         let code = code.trim();
-        ensure!(code == "0", "`{command}` ended with {code}\n{}", self.story());
-        Ok(self.printed(self.commands))
+        ensure!(code == "0", "`{command}` ended with {code}\n{}", self.log_tail());
+        Ok(self.output(self.commands))
     }
 
     /// Starts a command that goes on while others are run, as in a terminal of its own.
@@ -100,43 +101,43 @@ impl Terminal {
     /// # Errors
     /// When the shell has ended.
     pub fn start(&mut self, command: &str) -> anyhow::Result<()> {
-        self.give(command, "&")
+        self.submit(command, "&")
     }
 
-    fn give(&mut self, command: &str, after: &str) -> anyhow::Result<()> {
+    fn submit(&mut self, command: &str, after: &str) -> anyhow::Result<()> {
         self.commands += 1;
-        let [printed, ended] =
+        let [output, ended] =
             ["printed", "ended"].map(|what| self.file(what, self.commands).display().to_string());
-        self.say(&format!(
-            "( set -e\n{command}\n) >{printed} 2>&1 </dev/null {after}\necho $? >{ended}\n"
+        self.write_stdin(&format!(
+            "( set -e\n{command}\n) >{output} 2>&1 </dev/null {after}\necho $? >{ended}\n"
         ))
     }
 
-    fn say(&mut self, text: &str) -> anyhow::Result<()> {
+    fn write_stdin(&mut self, text: &str) -> anyhow::Result<()> {
         let input = self.shell.stdin.as_mut().context("the shell has no input")?;
         input.write_all(text.as_bytes()).context("the shell has ended")
     }
 
     fn file(&self, what: &str, command: usize) -> PathBuf {
-        self.folder.path().join(format!("{command}.{what}"))
+        self.dir.path().join(format!("{command}.{what}"))
     }
 
-    fn printed(&self, command: usize) -> String {
-        let printed = fs::read(self.file("printed", command)).unwrap_or_default();
-        String::from_utf8_lossy(&printed).into_owned()
+    fn output(&self, command: usize) -> String {
+        let output = fs::read(self.file("printed", command)).unwrap_or_default();
+        String::from_utf8_lossy(&output).into_owned()
     }
 
     /// The last lines of every command.
-    fn story(&self) -> String {
-        let mut story = String::new();
+    fn log_tail(&self) -> String {
+        let mut log_tail = String::new();
         for command in 1..=self.commands {
-            let printed = self.printed(command);
-            let lines: Vec<_> = printed.lines().collect();
-            for line in lines.iter().skip(lines.len().saturating_sub(STORY_LINES)) {
-                story.push_str(&format!("command {command}| {line}\n"));
+            let output = self.output(command);
+            let lines: Vec<_> = output.lines().collect();
+            for line in lines.iter().skip(lines.len().saturating_sub(TAIL_LINES)) {
+                log_tail.push_str(&format!("command {command}| {line}\n"));
             }
         }
-        story
+        log_tail
     }
 }
 
@@ -154,9 +155,9 @@ impl Drop for Terminal {
     }
 }
 
-fn found(tool: &str) -> Option<PathBuf> {
+fn find_tool(tool: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(tool)).find(|file| file.is_file())
+    std::env::split_paths(&path).map(|dir| dir.join(tool)).find(|file| file.is_file())
 }
 
 #[cfg(test)]
@@ -165,31 +166,31 @@ mod tests {
 
     #[tokio::test]
     async fn running_commands_end_with_their_terminal() {
-        if lacking().is_some() {
+        if missing_tool().is_some() {
             return;
         }
-        let folder = tempfile::tempdir().unwrap();
-        let mut terminal = Terminal::open(folder.path()).unwrap();
-        let printed = terminal.run("cat /dev/zero >/dev/null & echo $!").await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut terminal = Terminal::open(dir.path()).unwrap();
+        let output = terminal.run("cat /dev/zero >/dev/null & echo $!").await.unwrap();
         // A process that has ended has no files any more, though nobody may have reaped it.
-        let process = PathBuf::from(format!("/proc/{}/fd/0", printed.trim()));
-        assert!(fs::read_link(&process).is_ok(), "{printed}");
+        let process = PathBuf::from(format!("/proc/{}/fd/0", output.trim()));
+        assert!(fs::read_link(&process).is_ok(), "{output}");
         drop(terminal);
-        wait::until("its end", BOUND, async || match fs::read_link(&process) {
+        wait::until("its end", TIMEOUT, async || match fs::read_link(&process) {
             Ok(_) => Probe::NotYet("it runs".into()),
-            Err(_) => Probe::Holds(()),
+            Err(_) => Probe::Ready(()),
         })
         .await
         .unwrap();
     }
 
     #[tokio::test]
-    async fn a_failure_tells_what_was_printed() {
-        if lacking().is_some() {
+    async fn failure_includes_command_output() {
+        if missing_tool().is_some() {
             return;
         }
-        let folder = tempfile::tempdir().unwrap();
-        let mut terminal = Terminal::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut terminal = Terminal::open(dir.path()).unwrap();
         assert_eq!(terminal.run("echo first").await.unwrap(), "first\n");
         let failed = terminal.run("echo second; cat nothing\necho third").await.unwrap_err();
         let text = failed.to_string();

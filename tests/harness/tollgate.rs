@@ -16,17 +16,17 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::binary;
 use crate::held_port::HeldPort;
-use crate::http::{self, Answer};
-use crate::launched::{self, Addresses};
+use crate::http::{self, HttpResponse};
+use crate::node_config::{LIMITS_DIR, NodeConfig};
 use crate::process::{Process, Signal};
 use crate::rls::RateLimitServiceClient;
-use crate::shape::{LIMITS_FOLDER, Shape};
+use crate::startup::{self, Addresses};
 
 /// From SIGTERM to the exit: above any drain that Tollgate's defaults allow.
-pub const STOP_BOUND: Duration = Duration::from_secs(30);
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// For connecting, and for one call on the typed client.
-const CALL_BOUND: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONFIG_FILE: &str = "tollgate.yaml";
 
@@ -36,7 +36,7 @@ pub const ADMIN_SOCKET_VARIABLE: &str = "TOLLGATE_ADMIN_SOCKET";
 /// What to start; see [`Tollgate::builder`].
 #[derive(Debug, Clone)]
 pub struct Builder {
-    shape: Shape,
+    settings: NodeConfig,
     limits: Vec<(String, String)>,
     /// Files beside the configuration.
     files: Vec<(String, String)>,
@@ -50,10 +50,10 @@ impl Builder {
         self
     }
 
-    /// Sets the number of decision cores; 2 unless said.
+    /// Sets the number of decision cores; 2 by default.
     #[must_use]
     pub fn workers(mut self, workers: usize) -> Self {
-        self.shape.workers = workers;
+        self.settings.workers = workers;
         self
     }
 
@@ -64,38 +64,38 @@ impl Builder {
         self
     }
 
-    /// Sets how long the node serves on when it is told to end; not at all unless said.
+    /// Sets how long the node keeps serving after SIGTERM; zero by default.
     #[must_use]
     pub fn drain_notice(mut self, length: &str) -> Self {
-        self.shape.drain_notice = length.to_owned();
+        self.settings.drain_notice = length.to_owned();
         self
     }
 
     /// Adds keys to the section `node`, as they stand in a flow mapping.
     #[must_use]
     pub fn node(mut self, keys: &str) -> Self {
-        self.shape.node.push_str(&format!(", {keys}"));
+        self.settings.node.push_str(&format!(", {keys}"));
         self
     }
 
     /// Adds keys to the decide listener, as they stand in a flow mapping.
     #[must_use]
     pub fn decide(mut self, keys: &str) -> Self {
-        self.shape.decide.push_str(&format!(", {keys}"));
+        self.settings.decide.push_str(&format!(", {keys}"));
         self
     }
 
     /// Adds keys to the http listener, likewise.
     #[must_use]
     pub fn http(mut self, keys: &str) -> Self {
-        self.shape.http.push_str(&format!(", {keys}"));
+        self.settings.http.push_str(&format!(", {keys}"));
         self
     }
 
     /// Adds keys to the operators' listener, likewise.
     #[must_use]
     pub fn admin(mut self, keys: &str) -> Self {
-        self.shape.admin.push_str(&format!(", {keys}"));
+        self.settings.admin.push_str(&format!(", {keys}"));
         self
     }
 
@@ -103,30 +103,30 @@ impl Builder {
     #[must_use]
     pub fn edge(mut self, keys: &str) -> Self {
         let keys = if keys.is_empty() { String::new() } else { format!(", {keys}") };
-        self.shape.edge = Some(keys);
+        self.settings.edge = Some(keys);
         self
     }
 
     /// Bounds the files that the process may open, beyond what it could raise itself.
     #[must_use]
     pub fn open_files(mut self, most: usize) -> Self {
-        self.shape.open_files = Some(most);
+        self.settings.open_files = Some(most);
         self
     }
 
     /// Adds sections to the configuration, as they stand in the file.
     #[must_use]
     pub fn sections(mut self, yaml: &str) -> Self {
-        self.shape.sections.push_str(yaml);
-        self.shape.sections.push('\n');
+        self.settings.sections.push_str(yaml);
+        self.settings.sections.push('\n');
         self
     }
 
     /// Adds keys to `telemetry`, as they stand between braces: `statsd: {…}`.
     #[must_use]
     pub fn telemetry(mut self, yaml: &str) -> Self {
-        self.shape.telemetry.push_str(", ");
-        self.shape.telemetry.push_str(yaml);
+        self.settings.telemetry.push_str(", ");
+        self.settings.telemetry.push_str(yaml);
         self
     }
 
@@ -135,19 +135,19 @@ impl Builder {
     /// # Errors
     /// When it is not ready in time, with what it logged.
     pub async fn start(self) -> anyhow::Result<Tollgate> {
-        let folder = tempfile::tempdir()?;
-        let limits = folder.path().join(LIMITS_FOLDER);
+        let dir = tempfile::tempdir()?;
+        let limits = dir.path().join(LIMITS_DIR);
         fs::create_dir(&limits)?;
         for (file, yaml) in &self.limits {
             fs::write(limits.join(file), yaml)?;
         }
         for (name, text) in &self.files {
-            fs::write(folder.path().join(name), text)?;
+            fs::write(dir.path().join(name), text)?;
         }
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let wanted = Addresses { decide: any, http: any, admin: any };
-        let (process, addresses) = launch(folder.path(), &self.shape, wanted).await?;
-        Ok(Tollgate { process, addresses, shape: self.shape, held: Vec::new(), folder })
+        let requested = Addresses { decide: any, http: any, admin: any };
+        let (process, addresses) = launch(dir.path(), &self.settings, requested).await?;
+        Ok(Tollgate { process, addresses, settings: self.settings, held: Vec::new(), dir })
     }
 }
 
@@ -156,17 +156,17 @@ impl Builder {
 pub struct Tollgate {
     process: Process,
     addresses: Addresses,
-    shape: Shape,
+    settings: NodeConfig,
     /// The node's ports while it is down.
     held: Vec<HeldPort>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Tollgate {
     /// A node with two decision cores, without limits.
     #[must_use]
     pub fn builder() -> Builder {
-        Builder { shape: Shape::default(), limits: Vec::new(), files: Vec::new() }
+        Builder { settings: NodeConfig::default(), limits: Vec::new(), files: Vec::new() }
     }
 
     /// The gRPC listener for proxies, if it has no socket.
@@ -195,12 +195,12 @@ impl Tollgate {
         self.address_of("edge")
     }
 
-    /// Where a listener is that its log calls so, as `edge_2`.
+    /// The address of a listener by its name in the log, such as `edge_2`.
     ///
     /// # Errors
     /// When the node has none.
     pub fn address_of(&self, listener: &str) -> anyhow::Result<SocketAddr> {
-        let listening = launched::events(&self.process, "listening");
+        let listening = startup::events(&self.process, "listening");
         let found = listening.iter().rfind(|event| event["listener"] == listener);
         let address = found.and_then(|event| event["address"].as_str());
         Ok(address.with_context(|| format!("the node has no {listener}"))?.parse()?)
@@ -214,14 +214,14 @@ impl Tollgate {
 
     /// The folder with the node's files.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// The file with its configuration.
     #[must_use]
     pub fn config_file(&self) -> PathBuf {
-        self.folder().join(CONFIG_FILE)
+        self.dir().join(CONFIG_FILE)
     }
 
     /// The command line, to be run against this node over its admin socket.
@@ -230,7 +230,7 @@ impl Tollgate {
     /// When there is no binary.
     pub fn command_line(&self) -> anyhow::Result<std::process::Command> {
         let mut command = binary::command()?;
-        command.env(ADMIN_SOCKET_VARIABLE, self.folder().join("admin.sock"));
+        command.env(ADMIN_SOCKET_VARIABLE, self.dir().join("admin.sock"));
         Ok(command)
     }
 
@@ -244,8 +244,8 @@ impl Tollgate {
 
     /// The folder with its ratelimit files.
     #[must_use]
-    pub fn limits_folder(&self) -> PathBuf {
-        self.folder().join(LIMITS_FOLDER)
+    pub fn limits_dir(&self) -> PathBuf {
+        self.dir().join(LIMITS_DIR)
     }
 
     /// Puts a ratelimit file into the folder as editors do: written beside, renamed over the old.
@@ -253,7 +253,7 @@ impl Tollgate {
     /// # Errors
     /// When the file cannot be written.
     pub fn replace_limits(&self, file: &str, yaml: &str) -> anyhow::Result<()> {
-        replace(&self.limits_folder().join(file), yaml)
+        replace(&self.limits_dir().join(file), yaml)
     }
 
     /// Replaces its configuration likewise.
@@ -267,15 +267,15 @@ impl Tollgate {
     /// The JSON lines of its log, oldest first; other lines are left out.
     #[must_use]
     pub fn log(&self) -> Vec<Value> {
-        launched::all_events(&self.process)
+        startup::all_events(&self.process)
     }
 
-    /// Its log events of this name, once there are at least `count`: see [`launched::wait_events`].
+    /// Its log events of this name, once there are at least `count`: see [`startup::wait_events`].
     ///
     /// # Errors
     /// When there are fewer in time.
     pub async fn wait_events(&self, event: &str, count: usize) -> anyhow::Result<Vec<Value>> {
-        launched::wait_events(&self.process, event, count).await
+        startup::wait_events(&self.process, event, count).await
     }
 
     /// Sends SIGTERM, waits for the drain and expects exit code 0; keeps the ports for a new start.
@@ -284,16 +284,16 @@ impl Tollgate {
     /// When it does not end in time, or with another status.
     pub async fn stop(&mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::Terminate)?;
-        self.ended_well().await
+        self.wait_clean_exit().await
     }
 
-    /// Waits for the end of a node that was told to stop, as [`Tollgate::stop`] does.
+    /// Waits for a signalled node to exit, as [`Tollgate::stop`] does.
     ///
     /// # Errors
     /// When it does not end in time, or with another status than 0.
-    pub async fn ended_well(&mut self) -> anyhow::Result<()> {
-        let exit = self.process.wait_exit(STOP_BOUND).await?;
-        ensure!(exit.code() == Some(0), "tollgate ended with {exit}\n{}", self.process.story());
+    pub async fn wait_clean_exit(&mut self) -> anyhow::Result<()> {
+        let exit = self.process.wait_exit(STOP_TIMEOUT).await?;
+        ensure!(exit.code() == Some(0), "tollgate ended with {exit}\n{}", self.process.log_tail());
         self.hold_ports()
     }
 
@@ -311,7 +311,7 @@ impl Tollgate {
     /// # Errors
     /// When it is not ready in time.
     pub async fn start_again(&mut self) -> anyhow::Result<()> {
-        let launched = launch(self.folder.path(), &self.shape, self.addresses).await?;
+        let launched = launch(self.dir.path(), &self.settings, self.addresses).await?;
         (self.process, self.addresses) = launched;
         self.held.clear();
         Ok(())
@@ -332,8 +332,8 @@ impl Tollgate {
     /// When it cannot be made.
     pub async fn channel(&self) -> anyhow::Result<Channel> {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.addresses.decide))?;
-        let endpoint = endpoint.connect_timeout(CALL_BOUND).timeout(CALL_BOUND);
-        endpoint.connect().await.with_context(|| self.process.story())
+        let endpoint = endpoint.connect_timeout(CALL_TIMEOUT).timeout(CALL_TIMEOUT);
+        endpoint.connect().await.with_context(|| self.process.log_tail())
     }
 
     /// A rate-limit client on a new connection.
@@ -348,7 +348,7 @@ impl Tollgate {
     ///
     /// # Errors
     /// When there is no whole answer in time.
-    pub async fn http_get(&self, path: &str) -> anyhow::Result<Answer> {
+    pub async fn http_get(&self, path: &str) -> anyhow::Result<HttpResponse> {
         http::get(self.addresses.http, path, &[]).await
     }
 
@@ -356,7 +356,7 @@ impl Tollgate {
     ///
     /// # Errors
     /// When there is no whole answer in time.
-    pub async fn admin_get(&self, path: &str) -> anyhow::Result<Answer> {
+    pub async fn admin_get(&self, path: &str) -> anyhow::Result<HttpResponse> {
         http::get(self.addresses.admin, path, &[]).await
     }
 
@@ -369,26 +369,26 @@ impl Tollgate {
 }
 
 async fn launch(
-    folder: &Path,
-    shape: &Shape,
-    wanted: Addresses,
+    dir: &Path,
+    settings: &NodeConfig,
+    requested: Addresses,
 ) -> anyhow::Result<(Process, Addresses)> {
-    let config = folder.join(CONFIG_FILE);
-    fs::write(&config, shape.text(wanted))?;
-    let mut command = match shape.open_files {
+    let config = dir.join(CONFIG_FILE);
+    fs::write(&config, settings.render(requested))?;
+    let mut command = match settings.open_files {
         None => binary::command()?,
         Some(most) => binary::command_with_open_files(most)?,
     };
-    command.env(ADMIN_SOCKET_VARIABLE, folder.join("admin.sock"));
+    command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
     let mut process = Process::start("tollgate", command.arg("serve").arg("-c").arg(&config))?;
-    let addresses = launched::ready_on(&mut process, Some(wanted)).await?;
+    let addresses = startup::ready_on(&mut process, Some(requested)).await?;
     Ok((process, addresses))
 }
 
 fn replace(file: &Path, text: &str) -> anyhow::Result<()> {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     // A hidden file never is a ratelimit file, so a half-written one does not count.
-    let beside = file.with_file_name(format!(".{name}.new"));
-    fs::write(&beside, text)?;
-    fs::rename(&beside, file).with_context(|| format!("cannot replace {}", file.display()))
+    let temporary = file.with_file_name(format!(".{name}.new"));
+    fs::write(&temporary, text)?;
+    fs::rename(&temporary, file).with_context(|| format!("cannot replace {}", file.display()))
 }

@@ -1,7 +1,7 @@
-//! The service that proxies protect in these tests: it counts what arrives, and keeps the newest.
+//! A fake upstream that counts requests and records the last one.
 //!
-//! What arrived is the one proof that a denied request was stopped: a status only says what the
-//! proxy told the client.
+//! Only this count proves that a denied request was stopped: a status shows just what the client
+//! got.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -29,19 +29,19 @@ pub const BODY: &str = "upstream";
 #[derive(Debug)]
 pub struct Upstream {
     address: SocketAddr,
-    arrived: Arc<AtomicU64>,
-    newest: Newest,
-    under_way: Arc<()>,
-    manner: watch::Sender<Manner>,
+    received: Arc<AtomicU64>,
+    last_request: LastRequest,
+    in_flight: Arc<()>,
+    behaviour: watch::Sender<Behaviour>,
     _accepting: JoinSet<()>,
 }
 
 /// The request that arrived last; its body, once that is there.
-type Newest = Arc<Mutex<Option<(Parts, Bytes)>>>;
+type LastRequest = Arc<Mutex<Option<(Parts, Bytes)>>>;
 
 /// How requests are answered.
 #[derive(Debug, Default)]
-struct Manner {
+struct Behaviour {
     headers: HeaderMap,
     /// In place of [`BODY`].
     body: Option<Bytes>,
@@ -58,18 +58,18 @@ impl Upstream {
     pub async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("upstream")?;
         let address = listener.local_addr()?;
-        let arrived = Arc::new(AtomicU64::new(0));
+        let received = Arc::new(AtomicU64::new(0));
         let mut accepting = JoinSet::new();
-        let newest = Newest::default();
-        let (manner, known) = watch::channel(Manner::default());
-        let under_way = Arc::new(());
-        let seen = Seen {
-            arrived: Arc::clone(&arrived),
-            newest: Arc::clone(&newest),
-            under_way: Arc::clone(&under_way),
+        let last_request = LastRequest::default();
+        let (behaviour, updates) = watch::channel(Behaviour::default());
+        let in_flight = Arc::new(());
+        let recorder = Seen {
+            arrived: Arc::clone(&received),
+            newest: Arc::clone(&last_request),
+            under_way: Arc::clone(&in_flight),
         };
-        accepting.spawn(accept(listener, seen, known));
-        Ok(Self { address, arrived, newest, under_way, manner, _accepting: accepting })
+        accepting.spawn(accept(listener, recorder, updates));
+        Ok(Self { address, received, last_request, in_flight, behaviour, _accepting: accepting })
     }
 
     /// Where it listens.
@@ -80,53 +80,53 @@ impl Upstream {
 
     /// How many requests arrived so far.
     #[must_use]
-    pub fn arrived(&self) -> u64 {
-        self.arrived.load(Ordering::SeqCst)
+    pub fn received(&self) -> u64 {
+        self.received.load(Ordering::SeqCst)
     }
 
-    /// Requests that have no answer yet, and whose connection is still there.
+    /// Unanswered requests on open connections.
     #[must_use]
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         // This one's own, and the one that connections are made with.
-        Arc::strong_count(&self.under_way).saturating_sub(2)
+        Arc::strong_count(&self.in_flight).saturating_sub(2)
     }
 
-    /// The head of the request that arrived last, which is forgotten.
+    /// Takes the head of the last request.
     ///
     /// # Errors
     /// When none has arrived since.
-    pub fn take_newest(&self) -> anyhow::Result<Parts> {
-        self.take_newest_whole().map(|(head, _)| head)
+    pub fn take_last(&self) -> anyhow::Result<Parts> {
+        self.take_last_with_body().map(|(head, _)| head)
     }
 
     /// The same with its body.
     ///
     /// # Errors
     /// When none has arrived since.
-    pub fn take_newest_whole(&self) -> anyhow::Result<(Parts, Bytes)> {
-        self.newest.lock().take().context("nothing has reached the upstream")
+    pub fn take_last_with_body(&self) -> anyhow::Result<(Parts, Bytes)> {
+        self.last_request.lock().take().context("nothing has reached the upstream")
     }
 
-    /// Puts these headers into every answer from now on.
-    pub fn give(&self, headers: HeaderMap) {
-        self.manner.send_modify(|manner| manner.headers = headers);
+    /// Sets the headers of every response.
+    pub fn set_headers(&self, headers: HeaderMap) {
+        self.behaviour.send_modify(|behaviour| behaviour.headers = headers);
     }
 
-    /// Answers with this body from now on.
-    pub fn say(&self, body: impl Into<Bytes>) {
+    /// Sets the response body.
+    pub fn set_body(&self, body: impl Into<Bytes>) {
         let body = body.into();
-        self.manner.send_modify(|manner| manner.body = Some(body));
+        self.behaviour.send_modify(|behaviour| behaviour.body = Some(body));
     }
 
-    /// Answers so many of a hundred requests with this status from now on.
+    /// Fails this percentage of requests with this status.
     pub fn fail(&self, percent: u64, status: u16) {
         let status = StatusCode::from_u16(status).unwrap_or_default();
-        self.manner.send_modify(|manner| manner.failing = (percent, status));
+        self.behaviour.send_modify(|behaviour| behaviour.failing = (percent, status));
     }
 
-    /// Holds back every answer, or lets them all go.
+    /// Holds or releases all responses.
     pub fn hold(&self, is_held: bool) {
-        self.manner.send_modify(|manner| manner.is_held = is_held);
+        self.behaviour.send_modify(|behaviour| behaviour.is_held = is_held);
     }
 }
 
@@ -134,59 +134,62 @@ impl Upstream {
 #[derive(Clone)]
 struct Seen {
     arrived: Arc<AtomicU64>,
-    newest: Newest,
+    newest: LastRequest,
     under_way: Arc<()>,
 }
 
-async fn accept(listener: TcpListener, seen: Seen, manner: watch::Receiver<Manner>) {
+async fn accept(listener: TcpListener, recorder: Seen, behaviour: watch::Receiver<Behaviour>) {
     // Owned by this task, so the connections end with it.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((stream, _peer)) = accepted else { return };
-                connections.spawn(serve(stream, seen.clone(), manner.clone()));
+                connections.spawn(serve(stream, recorder.clone(), behaviour.clone()));
             }
             Some(_ended) = connections.join_next() => {}
         }
     }
 }
 
-async fn serve(stream: TcpStream, seen: Seen, manner: watch::Receiver<Manner>) {
-    let Seen { arrived, newest, under_way } = seen;
+async fn serve(stream: TcpStream, recorder: Seen, behaviour: watch::Receiver<Behaviour>) {
+    let Seen { arrived: received, newest: last_request, under_way: in_flight } = recorder;
     // Between requests, a connection has none.
-    let counted = Arc::downgrade(&under_way);
-    drop(under_way);
-    let answer = service_fn(|request: Request<Incoming>| {
+    let counted = Arc::downgrade(&in_flight);
+    drop(in_flight);
+    let service = service_fn(|request: Request<Incoming>| {
         let (head, body) = request.into_parts();
-        *newest.lock() = Some((head, Bytes::new()));
-        let newest = Arc::clone(&newest);
+        *last_request.lock() = Some((head, Bytes::new()));
+        let last_request = Arc::clone(&last_request);
         // Spread over the hundred, so that no hundred requests differ much from the others.
-        let turn = arrived.fetch_add(1, Ordering::SeqCst) * 37 % 100;
-        let (mut manner, under_way) = (manner.clone(), counted.upgrade());
+        let percentile = received.fetch_add(1, Ordering::SeqCst) * 37 % 100;
+        let (mut behaviour, in_flight) = (behaviour.clone(), counted.upgrade());
         async move {
             // An answer before the end of its request confuses some clients.
             let body = body.collect().await.map(http_body_util::Collected::to_bytes);
-            newest
+            last_request
                 .lock()
                 .iter_mut()
                 .for_each(|(_, last)| *last = body.as_ref().cloned().unwrap_or_default());
-            let mut answer = Response::new(Full::new(Bytes::from_static(BODY.as_bytes())));
+            let mut response = Response::new(Full::new(Bytes::from_static(BODY.as_bytes())));
             // It fails only when the upstream is gone, and this task with it.
-            if let Ok(manner) = manner.wait_for(|manner| !manner.is_held).await {
-                answer.headers_mut().clone_from(&manner.headers);
-                let (percent, status) = manner.failing;
-                if turn < percent {
-                    *answer.status_mut() = status;
+            if let Ok(behaviour) = behaviour.wait_for(|behaviour| !behaviour.is_held).await {
+                response.headers_mut().clone_from(&behaviour.headers);
+                let (percent, status) = behaviour.failing;
+                if percentile < percent {
+                    *response.status_mut() = status;
                 }
-                manner.body.iter().for_each(|body| *answer.body_mut() = Full::new(body.clone()));
+                behaviour
+                    .body
+                    .iter()
+                    .for_each(|body| *response.body_mut() = Full::new(body.clone()));
             }
-            drop(under_way);
-            Ok::<_, Infallible>(answer)
+            drop(in_flight);
+            Ok::<_, Infallible>(response)
         }
     });
     // A connection that breaks is the proxy's business; what arrived is counted.
-    let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), answer).await;
+    let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
 #[cfg(test)]
@@ -195,12 +198,12 @@ mod tests {
     use crate::http;
 
     #[tokio::test]
-    async fn counts_what_arrives() {
+    async fn counts_every_received_request() {
         let upstream = Upstream::start().await.unwrap();
         for _ in 0..3 {
-            let answer = http::get(upstream.address(), "/any", &[]).await.unwrap();
-            assert_eq!((answer.status.as_u16(), &*answer.text()), (200, BODY));
+            let response = http::get(upstream.address(), "/any", &[]).await.unwrap();
+            assert_eq!((response.status.as_u16(), &*response.text()), (200, BODY));
         }
-        assert_eq!(upstream.arrived(), 3);
+        assert_eq!(upstream.received(), 3);
     }
 }

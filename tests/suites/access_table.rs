@@ -1,11 +1,11 @@
 //! The table of docs/access.md, cell by cell, against real processes: who may do what by default.
 //!
-//! What is found is compared with the words of the table, so a change of a default is a change of a
-//! cell. Who asks, and how it is found out, is in `access_world`.
+//! Observed access is compared with the table's text, so changing a default means changing a cell.
+//! The callers and probes are in `access_fixture.rs`.
 
 use anyhow::{Context as _, ensure};
 
-use crate::access_world::{CALLERS, LISTENERS, World};
+use crate::access_fixture::{AccessFixture, CALLERS, LISTENERS};
 
 const PAGE: &str = include_str!("../../docs/access.md");
 
@@ -37,18 +37,24 @@ async fn access_is_as_the_table_says() -> anyhow::Result<()> {
     let named: Vec<_> = rows.iter().map(|row| row[0]).collect();
     ensure!(named == listeners, "the table has {named:?}, this test {listeners:?}");
 
-    let mut world = World::start().await?;
-    let mut wrong = Vec::new();
+    let mut fixture = AccessFixture::start().await?;
+    let mut mismatches = Vec::new();
     for (row, (listener, place)) in rows.iter().zip(LISTENERS) {
-        for (said, (caller, who)) in row[1..].iter().zip(CALLERS) {
-            let found = world.may(place, who).await;
+        for (documented, (caller, who)) in row[1..].iter().zip(CALLERS) {
+            let found = fixture.access_level(place, who).await;
             let found = found.with_context(|| format!("{listener} × {caller}"))?;
             // None: this machine cannot try it, and the skip was reported by name.
-            if found.is_some_and(|found| found != *said) {
-                wrong.push(format!("{listener} × {caller}: `{said}` is said, {found:?} found"));
+            if found.is_some_and(|found| found != *documented) {
+                mismatches.push(format!(
+                    "{listener} × {caller}: `{documented}` is said, {found:?} found"
+                ));
             }
         }
     }
-    ensure!(wrong.is_empty(), "docs/access.md is wrong, or a default is:\n{}", wrong.join("\n"));
+    ensure!(
+        mismatches.is_empty(),
+        "docs/access.md is wrong, or a default is:\n{}",
+        mismatches.join("\n")
+    );
     Ok(())
 }

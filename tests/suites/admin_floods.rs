@@ -1,5 +1,6 @@
-//! Floods and malformed calls on the operators' listener: nothing is given out, memory stays bounded,
-//! and others are served. How single frames are bounded is `floods.rs`; HTTP/2 is the same here.
+//! Floods and malformed calls on the operators' listener: nothing is given out, memory stays
+//! bounded, and others are served. How single frames are bounded is `http2_floods.rs`; HTTP/2 is
+//! the same here.
 
 use std::time::Duration;
 
@@ -12,83 +13,83 @@ use tollgate_tests::raw_h2::{
 };
 use tollgate_tests::tollgate::Tollgate;
 
-use crate::floods::{End, flood, stream};
-use crate::siege::Siege;
+use crate::attack_fixture::AttackFixture;
+use crate::http2_floods::{FloodOutcome, flood, stream_id};
 
 const METHOD: &str = "/tollgate.v1.Admin/List";
 
 /// Bytes of an answer that are read.
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
+const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-async fn siege() -> anyhow::Result<Siege> {
-    Siege::start(Tollgate::builder()).await
+async fn start() -> anyhow::Result<AttackFixture> {
+    AttackFixture::start(Tollgate::builder()).await
 }
 
 fn open(index: u32) -> Vec<u8> {
-    frame(Kind::Headers, END_HEADERS, stream(index), &call_head(METHOD))
+    frame(Kind::Headers, END_HEADERS, stream_id(index), &call_head(METHOD))
 }
 
 #[tokio::test]
-async fn resets_and_heads_without_end() -> anyhow::Result<()> {
-    let mut siege = siege().await?;
-    let at = siege.admin();
-    let reset = |index| frame(Kind::Reset, 0, stream(index), &8_u32.to_be_bytes());
-    let end = flood(&mut siege, at, vec![], |index| [open(index), reset(index)].concat()).await?;
+async fn reset_and_continuation_floods_are_refused() -> anyhow::Result<()> {
+    let mut fixture = start().await?;
+    let at = fixture.admin();
+    let reset = |index| frame(Kind::Reset, 0, stream_id(index), &8_u32.to_be_bytes());
+    let end = flood(&mut fixture, at, vec![], |index| [open(index), reset(index)].concat()).await?;
     ensure!(end.is_refused(), "{end:?}");
-    let bad = |index| frame(Kind::WindowUpdate, 0, stream(index), &0_u32.to_be_bytes());
-    let end = flood(&mut siege, at, vec![], |index| [open(index), bad(index)].concat()).await?;
+    let bad = |index| frame(Kind::WindowUpdate, 0, stream_id(index), &0_u32.to_be_bytes());
+    let end = flood(&mut fixture, at, vec![], |index| [open(index), bad(index)].concat()).await?;
     ensure!(end.is_refused(), "{end:?}");
     let first = frame(Kind::Headers, 0, 1, &call_head(METHOD));
     for more in [field("x", &"y".repeat(100)), Vec::new()] {
         let more = frame(Kind::Continuation, 0, 1, &more);
-        let end = flood(&mut siege, at, first.clone(), |_| more.clone()).await?;
+        let end = flood(&mut fixture, at, first.clone(), |_| more.clone()).await?;
         ensure!(end.is_refused(), "{end:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn questions_bombs_and_tiny_frames() -> anyhow::Result<()> {
-    let mut siege = siege().await?;
-    let at = siege.admin();
+async fn survives_ping_hpack_and_data_floods() -> anyhow::Result<()> {
+    let mut fixture = start().await?;
+    let at = fixture.admin();
     let ping = |index: u32| frame(Kind::Ping, 0, 0, &u64::from(index).to_be_bytes());
-    flood(&mut siege, at, vec![], ping).await?;
+    flood(&mut fixture, at, vec![], ping).await?;
     let settings = |index: u32| frame(Kind::Settings, 0, 0, &setting(4, 65_535 + index % 2));
-    flood(&mut siege, at, vec![], settings).await?;
+    flood(&mut fixture, at, vec![], settings).await?;
     let mut first = call_head(METHOD);
     first.extend(indexed_field("bomb", &"b".repeat(4_000)));
     let first = frame(Kind::Headers, END_HEADERS | END_STREAM, 1, &first);
     let block = [call_head(METHOD), vec![0xBE; 8_000]].concat();
-    let bomb = move |index| frame(Kind::Headers, END_HEADERS, stream(index + 1), &block);
-    let end = flood(&mut siege, at, first, bomb).await?;
+    let bomb = move |index| frame(Kind::Headers, END_HEADERS, stream_id(index + 1), &block);
+    let end = flood(&mut fixture, at, first, bomb).await?;
     ensure!(end.is_refused(), "{end:?}");
     let empty = frame(Kind::Data, 0, 1, &[]);
-    let end = flood(&mut siege, at, open(0), |_| empty.clone()).await?;
-    ensure!(end != End::Taken, "{end:?}");
+    let end = flood(&mut fixture, at, open(0), |_| empty.clone()).await?;
+    ensure!(end != FloodOutcome::Accepted, "{end:?}");
     Ok(())
 }
 
 /// For one answer and the end of its connection.
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The status that a call as it stands here is answered with; none if there is no answer.
+/// The response status for a raw request; `None` without a response.
 async fn raw(node: &Tollgate, call: &[u8]) -> anyhow::Result<Option<StatusCode>> {
     let mut connection = TcpStream::connect(node.admin_addr()).await?;
-    let mut answer = Vec::new();
-    let asked = async {
+    let mut response = Vec::new();
+    let exchange = async {
         // A connection that is ended with bytes unread ends with a reset.
         drop(connection.write_all(call).await);
-        drop(connection.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await);
+        drop(connection.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await);
     };
-    tokio::time::timeout(BOUND, asked).await.context("the connection stays open")?;
-    let text = String::from_utf8_lossy(&answer).into_owned();
+    tokio::time::timeout(TIMEOUT, exchange).await.context("the connection stays open")?;
+    let text = String::from_utf8_lossy(&response).into_owned();
     let Some(line) = text.lines().next() else { return Ok(None) };
     let code = line.split(' ').nth(1).with_context(|| text.clone())?;
     Ok(Some(code.parse()?))
 }
 
 #[tokio::test]
-async fn no_form_of_a_call_goes_around_the_credentials() -> anyhow::Result<()> {
+async fn no_request_target_bypasses_authentication() -> anyhow::Result<()> {
     let node = Tollgate::builder().start().await?;
     for target in [
         "GET /v1/../v1/tokens",
@@ -123,11 +124,11 @@ async fn no_form_of_a_call_goes_around_the_credentials() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_token_counts_only_where_it_is_the_one_and_whole_credential() -> anyhow::Result<()> {
+async fn only_one_exact_bearer_header_authenticates() -> anyhow::Result<()> {
     let node = Tollgate::builder().start().await?;
     let create = ["admin", "token", "create", "--name=t", "--role=admin", "-o=name"];
-    let made = node.command_line()?.args(create).output()?;
-    let token = String::from_utf8(made.stdout)?;
+    let created = node.command_line()?.args(create).output()?;
+    let token = String::from_utf8(created.stdout)?;
     let token = token.trim();
     let right = format!("authorization: Bearer {token}\r\n");
     for (headers, expected) in [
@@ -157,16 +158,16 @@ async fn a_token_counts_only_where_it_is_the_one_and_whole_credential() -> anyho
         let is_right = status.map_or(expected == 431, |status| status == expected);
         ensure!(is_right, "{status:?}, not {expected}: {headers:.200}");
     }
-    // What comes behind a call on its connection has to show its own.
+    // A pipelined request needs its own credential.
     let call = format!(
         "GET /v1/whoami HTTP/1.1\r\nhost: x\r\n{right}\r\nGET /v1/tokens HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
     );
     let mut connection = TcpStream::connect(node.admin_addr()).await?;
     connection.write_all(call.as_bytes()).await?;
-    let mut answers = String::new();
-    let mut answering = connection.take(ANSWER_BYTES_MAX);
-    tokio::time::timeout(BOUND, answering.read_to_string(&mut answers)).await??;
-    let found = |status: &str| answers.matches(status).count();
-    ensure!((found("HTTP/1.1 200"), found("HTTP/1.1 401")) == (1, 1), "{answers}");
+    let mut responses = String::new();
+    let mut reader = connection.take(RESPONSE_BYTES_MAX);
+    tokio::time::timeout(TIMEOUT, reader.read_to_string(&mut responses)).await??;
+    let found = |status: &str| responses.matches(status).count();
+    ensure!((found("HTTP/1.1 200"), found("HTTP/1.1 401")) == (1, 1), "{responses}");
     Ok(())
 }

@@ -39,19 +39,19 @@ async fn over_tcp(node: &Tollgate) -> anyhow::Result<AdminClient<Channel>> {
 }
 
 async fn over_the_socket(node: &Tollgate) -> anyhow::Result<AdminClient<Channel>> {
-    let path = node.folder().join("admin.sock");
+    let path = node.dir().join("admin.sock");
     let endpoint = Endpoint::from_shared(format!("unix://{}", path.display()))?;
     Ok(AdminClient::new(endpoint.connect().await?))
 }
 
 /// The header of a new token of a role.
 fn bearer(node: &Tollgate, role: &str) -> anyhow::Result<MetadataValue<Ascii>> {
-    let made = node.run_json(&["admin", "token", "create", "--name", "t", "--role", role])?;
-    let token = made["token"].as_str().context("no token")?;
+    let created = node.run_json(&["admin", "token", "create", "--name", "t", "--role", role])?;
+    let token = created["token"].as_str().context("no token")?;
     Ok(format!("Bearer {token}").parse()?)
 }
 
-fn asked<T>(message: T, bearer: Option<&MetadataValue<Ascii>>) -> Request<T> {
+fn with_bearer<T>(message: T, bearer: Option<&MetadataValue<Ascii>>) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(bearer) = bearer {
         request.metadata_mut().insert("authorization", bearer.clone());
@@ -59,15 +59,15 @@ fn asked<T>(message: T, bearer: Option<&MetadataValue<Ascii>>) -> Request<T> {
     request
 }
 
-/// Every counter, some a page.
-async fn listed(
+/// Lists every counter, page by page.
+async fn list_all(
     client: &mut AdminClient<Channel>,
     bearer: Option<&MetadataValue<Ascii>>,
 ) -> anyhow::Result<Vec<Counter>> {
     let mut message = ListCountersRequest { page_size: 7, ..Default::default() };
     let mut counters = Vec::new();
     loop {
-        let page = client.list_counters(asked(message.clone(), bearer)).await?.into_inner();
+        let page = client.list_counters(with_bearer(message.clone(), bearer)).await?.into_inner();
         counters.extend(page.counters);
         if page.next_page_token.is_empty() {
             return Ok(counters);
@@ -77,29 +77,30 @@ async fn listed(
 }
 
 #[tokio::test]
-async fn counters_are_listed_shown_and_reset_over_tcp_and_the_socket() -> anyhow::Result<()> {
+async fn counter_api_works_on_both_transports() -> anyhow::Result<()> {
     let node = start().await?;
     let operator = bearer(&node, "operator")?;
-    let ways = [(over_tcp(&node).await?, Some(&operator)), (over_the_socket(&node).await?, None)];
-    for (left, (mut client, bearer)) in (0..USERS).rev().zip(ways) {
-        let counters = listed(&mut client, bearer).await?;
+    let transports =
+        [(over_tcp(&node).await?, Some(&operator)), (over_the_socket(&node).await?, None)];
+    for (left, (mut client, bearer)) in (0..USERS).rev().zip(transports) {
+        let counters = list_all(&mut client, bearer).await?;
         ensure!(counters.len() == usize::try_from(left)? + 1, "{}", counters.len());
         ensure!(counters.is_sorted_by(|a, b| a.key < b.key), "{counters:?}");
         let top = TopCountersRequest { count: 1, ..Default::default() };
-        let top = client.top_counters(asked(top, bearer)).await?.into_inner().counters;
+        let top = client.top_counters(with_bearer(top, bearer)).await?.into_inner().counters;
         let [top] = &top[..] else { anyhow::bail!("{top:?}") };
         ensure!(top.hits == Some(u64::from(left) + 1), "{top:?}");
         ensure!(top.limit == Some(100) && top.domain == "tollgate", "{top:?}");
         let key = top.key.clone();
         let get = GetCounterRequest { key: key.clone() };
-        let shown = client.get_counter(asked(get.clone(), bearer)).await?.into_inner();
-        ensure!(shown.key == key && shown.hits == top.hits, "{shown:?}");
+        let output = client.get_counter(with_bearer(get.clone(), bearer)).await?.into_inner();
+        ensure!(output.key == key && output.hits == top.hits, "{output:?}");
         for dry_run in [true, false] {
             let reset = ResetCounterRequest { key: key.clone(), dry_run };
-            let was = client.reset_counter(asked(reset, bearer)).await?.into_inner();
+            let was = client.reset_counter(with_bearer(reset, bearer)).await?.into_inner();
             ensure!(was.hits == top.hits, "{was:?}");
         }
-        let gone = client.get_counter(asked(get, bearer)).await.unwrap_err();
+        let gone = client.get_counter(with_bearer(get, bearer)).await.unwrap_err();
         ensure!(gone.code() == Code::NotFound, "{gone:?}");
     }
     let audits = node.wait_events("audit", 3).await?;
@@ -111,7 +112,7 @@ async fn counters_are_listed_shown_and_reset_over_tcp_and_the_socket() -> anyhow
 }
 
 #[tokio::test]
-async fn what_a_reservation_holds_is_shown() -> anyhow::Result<()> {
+async fn counter_shows_held_hits() -> anyhow::Result<()> {
     let node = start().await?;
     let mut decisions = DecisionsClient::new(node.channel().await?);
     let held = ReserveRequest { subject: subject(0), hits: Some(40), ..Default::default() };
@@ -121,25 +122,25 @@ async fn what_a_reservation_holds_is_shown() -> anyhow::Result<()> {
     let found = client.list_counters(search).await?.into_inner().counters;
     let [counter] = &found[..] else { anyhow::bail!("{found:?}") };
     ensure!((counter.hits, counter.held, counter.remaining) == (Some(1), 40, Some(59)));
-    let shown = node.command_line()?.args(["counters", "show", &counter.key]).output()?;
-    let shown = String::from_utf8(shown.stdout)?;
-    ensure!(shown.contains("  held    40\n") && shown.contains("  left    59\n"), "{shown}");
+    let output = node.command_line()?.args(["counters", "show", &counter.key]).output()?;
+    let output = String::from_utf8(output.stdout)?;
+    ensure!(output.contains("  held    40\n") && output.contains("  left    59\n"), "{output}");
     Ok(())
 }
 
 #[tokio::test]
-async fn without_a_role_nothing_is_told_and_a_viewer_resets_nothing() -> anyhow::Result<()> {
+async fn counter_api_enforces_roles() -> anyhow::Result<()> {
     let node = start().await?;
     let mut client = over_tcp(&node).await?;
     let nobody = client.list_counters(ListCountersRequest::default()).await.unwrap_err();
     ensure!(nobody.code() == Code::Unauthenticated, "{nobody:?}");
     let viewer = bearer(&node, "viewer")?;
-    let counters = listed(&mut client, Some(&viewer)).await?;
+    let counters = list_all(&mut client, Some(&viewer)).await?;
     let key = counters.first().context("no counter")?.key.clone();
     let reset = ResetCounterRequest { key, dry_run: false };
-    let refused = client.reset_counter(asked(reset, Some(&viewer))).await.unwrap_err();
+    let refused = client.reset_counter(with_bearer(reset, Some(&viewer))).await.unwrap_err();
     ensure!(refused.code() == Code::PermissionDenied, "{refused:?}");
     let hits = |all: &[Counter]| all.iter().map(|one| one.hits).collect::<Vec<_>>();
-    ensure!(hits(&listed(&mut client, Some(&viewer)).await?) == hits(&counters));
+    ensure!(hits(&list_all(&mut client, Some(&viewer)).await?) == hits(&counters));
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! API keys from `tollgate keys` to an upstream: what one is worth through a real Envoy and over all nodes,
-//! when it ends, and that its text is nowhere.
+//! API keys from `tollgate keys` to an upstream: quotas through a real Envoy across nodes,
+//! revocation, and no leaked secrets.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use memchr::memmem;
 use serde_json::{Value, json};
-use tollgate_tests::cluster::{Cluster, NAMES, Node, Plan};
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES, Node};
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::envoy_authz::ExtAuthz;
 use tollgate_tests::envoy_bootstrap::Bootstrap;
@@ -17,13 +17,13 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::authorized::only;
+use crate::authz_fixture::single_header;
 use crate::cluster::LIMITS;
 
-/// Of the file that is there anyway; whoever reads this may know it.
+/// Reuses the cluster's secret file, which is public in this test.
 const PEPPERS: &str = "peppers: [\"${file:cluster.secret}\"]";
 
-/// A year: a window that turns in the middle of a run admits twice.
+/// A year: a window that rolls over in the middle of a run admits twice.
 const SECTIONS: &str = "
 limits:
   plan: {by: [client], limit: 30, window: 365d}
@@ -39,10 +39,10 @@ routes:
 ";
 
 /// For one answer, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// From a change on one node until every other one knows of it, on a busy machine.
-const HEARD_BOUND: Duration = Duration::from_secs(10);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn sections(authorization: &str) -> String {
     format!("{SECTIONS}authorization: {{api_keys: {{{PEPPERS}}}{authorization}}}\n")
@@ -54,9 +54,9 @@ fn create(node: &Node, arguments: &[&str]) -> anyhow::Result<(String, String)> {
 }
 
 /// The ID and the text of an answer.
-fn issued(answer: &Value) -> anyhow::Result<(String, String)> {
-    let id = answer["issued"]["id"].as_str().context("no ID")?;
-    Ok((id.to_owned(), answer["key"].as_str().context("no key")?.to_owned()))
+fn issued(response: &Value) -> anyhow::Result<(String, String)> {
+    let id = response["issued"]["id"].as_str().context("no ID")?;
+    Ok((id.to_owned(), response["key"].as_str().context("no key")?.to_owned()))
 }
 
 /// How many of so many requests reach the upstream; the others are refused by their limit.
@@ -73,20 +73,18 @@ async fn spend(envoy: &Envoy, key: &str, count: usize) -> anyhow::Result<usize> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_has_its_quota_once_over_all_nodes_and_never_more_than_its_newest_number()
--> anyhow::Result<()> {
-    let name =
-        "api_keys::a_key_has_its_quota_once_over_all_nodes_and_never_more_than_its_newest_number";
+async fn key_quota_is_shared_across_updates() -> anyhow::Result<()> {
+    let name = "api_keys::key_quota_is_shared_across_updates";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
     let cluster = Cluster::start(LIMITS, &sections("")).await?;
     let upstream = Upstream::start().await?;
     let [a, b, c] = [0, 1, 2].map(|at| cluster.nodes()[at].addresses().decide);
-    let bootstrap = Bootstrap::new(a, upstream.address(), "none").and(b).and(c);
-    let bootstrap = bootstrap.waiting(PATIENCE).ext_authz(ExtAuthz::default());
+    let bootstrap = Bootstrap::new(a, upstream.address(), "none").add_endpoint(b).add_endpoint(c);
+    let bootstrap = bootstrap.with_timeout(CALL_TIMEOUT).ext_authz(ExtAuthz::default());
     let envoy = Envoy::start(&binary, &bootstrap).await?;
     let [first, second, third] = cluster.nodes() else { anyhow::bail!("no three nodes") };
     let (id, key) = create(first, &["--client", "acme", "--tier", "pro"])?;
-    heard(&cluster, &key, 200).await?;
+    wait_status(&cluster, &key, 200).await?;
     ensure!(spend(&envoy, &key, 60).await? == 40, "the number of its tier");
     // What is spent stays spent, whatever the next number is.
     let update =
@@ -101,29 +99,29 @@ async fn a_key_has_its_quota_once_over_all_nodes_and_never_more_than_its_newest_
     ];
     for (node, change, more) in numbers {
         update(node, change)?;
-        known(&cluster, &id, change).await?;
+        wait_converged(&cluster, &id, change).await?;
         let passed = spend(&envoy, &key, 20).await?;
         ensure!(passed == more, "{change:?}: {passed} more, not {more}");
     }
     // Keys of one client share what it has.
     let (_, other) = create(second, &["--client", "acme", "--tier", "pro"])?;
-    heard(&cluster, &other, 429).await?;
+    wait_status(&cluster, &other, 429).await?;
     let usage = third.run_json(&["usage", "--client", "acme"])?;
     ensure!(usage["limits"][0]["limit"] == "plan" && usage["limits"][0]["hits"] == 60, "{usage}");
-    ensure!(upstream.arrived() == 60, "{} arrived", upstream.arrived());
-    let is_told = |node: &Node| node.process().story().contains(r#"\"plan\";r=0"#);
-    ensure!(cluster.nodes().iter().all(is_told), "no decision in a log says what is left");
+    ensure!(upstream.received() == 60, "{} arrived", upstream.received());
+    let is_logged = |node: &Node| node.process().log_tail().contains(r#"\"plan\";r=0"#);
+    ensure!(cluster.nodes().iter().all(is_logged), "no decision in a log says what is left");
     Ok(())
 }
 
-/// Waits until every node tells the same of a key as the one that changed it.
-async fn known(cluster: &Cluster, id: &str, change: &[&str]) -> anyhow::Result<()> {
-    let shown = |node: &Node| node.run_json(&["keys", "show", id]);
+/// Waits until all nodes show the same key.
+async fn wait_converged(cluster: &Cluster, id: &str, change: &[&str]) -> anyhow::Result<()> {
+    let show = |node: &Node| node.run_json(&["keys", "show", id]);
     for node in cluster.nodes() {
-        wait::until(&format!("{change:?} on {}", node.name()), HEARD_BOUND, async || {
-            let all: Result<Vec<_>, _> = cluster.nodes().iter().map(shown).collect();
+        wait::until(&format!("{change:?} on {}", node.name()), PROPAGATION_TIMEOUT, async || {
+            let all: Result<Vec<_>, _> = cluster.nodes().iter().map(show).collect();
             match all {
-                Ok(all) if all.windows(2).all(|pair| pair[0] == pair[1]) => Probe::Holds(()),
+                Ok(all) if all.windows(2).all(|pair| pair[0] == pair[1]) => Probe::Ready(()),
                 other => Probe::NotYet(format!("{other:?}")),
             }
         })
@@ -135,16 +133,16 @@ async fn known(cluster: &Cluster, id: &str, change: &[&str]) -> anyhow::Result<(
 /// The status that a node would answer a request with this key, spending nothing.
 pub(crate) fn explained_status(node: &Node, path: &str, key: &str) -> anyhow::Result<u64> {
     let (url, header) = (format!("https://api.shop{path}"), format!("x-api-key: {key}"));
-    let told = node.run_json(&["explain", "--url", &url, "-H", &header])?;
-    told["status"].as_u64().with_context(|| told.to_string())
+    let reported = node.run_json(&["explain", "--url", &url, "-H", &header])?;
+    reported["status"].as_u64().with_context(|| reported.to_string())
 }
 
-/// Waits until every node answers so.
-async fn heard(cluster: &Cluster, key: &str, due: u64) -> anyhow::Result<()> {
+/// Waits until every node returns this status.
+async fn wait_status(cluster: &Cluster, key: &str, expected: u64) -> anyhow::Result<()> {
     for node in cluster.nodes() {
-        wait::until(&format!("{due} from {}", node.name()), HEARD_BOUND, async || {
+        wait::until(&format!("{expected} from {}", node.name()), PROPAGATION_TIMEOUT, async || {
             match explained_status(node, "/orders/1", key) {
-                Ok(told) if told == due => Probe::Holds(()),
+                Ok(reported) if reported == expected => Probe::Ready(()),
                 other => Probe::NotYet(format!("{other:?}")),
             }
         })
@@ -155,60 +153,64 @@ async fn heard(cluster: &Cluster, key: &str, due: u64) -> anyhow::Result<()> {
 
 /// A3.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revoked_key_ends_on_every_node_and_one_that_is_cut_off_stops_saying_yes()
--> anyhow::Result<()> {
+async fn revocation_holds_on_partitioned_node() -> anyhow::Result<()> {
     let sections = sections(", max_staleness: 2s");
-    let plan = Plan { limits: LIMITS, sections: &sections, has_links: true, ..Plan::default() };
-    let mut cluster = Cluster::start_as(plan).await?;
-    let (kept_id, kept) = create(&cluster.nodes()[0], &["--client", "acme"])?;
+    let plan = ClusterOptions {
+        limits: LIMITS,
+        sections: &sections,
+        has_links: true,
+        ..ClusterOptions::default()
+    };
+    let mut cluster = Cluster::start_with_options(plan).await?;
+    let (valid_id, valid) = create(&cluster.nodes()[0], &["--client", "acme"])?;
     let (id, key) = create(&cluster.nodes()[1], &["--client", "acme"])?;
-    heard(&cluster, &key, 200).await?;
-    heard(&cluster, &kept, 200).await?;
-    cluster.links()?.cut_off("c");
-    // It says yes for as long as it may not know better, and then that it does not know.
-    let cut_off = cluster.node("c")?;
-    wait::until("503 from c", HEARD_BOUND, async || {
-        match explained_status(cut_off, "/free/1", &kept) {
-            Ok(503) => Probe::Holds(()),
+    wait_status(&cluster, &key, 200).await?;
+    wait_status(&cluster, &valid, 200).await?;
+    cluster.links()?.isolate("c");
+    // It accepts keys within the staleness bound, then returns 503.
+    let isolated = cluster.node("c")?;
+    wait::until("503 from c", PROPAGATION_TIMEOUT, async || {
+        match explained_status(isolated, "/free/1", &valid) {
+            Ok(503) => Probe::Ready(()),
             other => Probe::NotYet(format!("{other:?}")),
         }
     })
     .await?;
     let revoke = || cluster.nodes()[0].run_json(&["keys", "revoke", &id, "--yes"]);
-    wait::until("a leader that revokes", HEARD_BOUND, async || match revoke() {
-        Ok(_) => Probe::Holds(()),
+    wait::until("a leader that revokes", PROPAGATION_TIMEOUT, async || match revoke() {
+        Ok(_) => Probe::Ready(()),
         Err(error) => Probe::NotYet(format!("{error:#}")),
     })
     .await?;
-    let told = explained_status(&cluster.nodes()[0], "/free/1", &key)?;
-    ensure!(told == 403, "whoever revoked it says {told}");
+    let reported = explained_status(&cluster.nodes()[0], "/free/1", &key)?;
+    ensure!(reported == 403, "whoever revoked it says {reported}");
     for _ in 0..20 {
-        let told = explained_status(&cluster.nodes()[2], "/free/1", &key)?;
-        ensure!(told == 503, "c is cut off, and says {told}");
+        let reported = explained_status(&cluster.nodes()[2], "/free/1", &key)?;
+        ensure!(reported == 503, "c is cut off, and says {reported}");
     }
     cluster.links()?.heal();
-    cluster.wait_whole().await?;
+    cluster.wait_healthy().await?;
     for node in cluster.nodes() {
-        wait::until(&format!("403 from {}", node.name()), HEARD_BOUND, async || {
+        wait::until(&format!("403 from {}", node.name()), PROPAGATION_TIMEOUT, async || {
             match explained_status(node, "/free/1", &key) {
-                Ok(403) => Probe::Holds(()),
+                Ok(403) => Probe::Ready(()),
                 // Never again, not even for a moment.
                 Ok(200) => Probe::Never("200 after it was revoked".to_owned()),
                 other => Probe::NotYet(format!("{other:?}")),
             }
         })
         .await?;
-        ensure!(explained_status(node, "/free/1", &kept)? == 200, "{kept_id} counts again");
+        ensure!(explained_status(node, "/free/1", &valid)? == 200, "{valid_id} counts again");
     }
     Ok(())
 }
 
 /// The files below a folder in which any of these texts is.
-fn found_in(folder: &Path, texts: &[&str], found: &mut Vec<String>) -> anyhow::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn find_in_files(dir: &Path, texts: &[&str], found: &mut Vec<String>) -> anyhow::Result<()> {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
-            found_in(&path, texts, found)?;
+            find_in_files(&path, texts, found)?;
         } else if path.is_file() {
             let bytes = fs::read(&path)?;
             if texts.iter().any(|text| memmem::find(&bytes, text.as_bytes()).is_some()) {
@@ -221,77 +223,77 @@ fn found_in(folder: &Path, texts: &[&str], found: &mut Vec<String>) -> anyhow::R
 
 /// A2, P5.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_client_shows_is_in_no_file_log_figure_or_answer() -> anyhow::Result<()> {
+async fn key_secrets_never_leak() -> anyhow::Result<()> {
     let sections = sections(", log: all");
-    let plan = Plan {
+    let plan = ClusterOptions {
         keys: "  durability: disk\n  data_dir: data\n",
         limits: LIMITS,
         sections: &sections,
-        ..Plan::default()
+        ..ClusterOptions::default()
     };
-    let mut cluster = Cluster::start_as(plan).await?;
+    let mut cluster = Cluster::start_with_options(plan).await?;
     let node = &cluster.nodes()[0];
     let (id, first) = create(node, &["--client", "acme"])?;
     let (_, second) = issued(&node.run_json(&["keys", "rotate", &id])?)?;
     let imported = "sk_live_made_by_somebody_else_0123456789".to_owned();
-    let list = cluster.folder().join("keys.csv");
+    let list = cluster.dir().join("keys.csv");
     fs::write(&list, format!("key,client\n{imported},beta\n"))?;
     let list_text = list.display().to_string();
-    let told = node.run_json(&["keys", "import", &list_text])?;
-    ensure!(told["imported"] == 1, "{told}");
+    let reported = node.run_json(&["keys", "import", &list_text])?;
+    ensure!(reported["imported"] == 1, "{reported}");
     fs::remove_file(&list)?;
     let texts = [first, second, imported];
-    let mut answers = vec![
+    let mut responses = vec![
         node.run_json(&["keys", "list"])?.to_string(),
         node.run_json(&["keys", "show", &id])?.to_string(),
         node.run_json(&["counters", "find"])?.to_string(),
     ];
     for text in &texts {
-        heard(&cluster, text, 200).await?;
-        // One letter less is wrong, and whoever tells of it must not repeat the rest.
+        wait_status(&cluster, text, 200).await?;
+        // A key one character short is invalid, and errors must not echo it.
         let wrong = &text[..text.len() - 1];
         let url = format!("https://api.shop/orders/1?key={text}");
         for node in cluster.nodes() {
             let header = format!("x-api-key: {wrong}");
-            answers.push(node.run_json(&["explain", "--url", &url])?.to_string());
-            answers.push(
+            responses.push(node.run_json(&["explain", "--url", &url])?.to_string());
+            responses.push(
                 node.run_json(&["explain", "--url", "https://a/orders/1", "-H", &header])?
                     .to_string(),
             );
-            answers.push(
+            responses.push(
                 http::get(node.addresses().admin, "/metrics", &[]).await?.text().into_owned(),
             );
-            answers
+            responses
                 .push(http::get(node.addresses().admin, "/stats", &[]).await?.text().into_owned());
         }
     }
-    let copy = cluster.folder().join("copy").display().to_string();
-    cluster.nodes()[0].run_json(&["cluster", "snapshot", &copy])?;
-    answers.extend(cluster.nodes().iter().map(|node| node.process().story()));
+    let backup = cluster.dir().join("copy").display().to_string();
+    cluster.nodes()[0].run_json(&["cluster", "snapshot", &backup])?;
+    responses.extend(cluster.nodes().iter().map(|node| node.process().log_tail()));
     for name in NAMES {
-        cluster.end(name).await?;
+        cluster.stop(name).await?;
     }
     // The public part may be anywhere.
     let secrets = texts.each_ref().map(|text| &text[text.len().saturating_sub(30)..text.len() - 1]);
     let mut found = Vec::new();
-    found_in(cluster.folder(), &secrets, &mut found)?;
+    find_in_files(cluster.dir(), &secrets, &mut found)?;
     ensure!(found.is_empty(), "in {found:?}");
-    let tells = |answer: &String| secrets.iter().any(|secret| answer.contains(secret));
-    ensure!(!answers.iter().any(tells), "in an answer or a log");
+    let leaks = |response: &String| secrets.iter().any(|secret| response.contains(secret));
+    ensure!(!responses.iter().any(leaks), "in an answer or a log");
     let mut public = Vec::new();
-    found_in(cluster.folder(), &[&id], &mut public)?;
+    find_in_files(cluster.dir(), &[&id], &mut public)?;
     ensure!(!public.is_empty(), "this test finds nothing at all");
     Ok(())
 }
 
-/// A node alone, with an Envoy before it.
-struct Alone {
+/// A single node behind an Envoy.
+struct SingleNode {
     node: Tollgate,
     envoy: Envoy,
     upstream: Upstream,
 }
 
-impl Alone {
+impl SingleNode {
     async fn start(binary: &Path, more: &str) -> anyhow::Result<Self> {
         let pepper = "0123456789abcdef0123456789abcdef";
         let builder = Tollgate::builder().file("cluster.secret", pepper);
@@ -299,7 +301,7 @@ impl Alone {
         let node = builder.sections(&sections(more)).start().await?;
         let upstream = Upstream::start().await?;
         let bootstrap = Bootstrap::new(node.decide_addr(), upstream.address(), "none");
-        let bootstrap = bootstrap.waiting(PATIENCE).ext_authz(ExtAuthz::default());
+        let bootstrap = bootstrap.with_timeout(CALL_TIMEOUT).ext_authz(ExtAuthz::default());
         let envoy = Envoy::start(binary, &bootstrap).await?;
         Ok(Self { node, envoy, upstream })
     }
@@ -315,37 +317,37 @@ impl Alone {
 
 /// A4.
 #[tokio::test]
-async fn a_key_in_the_url_does_not_reach_the_upstream() -> anyhow::Result<()> {
-    let name = "api_keys::a_key_in_the_url_does_not_reach_the_upstream";
+async fn query_key_never_reaches_upstream() -> anyhow::Result<()> {
+    let name = "api_keys::query_key_never_reaches_upstream";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
-    let world = Alone::start(&binary, ", log: all").await?;
-    let key = world.create("acme")?;
+    let fixture = SingleNode::start(&binary, ", log: all").await?;
+    let key = fixture.create("acme")?;
     for (spelled, left) in [("key", "/free/1?a=1&b=2"), ("%6bey", "/free/1?a=1&b=2")] {
         let target = format!("/free/1?a=1&{spelled}={key}&b=2");
-        let answer = world.envoy.get(&target, &[]).await?;
-        ensure!(answer.status == 200, "{answer:?}");
-        let head = world.upstream.take_newest()?;
+        let response = fixture.envoy.get(&target, &[]).await?;
+        ensure!(response.status == 200, "{response:?}");
+        let head = fixture.upstream.take_last()?;
         ensure!(head.uri == left, "{spelled}: {}", head.uri);
-        ensure!(only(&head, "x-client-id")? == Some("acme"), "{head:?}");
+        ensure!(single_header(&head, "x-client-id")? == Some("acme"), "{head:?}");
     }
-    // Whoever asks over HTTP cannot take it away, and does not send it on.
+    // A forward-auth proxy cannot strip it, so the request is refused.
     let uri = format!("/free/1?key={key}");
     let headers =
         [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", &uri)];
-    let answer = http::get(world.node.http_addr(), "/auth/forward", &headers).await?;
-    ensure!(answer.status == 400, "{answer:?}");
-    let log = json!(world.node.log()).to_string();
+    let response = http::get(fixture.node.http_addr(), "/auth/forward", &headers).await?;
+    ensure!(response.status == 400, "{response:?}");
+    let log = json!(fixture.node.log()).to_string();
     ensure!(log.contains("/free/1") && !log.contains(&key), "the key is in the log");
     Ok(())
 }
 
 /// A5.
 #[tokio::test]
-async fn two_keys_are_none() -> anyhow::Result<()> {
-    let name = "api_keys::two_keys_are_none";
+async fn multiple_keys_are_refused() -> anyhow::Result<()> {
+    let name = "api_keys::multiple_keys_are_refused";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
-    let world = Alone::start(&binary, "").await?;
-    let (ann, bob) = (world.create("ann")?, world.create("bob")?);
+    let fixture = SingleNode::start(&binary, "").await?;
+    let (ann, bob) = (fixture.create("ann")?, fixture.create("bob")?);
     let both = format!("{ann},{bob}");
     for (target, headers) in [
         ("/free/1".to_owned(), &[("x-api-key", &*ann), ("x-api-key", &bob)][..]),
@@ -353,21 +355,21 @@ async fn two_keys_are_none() -> anyhow::Result<()> {
         (format!("/free/1?key={bob}"), &[("x-api-key", &ann)]),
         (format!("/free/1?key={ann}&key={bob}"), &[]),
     ] {
-        let answer = world.envoy.get(&target, headers).await?;
-        ensure!(answer.status == 400, "{answer:?}");
+        let response = fixture.envoy.get(&target, headers).await?;
+        ensure!(response.status == 400, "{response:?}");
     }
-    ensure!(world.upstream.arrived() == 0, "something arrived");
+    ensure!(fixture.upstream.received() == 0, "something arrived");
     Ok(())
 }
 
 /// A6.
 #[tokio::test]
-async fn who_tries_keys_is_stopped_and_others_are_not() -> anyhow::Result<()> {
-    let name = "api_keys::who_tries_keys_is_stopped_and_others_are_not";
+async fn key_guessing_is_limited_per_address() -> anyhow::Result<()> {
+    let name = "api_keys::key_guessing_is_limited_per_address";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
-    let world = Alone::start(&binary, ", failed_limits: [guesses]").await?;
-    let key = world.create("acme")?;
-    let ask = async |address: &str, key: &str| {
+    let fixture = SingleNode::start(&binary, ", failed_limits: [guesses]").await?;
+    let key = fixture.create("acme")?;
+    let send = async |address: &str, key: &str| {
         let headers = [
             ("x-forwarded-method", "GET"),
             ("x-forwarded-host", "a"),
@@ -375,14 +377,14 @@ async fn who_tries_keys_is_stopped_and_others_are_not() -> anyhow::Result<()> {
             ("x-forwarded-for", address),
             ("x-api-key", key),
         ];
-        let answer = http::get(world.node.http_addr(), "/auth/forward", &headers).await?;
-        anyhow::Ok(answer.status.as_u16())
+        let response = http::get(fixture.node.http_addr(), "/auth/forward", &headers).await?;
+        anyhow::Ok(response.status.as_u16())
     };
     for guess in 0..5 {
-        ensure!(ask("192.0.2.1", &format!("guess-{guess}")).await? == 401, "guess {guess}");
+        ensure!(send("192.0.2.1", &format!("guess-{guess}")).await? == 401, "guess {guess}");
     }
-    ensure!(ask("192.0.2.1", "guess-5").await? == 429, "no more guesses");
-    ensure!(ask("192.0.2.1", &key).await? == 429, "not even the right one");
-    ensure!(ask("192.0.2.2", &key).await? == 200, "somebody else");
+    ensure!(send("192.0.2.1", "guess-5").await? == 429, "no more guesses");
+    ensure!(send("192.0.2.1", &key).await? == 429, "not even the right one");
+    ensure!(send("192.0.2.2", &key).await? == 200, "somebody else");
     Ok(())
 }

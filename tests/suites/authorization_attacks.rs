@@ -1,5 +1,4 @@
-//! Attacks on the question whether a request may go on: by its bytes, by whoever asks it, and by whoever
-//! reads what is written about it.
+//! Attacks on authorization: malformed requests, unauthenticated callers and credential leaks.
 
 use std::collections::BTreeSet;
 use std::process::Output;
@@ -11,21 +10,21 @@ use serde_json::json;
 use tollgate_proto::authorization::{
     AttributeContext, CheckRequest, CheckResponse, HttpAttributes, HttpResponse, attribute_context,
 };
-use tollgate_tests::certificates::Authority;
+use tollgate_tests::certificates::TestCa;
 use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::process::Process;
-use tollgate_tests::raw_grpc::{RawAnswer, RawGrpc, framed};
+use tollgate_tests::raw_grpc::{RawGrpc, RawResponse, framed};
 use tollgate_tests::tollgate::Tollgate;
 
-use crate::authorized::{node, plain};
+use crate::authz_fixture::{no_claims, node};
 
 pub(crate) const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 /// Fields of a call's head that the node takes.
 const FIELDS_MAX: usize = 100;
 
-/// A request with one header, as Envoy tells of it.
+/// A request with one header, as Envoy sends it.
 pub(crate) fn check_request(target: &str, name: &str, value: &str) -> Vec<u8> {
     let http = HttpAttributes {
         method: "GET".to_owned(),
@@ -39,11 +38,11 @@ pub(crate) fn check_request(target: &str, name: &str, value: &str) -> Vec<u8> {
     CheckRequest { attributes: Some(attributes) }.encode_to_vec()
 }
 
-/// The status that Envoy gives to the client, or none if the request goes on. Whatever the node says, it
-/// must be no error.
-pub(crate) fn denied_status(what: &str, answer: &RawAnswer) -> anyhow::Result<Option<i32>> {
-    ensure!(answer.code == tonic::Code::Ok, "{what}: {answer:?}");
-    let message = answer.body.get(5..).with_context(|| format!("{what}: no message"))?;
+/// The status that Envoy returns to the client, or `None` if allowed. The call itself must not
+/// fail.
+pub(crate) fn denied_status(what: &str, response: &RawResponse) -> anyhow::Result<Option<i32>> {
+    ensure!(response.code == tonic::Code::Ok, "{what}: {response:?}");
+    let message = response.body.get(5..).with_context(|| format!("{what}: no message"))?;
     let message = CheckResponse::decode(message)?;
     let code = message.status.as_ref().with_context(|| format!("{what}: {message:?}"))?.code;
     match message.http_response {
@@ -55,9 +54,9 @@ pub(crate) fn denied_status(what: &str, answer: &RawAnswer) -> anyhow::Result<Op
     }
 }
 
-/// E8: an error of the call would be leave, where Envoy's `failure_mode_allow` is set.
+/// E8: a gRPC error would allow the request under Envoy's `failure_mode_allow`.
 #[tokio::test]
-async fn a_question_that_cannot_be_read_is_answered_no() -> anyhow::Result<()> {
+async fn malformed_check_request_is_denied() -> anyhow::Result<()> {
     let node = node(&Issuer::new("k1")?)?.start().await?;
     let open = check_request("/open/x", "accept", "*/*");
     let whole = framed(&open);
@@ -79,8 +78,8 @@ async fn a_question_that_cannot_be_read_is_answered_no() -> anyhow::Result<()> {
         ("without end", endless.to_vec().into()),
     ] {
         let mut raw = RawGrpc::connect(node.decide_addr()).await?;
-        let answer = raw.call_unframed(CHECK, bytes).await.context(what)?;
-        let status = denied_status(what, &answer)?;
+        let response = raw.call_unframed(CHECK, bytes).await.context(what)?;
+        let status = denied_status(what, &response)?;
         ensure!(status == Some(400), "{what}: {status:?}");
         // The same connection goes on.
         ensure!(denied_status(what, &raw.call(CHECK, &open).await?)?.is_none(), "after {what}");
@@ -97,45 +96,44 @@ async fn a_question_that_cannot_be_read_is_answered_no() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// E18: whoever can ask learns what each token may do.
+/// E18: any caller can learn what each token may do.
 #[tokio::test]
-async fn whoever_shows_no_certificate_is_not_answered_where_one_is_required() -> anyhow::Result<()>
-{
-    let (authority, strangers) = (Authority::new()?, Authority::new()?);
-    let own = authority.issue("node.test")?;
+async fn required_client_certificate_is_enforced() -> anyhow::Result<()> {
+    let (ca, untrusted) = (TestCa::new()?, TestCa::new()?);
+    let own = ca.issue("node.test")?;
     let node = node(&Issuer::new("k1")?)?
         .file("a.crt", &own.cert)
         .file("a.key", &own.key)
-        .file("ca.pem", &authority.pem())
+        .file("ca.pem", &ca.pem())
         .decide("tls: {cert: a.crt, key: a.key, client_ca: ca.pem, client_auth: require}");
     let node = node.start().await?;
     let (address, open) = (node.decide_addr(), check_request("/open/x", "accept", "*/*"));
     let clear = async { RawGrpc::connect(address).await?.call(CHECK, &open).await };
     ensure!(clear.await.is_err(), "answered in the clear");
-    for (client, is_known) in [
+    for (client, is_trusted) in [
         (None, false),
-        (Some(strangers.issue("envoy.test")?), false),
-        (Some(authority.issue("envoy.test")?), true),
+        (Some(untrusted.issue("envoy.test")?), false),
+        (Some(ca.issue("envoy.test")?), true),
     ] {
-        let asked = async {
-            let shaken = authority.connect_as(address, "node.test", client.as_ref(), &[b"h2"]);
-            RawGrpc::over(shaken.await?, address).await?.call(CHECK, &open).await
+        let result = async {
+            let handshake = ca.connect_as(address, "node.test", client.as_ref(), &[b"h2"]);
+            RawGrpc::from_stream(handshake.await?, address).await?.call(CHECK, &open).await
         };
-        let asked = asked.await;
-        ensure!(asked.is_ok() == is_known, "{is_known}: {asked:?}");
+        let result = result.await;
+        ensure!(result.is_ok() == is_trusted, "{is_trusted}: {result:?}");
     }
     Ok(())
 }
 
-/// What one client shows, in one of the places for it.
-struct Shown {
+/// A client's credential in one of its locations.
+struct Credential {
     header: (&'static str, String),
     query: String,
     /// What must not be read anywhere.
     secrets: Vec<String>,
 }
 
-impl Shown {
+impl Credential {
     /// A token in each place. Its header is no secret, and begins like that of every other one.
     fn everywhere(token: &str) -> [Self; 4] {
         let secrets = || token.split('.').skip(1).map(str::to_owned).collect();
@@ -154,9 +152,9 @@ impl Shown {
     }
 }
 
-/// P5, with every line that there is.
+/// P5, at trace log level.
 #[tokio::test]
-async fn what_clients_show_is_written_nowhere() -> anyhow::Result<()> {
+async fn client_credentials_never_leak() -> anyhow::Result<()> {
     let (issuer, stranger) = (Issuer::new("k1")?, Issuer::new("k1")?);
     let sections = format!(
         "providers:
@@ -180,39 +178,43 @@ authorization: {{log: all}}"
         .http("forward_auth: {proxies: [127.0.0.1]}");
     let mut node = node.start().await?;
     let forged = "ann\n{\"event\":\"forged\"}";
-    let mut shown: Vec<_> = [
-        issuer.token(forged, &plain())?,
+    let mut presented: Vec<_> = [
+        issuer.token(forged, &no_claims())?,
         issuer.token("late", &json!({"exp": 1_700_000_000, "iat": 1_699_999_000}))?,
-        stranger.token("eve", &plain())?,
+        stranger.token("eve", &no_claims())?,
     ]
     .iter()
-    .flat_map(|token| Shown::everywhere(token))
+    .flat_map(|token| Credential::everywhere(token))
     .collect();
     for (name, value) in
         [("authorization", "Basic YW5uOmh1bnRlcjI="), ("x-api-key", "key-Zm9vYmFyYmF6")]
     {
         let secrets = value.split([' ', '-']).skip(1).map(str::to_owned).collect();
-        shown.push(Shown { header: (name, value.to_owned()), query: String::new(), secrets });
+        presented.push(Credential {
+            header: (name, value.to_owned()),
+            query: String::new(),
+            secrets,
+        });
     }
     let (mut written, mut log) = (Vec::new(), BTreeSet::new());
-    keep(&mut log, node.process())?;
+    collect_log(&mut log, node.process())?;
     let mut raw = RawGrpc::connect(node.decide_addr()).await?;
-    for one in &shown {
-        written.extend(asked_everywhere(&node, &mut raw, one).await?);
-        keep(&mut log, node.process())?;
+    for one in &presented {
+        written.extend(collect_responses(&node, &mut raw, one).await?);
+        collect_log(&mut log, node.process())?;
     }
     written.push(node.admin_get("/metrics").await?.text().into_owned());
     node.stop().await?;
-    keep(&mut log, node.process())?;
+    collect_log(&mut log, node.process())?;
     ensure!(log.iter().any(|line| line.contains("TRACE")), "no line of that level");
     let events = |event: &str| {
         let event = format!("\"event\":\"{event}\"");
         log.iter().filter(|line| line.contains(&event)).count()
     };
-    ensure!(events("decision") == 2 * shown.len(), "{} decisions", events("decision"));
+    ensure!(events("decision") == 2 * presented.len(), "{} decisions", events("decision"));
     ensure!(events("forged") == 0, "a client has written a line");
     written.extend(log);
-    for secret in shown.iter().flat_map(|one| &one.secrets) {
+    for secret in presented.iter().flat_map(|one| &one.secrets) {
         let found = written.iter().find(|text| text.contains(secret));
         ensure!(found.is_none(), "{secret} is in {found:?}");
     }
@@ -220,7 +222,7 @@ authorization: {{log: all}}"
 }
 
 /// Adds the lines that a process has written since; it keeps the newest ones only.
-fn keep(log: &mut BTreeSet<String>, process: &Process) -> anyhow::Result<()> {
+fn collect_log(log: &mut BTreeSet<String>, process: &Process) -> anyhow::Result<()> {
     let lines = process.stderr().all();
     let is_joined = log.is_empty() || lines.iter().any(|line| log.contains(line));
     ensure!(is_joined, "more lines than are kept: some were never looked at");
@@ -228,25 +230,25 @@ fn keep(log: &mut BTreeSet<String>, process: &Process) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Everything that is answered about somebody who shows this, by whatever is asked.
-async fn asked_everywhere(
+/// Every API's response for this credential.
+async fn collect_responses(
     node: &Tollgate,
     raw: &mut RawGrpc,
-    shown: &Shown,
+    presented: &Credential,
 ) -> anyhow::Result<Vec<String>> {
-    let (name, value) = &shown.header;
-    let target = format!("/orders{}", shown.query);
-    let answer = raw.call(CHECK, &check_request(&target, name, value)).await?;
-    denied_status(name, &answer)?;
-    let mut written = vec![String::from_utf8_lossy(&answer.body).into_owned()];
+    let (name, value) = &presented.header;
+    let target = format!("/orders{}", presented.query);
+    let response = raw.call(CHECK, &check_request(&target, name, value)).await?;
+    denied_status(name, &response)?;
+    let mut written = vec![String::from_utf8_lossy(&response.body).into_owned()];
     let headers = [
         (*name, value.as_str()),
         ("x-forwarded-method", "GET"),
         ("x-forwarded-host", "api.shop"),
         ("x-forwarded-uri", &target),
     ];
-    let answer = http::get(node.http_addr(), "/auth/forward", &headers).await?;
-    written.push(format!("{:?} {}", answer.headers, answer.text()));
+    let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+    written.push(format!("{:?} {}", response.headers, response.text()));
     let header = format!("{name}: {value}");
     for url in [format!("https://api.shop{target}"), format!("api.shop{target}")] {
         for format in ["table", "json"] {
@@ -254,7 +256,8 @@ async fn asked_everywhere(
             explain.args(["explain", "--url", &url, "--header", &header, "-o", format]);
             let Output { stdout, stderr, .. } = explain.output()?;
             ensure!(!stdout.is_empty() || !stderr.is_empty());
-            written.extend([stdout, stderr].map(|said| String::from_utf8_lossy(&said).into()));
+            written
+                .extend([stdout, stderr].map(|printed| String::from_utf8_lossy(&printed).into()));
         }
     }
     Ok(written)

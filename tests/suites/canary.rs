@@ -1,4 +1,4 @@
-//! New versions that take over step by step, with real nodes and edges, from the command line.
+//! Canary rollouts with real nodes and edges, driven from the command line.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
-use tollgate_tests::cluster::{Cluster, NAMES, Plan, SECRET};
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES, SECRET};
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
-use tollgate_tests::{http, launched};
+use tollgate_tests::{http, startup};
 
-use crate::edge_apart::Apart;
+use crate::edge_standalone::StandaloneEdge;
 
-/// For what has to come, on a busy machine.
-const BOUND: Duration = Duration::from_secs(60);
+/// Wait timeout, sized for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Clients that ask all the time.
+/// Concurrent load clients.
 const CLIENTS: u64 = 8;
 
 /// Both versions of a service.
@@ -46,13 +46,13 @@ rollouts: {{orders-2: {{routes: [orders], from: shop, to: next, {rollout}}}}}",
     }
 }
 
-/// Clients that ask all the time, each request as another user. They end when it is dropped.
+/// Clients that send continuously, each request as a new user. They stop when dropped.
 struct Load {
     _clients: JoinSet<()>,
 }
 
 impl Load {
-    fn on(edges: &[SocketAddr]) -> Self {
+    fn start(edges: &[SocketAddr]) -> Self {
         let (mut clients, users) = (JoinSet::new(), Arc::new(AtomicU64::new(0)));
         for client in 0..CLIENTS {
             let (edge, users) = (edges[client as usize % edges.len()], Arc::clone(&users));
@@ -68,47 +68,49 @@ impl Load {
     }
 }
 
-/// Waits until the rollout is so, and gives it.
+/// Waits until the rollout matches, and returns it.
 async fn until(
     what: &str,
-    shown: impl Fn() -> anyhow::Result<Value>,
-    is_so: impl Fn(&Value) -> bool,
+    status: impl Fn() -> anyhow::Result<Value>,
+    is_match: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<Value> {
-    wait::until(what, BOUND, async || match shown() {
-        Ok(shown) if is_so(&shown["rollouts"][0]) => Probe::Holds(shown["rollouts"][0].clone()),
-        Ok(shown) => Probe::NotYet(shown.to_string()),
+    wait::until(what, TIMEOUT, async || match status() {
+        Ok(status) if is_match(&status["rollouts"][0]) => {
+            Probe::Ready(status["rollouts"][0].clone())
+        }
+        Ok(status) => Probe::NotYet(status.to_string()),
         Err(error) => Probe::NotYet(format!("{error:#}")),
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_version_that_turns_bad_is_rolled_back() -> anyhow::Result<()> {
+async fn degrading_canary_is_rolled_back() -> anyhow::Result<()> {
     let versions = Versions::start().await?;
     let sections = versions.sections("interval: 2s, requests_min: 40");
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
-    let load = Load::on(&[node.edge_addr()?]);
-    let shown = || node.run_json(&["canary", "status"]);
-    ensure!(shown()?["rollouts"][0]["phase"] == "idle");
+    let load = Load::start(&[node.edge_addr()?]);
+    let status = || node.run_json(&["canary", "status"]);
+    ensure!(status()?["rollouts"][0]["phase"] == "idle");
     let started = node.run_json(&["canary", "start", "orders-2"])?;
     ensure!(started["rollout"]["weight_percent"] == 5.0, "{started}");
-    until("the second step", shown, |one| one["weight_percent"] == 25.0).await?;
-    // Fewer than an edge gives up by itself.
+    until("the second step", status, |one| one["weight_percent"] == 25.0).await?;
+    // Below the threshold of an edge's emergency brake.
     versions.next.fail(30, 500);
-    let ended = until("the end", shown, |one| one["phase"] == "rolled_back").await?;
+    let ended = until("the end", status, |one| one["phase"] == "rolled_back").await?;
     let reason = ended["reason"].as_str().context("no reason")?;
     ensure!(reason.contains("of the canary's answers are errors"), "{ended}");
     drop(load);
     let edge = node.edge_addr()?;
-    wait::until("the old version for all", BOUND, async || {
-        let arrived = versions.next.arrived();
+    wait::until("the old version for all", TIMEOUT, async || {
+        let arrived = versions.next.received();
         for user in 0..200 {
             if let Err(error) = http::get(edge, "/", &[("x-user", &user.to_string())]).await {
                 return Probe::NotYet(format!("{error:#}"));
             }
         }
-        match versions.next.arrived() - arrived {
-            0 => Probe::Holds(()),
+        match versions.next.received() - arrived {
+            0 => Probe::Ready(()),
             more => Probe::NotYet(format!("{more} requests for the new one")),
         }
     })
@@ -116,15 +118,15 @@ async fn a_version_that_turns_bad_is_rolled_back() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_good_version_takes_over_step_by_step() -> anyhow::Result<()> {
+async fn healthy_canary_is_promoted_stepwise() -> anyhow::Result<()> {
     let versions = Versions::start().await?;
     let sections = versions.sections("interval: 1s, requests_min: 20");
     let mut node = Tollgate::builder().edge("").sections(&sections).start().await?;
-    let _load = Load::on(&[node.edge_addr()?]);
+    let _load = Load::start(&[node.edge_addr()?]);
     node.run_json(&["canary", "start", "orders-2"])?;
-    let shown = || node.run_json(&["canary", "status"]);
-    until("the end", shown, |one| one["phase"] == "promoted").await?;
-    let weights: Vec<_> = launched::events(node.process(), "audit")
+    let status = || node.run_json(&["canary", "status"]);
+    until("the end", status, |one| one["phase"] == "promoted").await?;
+    let weights: Vec<_> = startup::events(node.process(), "audit")
         .iter()
         .filter(|event| event["action"] == "rollout_changed")
         .filter_map(|event| Some(event["after"].as_str()?.split(',').next()?.to_owned()))
@@ -136,22 +138,22 @@ async fn a_good_version_takes_over_step_by_step() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_version_is_gone_in_seconds() -> anyhow::Result<()> {
+async fn broken_canary_triggers_emergency_brake() -> anyhow::Result<()> {
     let versions = Versions::start().await?;
     // Its first interval would end tomorrow.
     let sections = versions.sections("steps: [25, 100], interval: 1d");
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
-    let _load = Load::on(&[node.edge_addr()?]);
+    let _load = Load::start(&[node.edge_addr()?]);
     node.run_json(&["canary", "start", "orders-2"])?;
     versions.next.fail(100, 500);
-    let shown = || node.run_json(&["canary", "status"]);
-    let ended = until("the end", shown, |one| one["phase"] == "rolled_back").await?;
+    let status = || node.run_json(&["canary", "status"]);
+    let ended = until("the end", status, |one| one["phase"] == "rolled_back").await?;
     let reason = ended["reason"].as_str().context("no reason")?;
     ensure!(reason.starts_with("an edge rolled it back"), "{ended}");
-    // What alerts go by.
+    // The metric that alerts use.
     let verdict = "tollgate_rollout_verdicts_total{rollout=\"orders-2\",verdict=\"roll_back\"} 1";
-    wait::until("its verdict", BOUND, async || match node.admin_get("/metrics").await {
-        Ok(metrics) if metrics.text().contains(verdict) => Probe::Holds(()),
+    wait::until("its verdict", TIMEOUT, async || match node.admin_get("/metrics").await {
+        Ok(metrics) if metrics.text().contains(verdict) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await
@@ -171,32 +173,33 @@ async fn employees_get_the_new_version_first() -> anyhow::Result<()> {
     let node = Tollgate::builder().edge("").sections(&(provider + &sections));
     let node = node.file("keys.json", &issuer.keys()?.to_string()).start().await?;
     let edge = node.edge_addr()?;
-    let ask = async |user: &str, email: Value| -> anyhow::Result<bool> {
+    let send = async |user: &str, email: Value| -> anyhow::Result<bool> {
         let token = issuer.token(user, &email)?;
-        let before = versions.next.arrived();
-        let answer = http::get(edge, "/", &[("authorization", &format!("Bearer {token}"))]).await?;
-        ensure!(answer.status == 200, "{answer:?}");
-        Ok(versions.next.arrived() > before)
+        let before = versions.next.received();
+        let response =
+            http::get(edge, "/", &[("authorization", &format!("Bearer {token}"))]).await?;
+        ensure!(response.status == 200, "{response:?}");
+        Ok(versions.next.received() > before)
     };
     let employee = json!({"email": "ann@company.com", "email_verified": true});
     let (stranger, forged) = (
         json!({"email": "eve@evil-company.com"}),
         json!({"email": "eve@company.com", "email_verified": false}),
     );
-    ensure!(!ask("ann", employee.clone()).await?, "nobody has started it");
+    ensure!(!send("ann", employee.clone()).await?, "nobody has started it");
     node.run_json(&["canary", "start", "orders-2"])?;
     node.run_json(&["canary", "set-weight", "orders-2", "0"])?;
     // The first step has let in some others until now.
-    wait::until("nobody but the first ones", BOUND, async || {
+    wait::until("nobody but the first ones", TIMEOUT, async || {
         for number in 0..50 {
             for (who, is_first) in [(&employee, true), (&stranger, false), (&forged, false)] {
-                match ask(&number.to_string(), who.clone()).await {
+                match send(&number.to_string(), who.clone()).await {
                     Ok(found) if found == is_first => {}
                     other => return Probe::NotYet(format!("{who}: {other:?}")),
                 }
             }
         }
-        Probe::Holds(())
+        Probe::Ready(())
     })
     .await?;
     let token = issuer.token("ann", &employee)?;
@@ -210,21 +213,25 @@ async fn employees_get_the_new_version_first() -> anyhow::Result<()> {
     ensure!(explained["service"]["service"] == "next", "{explained}");
     ensure!(explained["service"]["by"] == "first", "{explained}");
     node.run_json(&["canary", "abort", "orders-2"])?;
-    wait::until("the abort", BOUND, async || match ask("ann", employee.clone()).await {
-        Ok(false) => Probe::Holds(()),
+    wait::until("the abort", TIMEOUT, async || match send("ann", employee.clone()).await {
+        Ok(false) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await
 }
 
-/// Three nodes with an edge each, and an edge apart that has the cluster's secret.
-async fn cluster(versions: &Versions, rollout: &str) -> anyhow::Result<(Cluster, Apart, TempDir)> {
+/// Three nodes with an edge each, and a standalone edge that has the cluster's secret.
+async fn cluster(
+    versions: &Versions,
+    rollout: &str,
+) -> anyhow::Result<(Cluster, StandaloneEdge, TempDir)> {
     let sections = versions.sections(rollout);
     let listeners = "  edge: {address: \"127.0.0.1:0\"}\n";
     let limits = "domain: none\n";
-    let plan = Plan { limits, sections: &sections, listeners, ..Plan::default() };
-    let cluster = Cluster::start_as(plan).await?;
-    let folder = tempfile::tempdir()?;
+    let plan =
+        ClusterOptions { limits, sections: &sections, listeners, ..ClusterOptions::default() };
+    let cluster = Cluster::start_with_options(plan).await?;
+    let dir = tempfile::tempdir()?;
     let nodes: Vec<_> =
         cluster.nodes().iter().map(|node| node.addresses().decide.to_string()).collect();
     let sections = sections.replacen("upstreams: {", &format!(
@@ -235,32 +242,32 @@ async fn cluster(versions: &Versions, rollout: &str) -> anyhow::Result<(Cluster,
 cluster: {{secret: '${{file:cluster.secret}}', members: {{a: {{address: '127.0.0.1:1'}}, b: {{address: '127.0.0.1:2'}}, c: {{address: '127.0.0.1:3'}}}}}}
 telemetry: {{log_format: json}}\n{sections}\n"
     );
-    std::fs::write(folder.path().join("cluster.secret"), SECRET)?;
-    std::fs::write(folder.path().join("edge.yaml"), file)?;
-    let apart = Apart::start(&folder, &[]).await?;
-    Ok((cluster, apart, folder))
+    std::fs::write(dir.path().join("cluster.secret"), SECRET)?;
+    std::fs::write(dir.path().join("edge.yaml"), file)?;
+    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    Ok((cluster, standalone, dir))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_abort_reaches_every_edge_of_a_cluster() -> anyhow::Result<()> {
+async fn abort_reaches_every_edge() -> anyhow::Result<()> {
     let versions = Versions::start().await?;
-    let (cluster, apart, _folder) = cluster(&versions, "interval: 1d").await?;
+    let (cluster, standalone, _dir) = cluster(&versions, "interval: 1d").await?;
     let own: Vec<_> =
         cluster.nodes().iter().map(|node| node.edge_addr()).collect::<Result<_, _>>()?;
-    let edges: Vec<_> = own.into_iter().chain([apart.address]).collect();
+    let edges: Vec<_> = own.into_iter().chain([standalone.address]).collect();
     // Whether all edges send a user to the new version, or none does.
     let all = async |is_new: bool| -> anyhow::Result<()> {
-        wait::until("all edges", BOUND, async || {
+        wait::until("all edges", TIMEOUT, async || {
             for edge in &edges {
-                let before = versions.next.arrived();
+                let before = versions.next.received();
                 if let Err(error) = http::get(*edge, "/", &[("x-user", "ann")]).await {
                     return Probe::NotYet(format!("{error:#}"));
                 }
-                if (versions.next.arrived() > before) != is_new {
+                if (versions.next.received() > before) != is_new {
                     return Probe::NotYet(format!("{edge} is behind"));
                 }
             }
-            Probe::Holds(())
+            Probe::Ready(())
         })
         .await
     };
@@ -272,16 +279,16 @@ async fn an_abort_reaches_every_edge_of_a_cluster() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollout_outlives_the_node_that_began_it() -> anyhow::Result<()> {
+async fn rollout_survives_its_starting_node() -> anyhow::Result<()> {
     let versions = Versions::start().await?;
-    let (mut cluster, apart, _folder) =
+    let (mut cluster, standalone, _dir) =
         cluster(&versions, "steps: [50, 100], interval: 2s, requests_min: 20").await?;
-    let _load = Load::on(&[apart.address]);
+    let _load = Load::start(&[standalone.address]);
     let leader = cluster.leader(0, "").await?;
     cluster.run_json(&leader, &["canary", "start", "orders-2"])?;
     cluster.kill(&leader)?;
     let other = NAMES.into_iter().find(|name| *name != leader).context("no other node")?;
-    let shown = || cluster.run_json(other, &["canary", "status"]);
-    until("the end", shown, |one| one["phase"] == "promoted").await?;
+    let status = || cluster.run_json(other, &["canary", "status"]);
+    until("the end", status, |one| one["phase"] == "promoted").await?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The client crate's example before a real node: what its callers get, with curl's lines.
+//! Runs the client crate's example against a real node, with curl commands.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -12,13 +12,13 @@ use tollgate_tests::skip;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-const BOUND: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The example as cargo builds it with the tests of the whole workspace; absent where only some
 /// packages were tested.
 fn example_or_skip(name: &str) -> anyhow::Result<Option<PathBuf>> {
     let file = format!("examples/axum{}", std::env::consts::EXE_SUFFIX);
-    let path = binary::profile_folder()?.join(file);
+    let path = binary::profile_dir()?.join(file);
     if path.is_file() {
         return Ok(Some(path));
     }
@@ -27,22 +27,21 @@ fn example_or_skip(name: &str) -> anyhow::Result<Option<PathBuf>> {
 }
 
 async fn listening(process: &mut Process) -> anyhow::Result<String> {
-    let address = wait::until("the example's address", BOUND, async || {
+    let address = wait::until("the example's address", TIMEOUT, async || {
         if let Ok(Some(exit)) = process.exited() {
             return Probe::Never(format!("it ended with {exit}"));
         }
         let lines = process.stdout().all();
         let address = lines.iter().find_map(|line| line.strip_prefix("listening on "));
-        address.map_or_else(|| Probe::NotYet(lines.join("\n")), |at| Probe::Holds(at.to_owned()))
+        address.map_or_else(|| Probe::NotYet(lines.join("\n")), |at| Probe::Ready(at.to_owned()))
     });
     let address = address.await;
-    address.with_context(|| process.story())
+    address.with_context(|| process.log_tail())
 }
 
 #[tokio::test]
-async fn the_example_lets_three_pass_and_tells_the_fourth_when_to_come_back() -> anyhow::Result<()>
-{
-    let name = "client::the_example_lets_three_pass_and_tells_the_fourth_when_to_come_back";
+async fn example_limits_and_sends_retry_after() -> anyhow::Result<()> {
+    let name = "client::example_limits_and_sends_retry_after";
     let Some(example) = example_or_skip(name)? else { return Ok(()) };
     let limit = "limits:\n  hello: {by: [client], limit: 3, window: 365d}";
     let tollgate = Tollgate::builder().sections(limit).start().await?;
@@ -53,11 +52,11 @@ async fn the_example_lets_three_pass_and_tells_the_fourth_when_to_come_back() ->
 
     let alice = Curl::parse(&format!("curl -i -H 'x-client: alice' http://{address}/"))?;
     for left in [2, 1, 0] {
-        let answer = alice.perform().await?;
-        ensure!(answer.status == 200, "{answer:?}\n{}", service.story());
-        let told = answer.header("ratelimit").context("no RateLimit")?;
-        ensure!(told.starts_with(&format!("\"hello\";r={left};t=")), "{told}");
-        let policy = answer.header("ratelimit-policy");
+        let response = alice.perform().await?;
+        ensure!(response.status == 200, "{response:?}\n{}", service.log_tail());
+        let header = response.header("ratelimit").context("no RateLimit")?;
+        ensure!(header.starts_with(&format!("\"hello\";r={left};t=")), "{header}");
+        let policy = response.header("ratelimit-policy");
         ensure!(policy == Some("\"hello\";q=3;w=31536000"), "{policy:?}");
     }
     let denied = alice.perform().await?;

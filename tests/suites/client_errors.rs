@@ -1,4 +1,4 @@
-//! What the client says where its configuration is wrong.
+//! The client's error messages for misconfiguration.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tollgate_client::{Check, Client, Decide as _};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-const BOUND: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 #[tokio::test]
 async fn the_http_listeners_address_is_explained() -> anyhow::Result<()> {
@@ -14,11 +14,11 @@ async fn the_http_listeners_address_is_explained() -> anyhow::Result<()> {
     let node = Tollgate::builder().sections(limit).start().await?;
     let client = Client::of(format!("http://{}", node.http_addr()))?;
     // The node may refuse the connection before a call is on it: that call is merely cancelled.
-    wait::until("an error that names the decide listener", BOUND, async || {
-        let answer = client.check(&Check::limit("login")).await;
-        match answer.as_ref().map_err(ToString::to_string) {
+    wait::until("an error that names the decide listener", TIMEOUT, async || {
+        let response = client.check(&Check::limit("login")).await;
+        match response.as_ref().map_err(ToString::to_string) {
             Ok(decision) => Probe::Never(format!("{decision:?}")),
-            Err(text) if text.contains("decide") && text.contains("8081") => Probe::Holds(()),
+            Err(text) if text.contains("decide") && text.contains("8081") => Probe::Ready(()),
             Err(text) => Probe::NotYet(text),
         }
     })

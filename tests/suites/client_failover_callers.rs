@@ -1,5 +1,5 @@
-//! Callers of a cluster as services have them: their client knows every node, and each kind calls
-//! in a way of its own. They note how every call ended, and what the counters should say.
+//! Service-style callers whose client knows every node, one kind per call style. They record each
+//! call's outcome and the expected counts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tollgate_client::{
     Check, Client, Decide as _, Decision, Error, Executed, Reason, Ticket, Transport,
 };
-use tollgate_core::idempotency::REMEMBERED;
+use tollgate_core::idempotency::RETENTION;
 use tollgate_core::time::{Clock as _, Monotonic};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_tests::cluster::Cluster;
@@ -20,11 +20,11 @@ use tollgate_tests::wait::{self, Probe};
 /// How long a caller waits for an answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Beyond that, until a call counts as one that does not end.
+/// Extra time after which a call counts as hung.
 const TOLERANCE: Duration = Duration::from_millis(500);
 
 /// Callers of each kind.
-const EACH: usize = 3;
+const CALLERS_PER_KIND: usize = 3;
 
 /// Between two operations of a caller. Calls have one second: on a machine that is busy with the
 /// callers alone they would fail whatever the nodes do.
@@ -41,7 +41,7 @@ const RESERVED: u64 = 5;
 const NEEDED: u64 = 3;
 
 /// Far above what is waited for.
-const BOUND: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A way to call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(crate) const KINDS: [Kind; 5] =
     [Kind::Calls, Kind::Stream, Kind::Keys, Kind::Batches, Kind::Reservations];
 
 impl Kind {
-    /// The limit that only callers of this kind ask for.
+    /// The limit that only callers of this kind use.
     pub(crate) fn limit(self) -> &'static str {
         match self {
             Self::Calls => "called",
@@ -92,22 +92,22 @@ pub(crate) struct Call {
 /// Why a call failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
-    /// In a word.
-    pub(crate) word: String,
+    /// The reason code.
+    pub(crate) reason: String,
     /// Whether it may have counted something.
     pub(crate) executed: Executed,
     /// Whether it outlasted its deadline.
-    pub(crate) is_endless: bool,
+    pub(crate) is_hung: bool,
 }
 
 impl Failure {
-    fn of(error: &Error) -> Self {
-        Self { word: error.word().to_owned(), executed: error.executed(), is_endless: false }
+    fn from_error(error: &Error) -> Self {
+        Self { reason: error.word().to_owned(), executed: error.executed(), is_hung: false }
     }
 
-    /// Of an answer that no caller here should get.
-    fn wrong(answer: &str) -> Self {
-        Self { word: answer.to_owned(), executed: Executed::No, is_endless: false }
+    /// A response that no caller here should get.
+    fn unexpected(response: &str) -> Self {
+        Self { reason: response.to_owned(), executed: Executed::No, is_hung: false }
     }
 }
 
@@ -122,10 +122,10 @@ pub(crate) struct Record {
     pub(crate) in_doubt: u64,
 }
 
-/// Callers of every kind, which go on until [`Callers::end`]. Dropped, they end.
+/// Callers of every kind, which go on until [`Callers::stop`]. Dropped, they end.
 pub(crate) struct Callers {
     running: JoinSet<Record>,
-    is_over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     /// Calls that have ended, of each caller.
     done: Vec<Arc<AtomicUsize>>,
     clock: SystemClock,
@@ -137,11 +137,11 @@ impl Callers {
     /// # Errors
     /// When an address is no endpoint.
     pub(crate) fn start(cluster: &Cluster) -> anyhow::Result<Self> {
-        let (is_over, clock) = (Arc::<AtomicBool>::default(), SystemClock::start());
+        let (is_stopped, clock) = (Arc::<AtomicBool>::default(), SystemClock::start());
         let (mut running, mut done) = (JoinSet::new(), Vec::new());
         for kind in KINDS {
             let client = kind.client(cluster)?;
-            for _ in 0..EACH {
+            for _ in 0..CALLERS_PER_KIND {
                 let mut pause = tokio::time::interval(PAUSE);
                 pause.set_missed_tick_behavior(MissedTickBehavior::Delay);
                 let caller = Caller {
@@ -149,7 +149,7 @@ impl Callers {
                     client: client.clone(),
                     clock,
                     pause,
-                    is_over: Arc::clone(&is_over),
+                    is_stopped: Arc::clone(&is_stopped),
                     done: Arc::default(),
                     record: Record { kind, calls: Vec::new(), charged: 0, in_doubt: 0 },
                 };
@@ -157,7 +157,7 @@ impl Callers {
                 running.spawn(caller.run());
             }
         }
-        Ok(Self { running, is_over, done, clock })
+        Ok(Self { running, is_stopped, done, clock })
     }
 
     /// What their clock shows.
@@ -167,31 +167,31 @@ impl Callers {
 
     /// Waits until their clock shows this time.
     pub(crate) async fn wait_until(&self, time: Duration) -> anyhow::Result<()> {
-        wait::until("a time of the callers' clock", BOUND, async || match self.now() {
-            now if now >= time => Probe::Holds(()),
+        wait::until("a time of the callers' clock", WAIT_TIMEOUT, async || match self.now() {
+            now if now >= time => Probe::Ready(()),
             now => Probe::NotYet(format!("{now:?} of {time:?}")),
         })
         .await
     }
 
-    /// Waits until each of them has ended so many more calls.
-    pub(crate) async fn more(&self, calls: usize) -> anyhow::Result<()> {
+    /// Waits until each has completed this many more calls.
+    pub(crate) async fn wait_calls(&self, calls: usize) -> anyhow::Result<()> {
         let ended = || self.done.iter().map(|done| done.load(Ordering::Relaxed));
         let before: Vec<_> = ended().collect();
-        wait::until("calls of every caller", BOUND, async || {
+        wait::until("calls of every caller", WAIT_TIMEOUT, async || {
             let fewest = ended().zip(&before).map(|(now, before)| now - before).min();
             match fewest.unwrap_or_default() {
-                fewest if fewest >= calls => Probe::Holds(()),
+                fewest if fewest >= calls => Probe::Ready(()),
                 fewest => Probe::NotYet(format!("{fewest} of {calls}")),
             }
         })
         .await
     }
 
-    /// Ends them, each after its call.
-    pub(crate) async fn end(self) -> anyhow::Result<Vec<Record>> {
-        self.is_over.store(true, Ordering::Relaxed);
-        tokio::time::timeout(BOUND, self.running.join_all()).await.context("callers")
+    /// Stops each after its current call.
+    pub(crate) async fn stop(self) -> anyhow::Result<Vec<Record>> {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        tokio::time::timeout(WAIT_TIMEOUT, self.running.join_all()).await.context("callers")
     }
 }
 
@@ -205,7 +205,7 @@ struct Caller {
     client: Client,
     clock: SystemClock,
     pause: Interval,
-    is_over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
     record: Record,
 }
@@ -215,7 +215,7 @@ impl Caller {
         let kind = self.record.kind;
         for operation in 0..OPERATIONS_MAX {
             self.pause.tick().await;
-            if self.is_over.load(Ordering::Relaxed) {
+            if self.is_stopped.load(Ordering::Relaxed) {
                 break;
             }
             let check = Check::limit(kind.limit()).value("client", "everybody");
@@ -234,72 +234,74 @@ impl Caller {
 
     async fn check(&mut self, check: &Check) {
         let sent = now(self.clock);
-        let answer = in_time(self.client.check(check)).await;
-        self.decided(sent, vec![answer]);
+        let response = with_deadline(self.client.check(check)).await;
+        self.record_decisions(sent, vec![response]);
     }
 
     async fn batch(&mut self, checks: &[Check]) {
         let sent = now(self.clock);
-        let answers = match in_time(self.client.check_batch(checks)).await {
-            Ok(answers) => {
-                let answers = answers.into_iter();
-                answers.map(|answer| answer.map_err(|error| Failure::of(&error))).collect()
+        let responses = match with_deadline(self.client.check_batch(checks)).await {
+            Ok(responses) => {
+                let responses = responses.into_iter();
+                responses
+                    .map(|response| response.map_err(|error| Failure::from_error(&error)))
+                    .collect()
             }
             Err(failure) => vec![Err(failure); checks.len()],
         };
-        self.decided(sent, answers);
+        self.record_decisions(sent, responses);
     }
 
     /// Notes a call by the answers to its checks: it failed if any of them did.
-    fn decided(&mut self, sent: Duration, answers: Vec<Result<Decision, Failure>>) {
+    fn record_decisions(&mut self, sent: Duration, responses: Vec<Result<Decision, Failure>>) {
         let mut failed = None;
-        for answer in answers {
-            match answer {
+        for response in responses {
+            match response {
                 Ok(decision) if decision.allowed() => self.record.charged += 1,
-                Ok(_) => failed = Some(Failure::wrong("denied")),
+                Ok(_) => failed = Some(Failure::unexpected("denied")),
                 Err(failure) => {
                     self.record.in_doubt += u64::from(failure.executed == Executed::Maybe);
                     failed = Some(failure);
                 }
             }
         }
-        self.note(sent, failed);
+        self.record_call(sent, failed);
     }
 
     async fn reserve(&mut self, check: &Check) {
         let sent = now(self.clock);
-        let reserved = in_time(self.client.reserve(check)).await;
+        let reserved = with_deadline(self.client.reserve(check)).await;
         let ticket = reserved.and_then(|reservation| {
-            reservation.ticket().cloned().ok_or_else(|| Failure::wrong("denied"))
+            reservation.ticket().cloned().ok_or_else(|| Failure::unexpected("denied"))
         });
-        self.note(sent, ticket.as_ref().err().cloned());
+        self.record_call(sent, ticket.as_ref().err().cloned());
         if let Ok(ticket) = ticket {
             self.commit(&ticket).await;
         }
     }
 
-    /// Commits, and tries it again until it is known what became of it.
+    /// Commits, retrying until the outcome is known.
     async fn commit(&mut self, ticket: &Ticket) {
         let (first, mut is_in_doubt) = (now(self.clock), false);
         loop {
             let sent = now(self.clock);
-            let failure = match in_time(self.client.commit(ticket, NEEDED)).await {
+            let failure = match with_deadline(self.client.commit(ticket, NEEDED)).await {
                 Ok(settled) if settled.charged == NEEDED => {
                     self.record.charged += NEEDED;
-                    return self.note(sent, None);
+                    return self.record_call(sent, None);
                 }
-                Ok(settled) => Failure::wrong(&format!("charged {}", settled.charged)),
+                Ok(settled) => Failure::unexpected(&format!("charged {}", settled.charged)),
                 Err(failure) => failure,
             };
             // By now the nodes may have forgotten an earlier attempt that they executed.
-            let is_forgotten = is_in_doubt && now(self.clock) >= first + REMEMBERED;
-            if is_forgotten && failure.word == Reason::UnknownReservation.word() {
-                self.note(sent, None);
+            let is_forgotten = is_in_doubt && now(self.clock) >= first + RETENTION;
+            if is_forgotten && failure.reason == Reason::UnknownReservation.word() {
+                self.record_call(sent, None);
                 break;
             }
             is_in_doubt |= failure.executed == Executed::Maybe;
-            self.note(sent, Some(failure));
-            if self.is_over.load(Ordering::Relaxed) {
+            self.record_call(sent, Some(failure));
+            if self.is_stopped.load(Ordering::Relaxed) {
                 break;
             }
             self.pause.tick().await;
@@ -307,19 +309,19 @@ impl Caller {
         self.record.in_doubt += if is_in_doubt { NEEDED } else { 0 };
     }
 
-    fn note(&mut self, sent: Duration, failure: Option<Failure>) {
+    fn record_call(&mut self, sent: Duration, failure: Option<Failure>) {
         self.record.calls.push(Call { sent, ended: now(self.clock), failure });
         self.done.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// The answer to a call, unless it outlasts its deadline. The client's own timer is looked at
-/// first, so a test that stood still itself accuses no call.
-async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+/// Awaits a call until its deadline. The client's own timer is polled first, so a stalled test does
+/// not blame the call.
+async fn with_deadline<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
     match tokio::time::timeout(TIMEOUT + TOLERANCE, call).await {
-        Ok(answer) => answer.map_err(|error| Failure::of(&error)),
+        Ok(response) => response.map_err(|error| Failure::from_error(&error)),
         Err(_) => {
-            Err(Failure { word: "endless".to_owned(), executed: Executed::Maybe, is_endless: true })
+            Err(Failure { reason: "endless".to_owned(), executed: Executed::Maybe, is_hung: true })
         }
     }
 }

@@ -14,9 +14,9 @@ use tollgate_tests::http;
 use tollgate_tests::rls::{admitted, request};
 use tollgate_tests::upstream::Upstream;
 
-use crate::cluster_callers::{Callers, client_of};
+use crate::cluster_callers::{Callers, node_client};
 
-/// A year: a window that turns in the middle of a run admits twice.
+/// A year: a window that rolls over in the middle of a run admits twice.
 pub(crate) const LIMITS: &str = "
 domain: edge
 descriptors:
@@ -34,10 +34,10 @@ limits:
 ";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn native_callers_of_all_nodes_share_one_limit_exactly() -> anyhow::Result<()> {
+async fn native_callers_share_one_limit() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let check = || Check::limit("shared").value("client", "everybody");
-    let history = Callers::of(&cluster, 4)?.run(check, 50).await?;
+    let history = Callers::new(&cluster, 4)?.run(check, 50).await?;
     history.expect_shared(300)?;
     ensure!(history.count(Outcome::Allowed) == 300, "{}", history.count(Outcome::Allowed));
     ensure!(history.count(Outcome::Denied) == 300, "{}", history.count(Outcome::Denied));
@@ -45,14 +45,14 @@ async fn native_callers_of_all_nodes_share_one_limit_exactly() -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn envoy_spreads_its_calls_over_the_nodes_and_meets_one_limit() -> anyhow::Result<()> {
-    let name = "cluster::envoy_spreads_its_calls_over_the_nodes_and_meets_one_limit";
+async fn envoy_shares_limit_across_nodes() -> anyhow::Result<()> {
+    let name = "cluster::envoy_shares_limit_across_nodes";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let upstream = Upstream::start().await?;
     let [a, b, c] = [0, 1, 2].map(|at| cluster.nodes()[at].addresses().decide);
     let route = Route::new("/").descriptor(&[generic_key("shared")]);
-    let bootstrap = Bootstrap::new(a, upstream.address(), "edge").and(b).and(c);
+    let bootstrap = Bootstrap::new(a, upstream.address(), "edge").add_endpoint(b).add_endpoint(c);
     let envoy = Envoy::start(&binary, &bootstrap.failure_mode_deny().route(route)).await?;
     let (mut passed, mut refused) = (0, 0);
     for _ in 0..120 {
@@ -63,12 +63,12 @@ async fn envoy_spreads_its_calls_over_the_nodes_and_meets_one_limit() -> anyhow:
         }
     }
     ensure!((passed, refused) == (50, 70), "{passed} passed, {refused} were refused");
-    ensure!(upstream.arrived() == 50, "{} arrived", upstream.arrived());
+    ensure!(upstream.received() == 50, "{} arrived", upstream.received());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn callers_of_the_rate_limit_service_share_every_key() -> anyhow::Result<()> {
+async fn rls_callers_share_every_key() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let mut clients = Vec::new();
     for node in cluster.nodes() {
@@ -78,8 +78,8 @@ async fn callers_of_the_rate_limit_service_share_every_key() -> anyhow::Result<(
         let mut passed = 0;
         for at in 0..210 {
             let client = &mut clients[at % NAMES.len()];
-            let answer = client.should_rate_limit(request("edge", &[("key", key)])).await?;
-            passed += u32::from(admitted(answer.get_ref())?);
+            let response = client.should_rate_limit(request("edge", &[("key", key)])).await?;
+            passed += u32::from(admitted(response.get_ref())?);
         }
         ensure!(passed == 200, "{passed} of {key}");
     }
@@ -87,9 +87,9 @@ async fn callers_of_the_rate_limit_service_share_every_key() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_node_reserves_another_commits_and_a_third_gives_back() -> anyhow::Result<()> {
+async fn reservation_commits_on_another_node() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
-    let clients: Vec<_> = cluster.nodes().iter().map(client_of).collect::<Result<_, _>>()?;
+    let clients: Vec<_> = cluster.nodes().iter().map(node_client).collect::<Result<_, _>>()?;
     let check = || Check::limit("costly").value("client", "model");
     let reservation = clients[0].reserve(&check().hits(900)).await?;
     ensure!(reservation.decision().allowed(), "900 of 1000");
@@ -105,7 +105,7 @@ async fn what_one_node_reserves_another_commits_and_a_third_gives_back() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_tells_the_same_of_the_cluster() -> anyhow::Result<()> {
+async fn nodes_agree_on_cluster_status() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let mut leaders = Vec::new();
     for node in cluster.nodes() {
@@ -114,15 +114,15 @@ async fn every_node_tells_the_same_of_the_cluster() -> anyhow::Result<()> {
         ensure!(status["members"].as_array().is_some_and(|members| members.len() == 3), "{status}");
         let groups = status["groups"].as_array().context("no groups")?.clone();
         ensure!(groups.len() == 4, "{status}");
-        let told = groups.iter().map(|group| group["leader"].to_string()).collect::<Vec<_>>();
-        leaders.push(told);
+        let reported = groups.iter().map(|group| group["leader"].to_string()).collect::<Vec<_>>();
+        leaders.push(reported);
     }
     ensure!(leaders.windows(2).all(|pair| pair[0] == pair[1]), "{leaders:?}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_figure_of_a_cluster_that_is_documented_is_shown() -> anyhow::Result<()> {
+async fn documented_cluster_metrics_are_exported() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let documented = include_str!("../../docs/metrics.md").lines().filter_map(|line| {
         let name = line.strip_prefix("| `")?.split('`').next()?;
@@ -133,13 +133,13 @@ async fn every_figure_of_a_cluster_that_is_documented_is_shown() -> anyhow::Resu
     let documented: Vec<_> = documented.collect();
     ensure!(documented.len() > 20, "{documented:?}");
     for node in cluster.nodes() {
-        let shown = http::get(node.addresses().admin, "/metrics", &[]).await?;
-        let shown = shown.text().into_owned();
+        let metrics = http::get(node.addresses().admin, "/metrics", &[]).await?;
+        let metrics = metrics.text().into_owned();
         for name in &documented {
-            let is_shown = shown.lines().any(|line| {
+            let is_exported = metrics.lines().any(|line| {
                 line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' ']))
             });
-            ensure!(is_shown, "{name} is not among the metrics of {}", node.name());
+            ensure!(is_exported, "{name} is not among the metrics of {}", node.name());
         }
     }
     Ok(())
@@ -159,15 +159,14 @@ fn entries(cluster: &Cluster) -> anyhow::Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_over_all_nodes_costs_less_than_an_entry_for_a_hundred_denials()
--> anyhow::Result<()> {
+async fn denial_flood_writes_few_entries() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let check = || Check::limit("costly").value("client", "flood");
-    let spent = client_of(&cluster.nodes()[0])?.check(&check().hits(1_000)).await?;
+    let spent = node_client(&cluster.nodes()[0])?.check(&check().hits(1_000)).await?;
     ensure!(spent.allowed(), "{spent:?}");
     let before = entries(&cluster)?;
     // Ten times the limit and more, so that the ticks of leaders meanwhile are few beside it.
-    let history = Callers::of(&cluster, 4)?.run(check, 1_000).await?;
+    let history = Callers::new(&cluster, 4)?.run(check, 1_000).await?;
     let cost = usize::try_from(entries(&cluster)? - before)?;
     let denied = history.count(Outcome::Denied);
     ensure!(denied == 12_000, "{denied} of 12000 were denied");
@@ -176,13 +175,13 @@ async fn a_flood_over_all_nodes_costs_less_than_an_entry_for_a_hundred_denials()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn windows_and_buckets_hold_for_the_cluster_as_a_whole() -> anyhow::Result<()> {
+async fn windows_and_buckets_hold_cluster_wide() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let bucket = || Check::limit("bucket").value("client", "c");
-    let history = Callers::of(&cluster, 2)?.run(bucket, 300).await?;
+    let history = Callers::new(&cluster, 2)?.run(bucket, 300).await?;
     history.expect_no_burst_over(50, 200.0)?;
     let slide = || Check::limit("slide").value("client", "c");
-    let history = Callers::of(&cluster, 2)?.run(slide, 200).await?;
+    let history = Callers::new(&cluster, 2)?.run(slide, 200).await?;
     history.expect_no_window_over(100, Duration::from_secs(2))?;
     ensure!(
         history.count(Outcome::Unknown) == 0,

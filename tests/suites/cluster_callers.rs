@@ -1,4 +1,4 @@
-//! Native callers of a cluster's nodes, and the history of what they were told.
+//! Native callers of a cluster's nodes that record their call history.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,20 +18,20 @@ use tollgate_tests::wait::{self, Probe};
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Far above an election and some calls.
-const BOUND: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Of callers that go on: between two calls of each, so that the nodes have time for what happens.
+/// Between a background caller's calls, leaving the nodes time to handle events.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Calls of a caller that goes on, at most: its history is kept.
+/// Most calls per background caller, which bounds its history.
 const CALLS_MAX: usize = 200_000;
 
-/// A client of one node, which tries nothing twice.
-pub(crate) fn client_of(node: &Node) -> Result<Client, Error> {
-    waiting(node, TIMEOUT)
+/// A client of one node, without retries.
+pub(crate) fn node_client(node: &Node) -> Result<Client, Error> {
+    client_with_timeout(node, TIMEOUT)
 }
 
-fn waiting(node: &Node, timeout: Duration) -> Result<Client, Error> {
+fn client_with_timeout(node: &Node, timeout: Duration) -> Result<Client, Error> {
     let endpoint = format!("http://{}", node.addresses().decide);
     Client::builder().endpoint(endpoint).timeout(timeout).attempts_max(1).build()
 }
@@ -45,40 +45,41 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// So many of each node.
+    /// `each` callers per node.
     ///
     /// # Errors
     /// When an address is no endpoint.
-    pub(crate) fn of(cluster: &Cluster, each: usize) -> anyhow::Result<Self> {
-        let clients = cluster.nodes().iter().map(client_of).collect::<Result<_, _>>()?;
+    pub(crate) fn new(cluster: &Cluster, each: usize) -> anyhow::Result<Self> {
+        let clients = cluster.nodes().iter().map(node_client).collect::<Result<_, _>>()?;
         Ok(Self { clients, each, done: Arc::default() })
     }
 
-    /// So many of each node but this one.
+    /// `each` callers per node, except this one.
     ///
     /// # Errors
     /// When an address is no endpoint.
     pub(crate) fn without(cluster: &Cluster, name: &str, each: usize) -> anyhow::Result<Self> {
-        Self::patient(cluster, name, each, TIMEOUT)
+        Self::with_timeout(cluster, name, each, TIMEOUT)
     }
 
-    /// The same, but each waits for so long.
+    /// The same, with this call timeout.
     ///
     /// # Errors
     /// When an address is no endpoint.
-    pub(crate) fn patient(
+    pub(crate) fn with_timeout(
         cluster: &Cluster,
         except: &str,
         each: usize,
         timeout: Duration,
     ) -> anyhow::Result<Self> {
         let others = cluster.nodes().iter().filter(|node| node.name() != except);
-        let clients = others.map(|node| waiting(node, timeout)).collect::<Result<_, _>>()?;
+        let clients =
+            others.map(|node| client_with_timeout(node, timeout)).collect::<Result<_, _>>()?;
         Ok(Self { clients, each, done: Arc::default() })
     }
 
-    /// So many of this client, whichever nodes it knows.
-    pub(crate) fn through(client: Client, each: usize) -> Self {
+    /// `each` callers that share this client.
+    pub(crate) fn with_client(client: Client, each: usize) -> Self {
         Self { clients: vec![client], each, done: Arc::default() }
     }
 
@@ -96,87 +97,92 @@ impl Callers {
         Ok(self.spawn(check, calls, None).join().await)
     }
 
-    /// Has every caller make calls, with a pause after each, until [`Going::end`].
-    pub(crate) fn go(self, check: impl Fn() -> Check + Clone + Send + Sync + 'static) -> Going {
-        let (is_over, done) = (Arc::default(), self.done());
-        let running = self.spawn(check, CALLS_MAX, Some(&is_over));
-        Going { running, is_over, done }
+    /// Has every caller make calls, with a pause after each, until [`BackgroundLoad::stop`].
+    pub(crate) fn in_background(
+        self,
+        check: impl Fn() -> Check + Clone + Send + Sync + 'static,
+    ) -> BackgroundLoad {
+        let (is_stopped, done) = (Arc::default(), self.done());
+        let running = self.spawn(check, CALLS_MAX, Some(&is_stopped));
+        BackgroundLoad { running, is_stopped, done }
     }
 
     fn spawn(
         &self,
         check: impl Fn() -> Check + Clone + Send + Sync + 'static,
         calls: usize,
-        is_over: Option<&Arc<AtomicBool>>,
-    ) -> Running {
+        is_stopped: Option<&Arc<AtomicBool>>,
+    ) -> CallerTasks {
         let clock = Arc::new(SystemClock::start());
         let mut callers = JoinSet::new();
         for client in self.clients.iter().flat_map(|client| vec![client; self.each]) {
             let (client, clock, check) = (client.clone(), Arc::clone(&clock), check.clone());
-            let (done, is_over) = (Arc::clone(&self.done), is_over.cloned());
+            let (done, is_stopped) = (Arc::clone(&self.done), is_stopped.cloned());
             callers.spawn(async move {
                 let start = Monotonic::default();
                 let mut pause = tokio::time::interval(PAUSE);
                 pause.set_missed_tick_behavior(MissedTickBehavior::Delay);
                 let mut history = Vec::new();
                 for _ in 0..calls {
-                    if let Some(is_over) = &is_over {
+                    if let Some(is_stopped) = &is_stopped {
                         pause.tick().await;
-                        if is_over.load(Ordering::Relaxed) {
+                        if is_stopped.load(Ordering::Relaxed) {
                             break;
                         }
                     }
                     let sent = clock.monotonic().since(start);
-                    let outcome = outcome_of(client.check(&check()).await);
+                    let outcome = classify(client.check(&check()).await);
                     history.push(Call { sent, ended: clock.monotonic().since(start), outcome });
                     done.fetch_add(1, Ordering::Relaxed);
                 }
                 history
             });
         }
-        Running(callers)
+        CallerTasks(callers)
     }
 }
 
-/// What a caller knows by an answer.
-fn outcome_of(answer: Result<Decision, Error>) -> Outcome {
-    match answer {
+/// Classifies a call's result.
+fn classify(response: Result<Decision, Error>) -> Outcome {
+    match response {
         Ok(decision) if decision.allowed() => Outcome::Allowed,
         Ok(_) => Outcome::Denied,
-        Err(error) if error.executed() == Executed::No => Outcome::NotDone,
+        Err(error) if error.executed() == Executed::No => Outcome::NotExecuted,
         Err(_) => Outcome::Unknown,
     }
 }
 
-struct Running(JoinSet<Vec<Call>>);
+struct CallerTasks(JoinSet<Vec<Call>>);
 
-impl Running {
+impl CallerTasks {
     async fn join(self) -> History {
         History { calls: self.0.join_all().await.into_iter().flatten().collect() }
     }
 }
 
 /// Callers that make calls while a test does something to the nodes. Dropped, they end.
-pub(crate) struct Going {
-    running: Running,
-    is_over: Arc<AtomicBool>,
+pub(crate) struct BackgroundLoad {
+    running: CallerTasks,
+    is_stopped: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
 }
 
-impl Going {
-    /// Waits until so many more calls have ended.
-    pub(crate) async fn more(&self, calls: usize) -> anyhow::Result<()> {
+impl BackgroundLoad {
+    /// Waits for this many more completed calls.
+    pub(crate) async fn wait_calls(&self, calls: usize) -> anyhow::Result<()> {
         let before = self.done.load(Ordering::Relaxed);
-        wait::until("calls", BOUND, async || match self.done.load(Ordering::Relaxed) - before {
-            seen if seen >= calls => Probe::Holds(()),
-            seen => Probe::NotYet(format!("{seen} of {calls}")),
+        wait::until("calls", WAIT_TIMEOUT, async || {
+            match self.done.load(Ordering::Relaxed) - before {
+                seen if seen >= calls => Probe::Ready(()),
+                seen => Probe::NotYet(format!("{seen} of {calls}")),
+            }
         })
         .await
     }
 
-    /// Ends them, each after its call.
-    pub(crate) async fn end(self) -> anyhow::Result<History> {
-        self.is_over.store(true, Ordering::Relaxed);
-        tokio::time::timeout(BOUND, self.running.join()).await.context("callers")
+    /// Stops each after its current call.
+    pub(crate) async fn stop(self) -> anyhow::Result<History> {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        tokio::time::timeout(WAIT_TIMEOUT, self.running.join()).await.context("callers")
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes whose counters are on the disk: they come back as who they were, even all at once.
+//! Nodes with counters on disk keep their identity across restarts, even simultaneous ones.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -14,19 +14,19 @@ use tollgate_tests::wait::{self, Probe};
 use crate::cluster::{LIMITS, SECTIONS};
 use crate::cluster_callers::Callers;
 use crate::cluster_faults::hits;
-use crate::cluster_returns::kept;
+use crate::cluster_rejoin::durability_keys;
 
 /// Far above a restart and the calls meanwhile.
-const BOUND: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Calls of each caller, in the midst of which the nodes end.
 const CALLS: usize = 60;
 
 /// The two durabilities that outlast a process.
-const KEPT: [&str; 2] = ["os", "disk"];
+const DURABLE_MODES: [&str; 2] = ["os", "disk"];
 
 async fn start(durability: &str) -> anyhow::Result<Cluster> {
-    Cluster::start_with(&kept(durability), LIMITS, SECTIONS).await
+    Cluster::start_with(&durability_keys(durability), LIMITS, SECTIONS).await
 }
 
 fn check() -> Check {
@@ -41,26 +41,26 @@ fn ids(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, String>> {
     Ok(members.iter().map(|member| (text(member, "name"), text(member, "id"))).collect())
 }
 
-/// Has callers of all nodes ask while `happen` happens to them.
+/// Injects a fault while all nodes are under load.
 async fn under_load(
     cluster: &mut Cluster,
-    happen: impl AsyncFnOnce(&mut Cluster) -> anyhow::Result<()>,
+    fault: impl AsyncFnOnce(&mut Cluster) -> anyhow::Result<()>,
 ) -> anyhow::Result<History> {
-    let callers = Callers::of(cluster, 2)?;
+    let callers = Callers::new(cluster, 2)?;
     let done = callers.done();
     let running = tokio::spawn(callers.run(check, CALLS));
-    wait::until("calls", BOUND, async || match done.load(Ordering::Relaxed) {
-        seen if seen >= CALLS => Probe::Holds(()),
+    wait::until("calls", TIMEOUT, async || match done.load(Ordering::Relaxed) {
+        seen if seen >= CALLS => Probe::Ready(()),
         seen => Probe::NotYet(format!("{seen} calls")),
     })
     .await?;
-    happen(cluster).await?;
-    tokio::time::timeout(BOUND, running).await.context("callers")??
+    fault(cluster).await?;
+    tokio::time::timeout(TIMEOUT, running).await.context("callers")??
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_are_killed_at_once_and_no_answered_call_is_lost() -> anyhow::Result<()> {
-    for durability in KEPT {
+async fn full_crash_loses_no_acknowledged_call() -> anyhow::Result<()> {
+    for durability in DURABLE_MODES {
         let mut cluster = start(durability).await?;
         let before = ids(&cluster)?;
         let kill =
@@ -70,7 +70,7 @@ async fn all_nodes_are_killed_at_once_and_no_answered_call_is_lost() -> anyhow::
         cluster.start_all_again(&NAMES).await?;
         ensure!(ids(&cluster)? == before, "{durability}: a node came back as another");
         history.expect_counted(hits(&cluster, "costly")?)?;
-        history.calls.extend(Callers::of(&cluster, 2)?.run(check, CALLS).await?.calls);
+        history.calls.extend(Callers::new(&cluster, 2)?.run(check, CALLS).await?.calls);
         history.expect_shared(1_000)?;
         history.expect_counted(hits(&cluster, "costly")?)?;
     }
@@ -78,14 +78,14 @@ async fn all_nodes_are_killed_at_once_and_no_answered_call_is_lost() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_are_restarted_in_turn_and_stay_who_they_are() -> anyhow::Result<()> {
-    for durability in KEPT {
+async fn rolling_restart_keeps_member_ids() -> anyhow::Result<()> {
+    for durability in DURABLE_MODES {
         let mut cluster = start(durability).await?;
         let before = ids(&cluster)?;
         let mut history = History { calls: Vec::new() };
         for name in NAMES {
             let restart = async |cluster: &mut Cluster| {
-                cluster.end(name).await?;
+                cluster.stop(name).await?;
                 cluster.start_again(name).await
             };
             history.calls.extend(under_load(&mut cluster, restart).await?.calls);
@@ -98,21 +98,20 @@ async fn nodes_are_restarted_in_turn_and_stay_who_they_are() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_files_are_gone_or_damaged_is_another_and_gets_its_counters()
--> anyhow::Result<()> {
+async fn corrupt_node_rejoins_with_new_id() -> anyhow::Result<()> {
     let mut cluster = start("disk").await?;
-    let history = Callers::of(&cluster, 2)?.run(check, 20).await?;
+    let history = Callers::new(&cluster, 2)?.run(check, 20).await?;
     let before = ids(&cluster)?;
-    cluster.end("a").await?;
-    std::fs::remove_dir_all(cluster.folder().join("data/a/groups"))?;
+    cluster.stop("a").await?;
+    std::fs::remove_dir_all(cluster.dir().join("data/a/groups"))?;
     cluster.start_again("a").await?;
     cluster.kill("b")?;
-    damage(&cluster.folder().join("data/b/groups/1"))?;
+    damage(&cluster.dir().join("data/b/groups/1"))?;
     cluster.start_again("b").await?;
     let after = ids(&cluster)?;
     ensure!(after["a"] != before["a"] && after["b"] != before["b"], "{before:?} {after:?}");
     ensure!(after["c"] == before["c"], "{before:?} {after:?}");
-    ensure!(cluster.folder().join("data/b/lost/1").exists(), "what was damaged is gone");
+    ensure!(cluster.dir().join("data/b/lost/1").exists(), "what was damaged is gone");
     history.expect_counted(hits(&cluster, "costly")?)
 }
 

@@ -1,5 +1,5 @@
-//! A cluster whose leader is lost or stands still under load: nothing over a limit, no answer lost,
-//! nothing counted twice. The checks read what the callers saw, and one look at the counter.
+//! A leader is killed or paused under load: no limit is exceeded, and no call is lost or counted
+//! twice. The checks use the callers' history and one read of the counter.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,29 +14,29 @@ use crate::cluster::{LIMITS, SECTIONS};
 use crate::cluster_callers::Callers;
 
 /// Far above an election and the calls before and after it.
-const BOUND: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What happens to a leader under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     Kill,
-    StandStill,
+    Pause,
 }
 
-/// Has every node's callers ask while one node after another loses the group of the watched key.
-async fn under(
+/// Has every node's callers send while one node after another loses the group of the watched key.
+async fn run_scenario(
     fault: Fault,
     limit: &'static str,
     calls: usize,
 ) -> anyhow::Result<(Cluster, History)> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let check = move || Check::limit(limit).value("client", "everybody");
-    let callers = Callers::of(&cluster, 3)?;
+    let callers = Callers::new(&cluster, 3)?;
     let done = callers.done();
     let running = tokio::spawn(callers.run(check, calls));
     let reached = async |count: usize| {
-        wait::until("calls", BOUND, async || match done.load(Ordering::Relaxed) {
-            seen if seen >= count => Probe::Holds(()),
+        wait::until("calls", TIMEOUT, async || match done.load(Ordering::Relaxed) {
+            seen if seen >= count => Probe::Ready(()),
             seen => Probe::NotYet(format!("{seen} of {count}")),
         })
         .await
@@ -47,7 +47,7 @@ async fn under(
             let leader = cluster.leader(1, "").await?;
             cluster.kill(&leader)?;
         }
-        Fault::StandStill => {
+        Fault::Pause => {
             for group in [1, 2, 3] {
                 let leader = cluster.leader(group, "").await?;
                 cluster.node(&leader)?.pause()?;
@@ -56,12 +56,12 @@ async fn under(
                 let so_far = done.load(Ordering::Relaxed);
                 reached((so_far + calls / 2).min(calls * 8)).await?;
                 cluster.node(&leader)?.resume()?;
-                cluster.wait_whole().await?;
+                cluster.wait_healthy().await?;
             }
         }
     }
-    let history = tokio::time::timeout(BOUND, running).await.context("callers")???;
-    cluster.wait_whole().await?;
+    let history = tokio::time::timeout(TIMEOUT, running).await.context("callers")???;
+    cluster.wait_healthy().await?;
     Ok((cluster, history))
 }
 
@@ -76,29 +76,29 @@ pub(crate) fn hits(cluster: &Cluster, limit: &str) -> anyhow::Result<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_leader_takes_no_answered_call_with_it() -> anyhow::Result<()> {
-    let (cluster, history) = under(Fault::Kill, "costly", 60).await?;
+async fn killed_leader_loses_no_acknowledged_call() -> anyhow::Result<()> {
+    let (cluster, history) = run_scenario(Fault::Kill, "costly", 60).await?;
     history.expect_shared(1_000)?;
     history.expect_counted(hits(&cluster, "costly")?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_leader_opens_no_limit() -> anyhow::Result<()> {
-    let (_cluster, history) = under(Fault::Kill, "shared", 80).await?;
+    let (_cluster, history) = run_scenario(Fault::Kill, "shared", 80).await?;
     history.expect_shared(300)?;
     ensure!(history.count(Outcome::Denied) > 0, "the limit was never met");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stood_still_neither_loses_nor_doubles_anything() -> anyhow::Result<()> {
-    let (cluster, history) = under(Fault::StandStill, "costly", 60).await?;
+async fn paused_leader_keeps_counts_exact() -> anyhow::Result<()> {
+    let (cluster, history) = run_scenario(Fault::Pause, "costly", 60).await?;
     history.expect_shared(1_000)?;
     history.expect_counted(hits(&cluster, "costly")?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_window_is_never_over_while_leaders_stand_still() -> anyhow::Result<()> {
-    let (_cluster, history) = under(Fault::StandStill, "slide", 120).await?;
+async fn window_holds_while_leaders_pause() -> anyhow::Result<()> {
+    let (_cluster, history) = run_scenario(Fault::Pause, "slide", 120).await?;
     history.expect_no_window_over(100, Duration::from_secs(2))
 }

@@ -8,24 +8,24 @@ use tollgate_tests::cluster::{Cluster, NAMES};
 use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::LIMITS;
-use crate::cluster_callers::client_of;
-use crate::cluster_levels::{NEW, wait_level};
+use crate::cluster_callers::node_client;
+use crate::cluster_feature_levels::{NEW, wait_level};
 
 const FEW: &str = "limit: 2,";
 
 /// One hit each millisecond: what a reload takes is time enough.
 const MANY: &str = "limit: 3600000,";
 
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_raised_limit_counts_at_once() -> anyhow::Result<()> {
+async fn raised_limit_applies_immediately() -> anyhow::Result<()> {
     let sections = format!(
         "limits:\n  orders: {{by: [client], {FEW} window: 1h, algorithm: token_bucket, burst: 2}}\n"
     );
     let cluster = Cluster::start(LIMITS, &sections).await?;
     wait_level(&cluster, NEW).await?;
-    let clients: Vec<_> = cluster.nodes().iter().map(client_of).collect::<Result<_, _>>()?;
+    let clients: Vec<_> = cluster.nodes().iter().map(node_client).collect::<Result<_, _>>()?;
     let check = Check::limit("orders").value("client", "a");
     for (client, is_allowed) in clients.iter().zip([true, true, false]) {
         ensure!(client.check(&check).await?.allowed() == is_allowed, "before the change");
@@ -34,9 +34,11 @@ async fn a_raised_limit_counts_at_once() -> anyhow::Result<()> {
         cluster.edit_config(name, FEW, MANY)?;
     }
     for node in cluster.nodes() {
-        wait::until("the raised limit", BOUND, async || match node.run_json(&["limits", "list"]) {
-            Ok(listed) if listed.to_string().contains("3600000") => Probe::Holds(()),
-            seen => Probe::NotYet(format!("{seen:?}")),
+        wait::until("the raised limit", TIMEOUT, async || {
+            match node.run_json(&["limits", "list"]) {
+                Ok(listed) if listed.to_string().contains("3600000") => Probe::Ready(()),
+                seen => Probe::NotYet(format!("{seen:?}")),
+            }
         })
         .await?;
     }

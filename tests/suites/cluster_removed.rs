@@ -1,5 +1,4 @@
-//! A member that was removed and whose process runs on: it has no power, says so, and can come
-//! back.
+//! A removed member that keeps running refuses everything, reports why, and can rejoin.
 
 use std::time::Duration;
 
@@ -12,24 +11,24 @@ use tollgate_tests::wait::{self, Probe};
 
 use crate::api_keys::explained_status;
 use crate::cluster::LIMITS;
-use crate::cluster_births::wait_logged;
-use crate::cluster_callers::{Callers, client_of};
+use crate::cluster_bootstrap::wait_logged;
+use crate::cluster_callers::{Callers, node_client};
 use crate::cluster_faults::hits;
 
-/// The cluster's answer to whoever is to be let in again.
+/// The command suggested for readmitting the node.
 const ADD: &str = "tollgate cluster add c";
 
 /// Calls that are answered before and after the removal.
-const SOME: usize = 100;
+const CALLS: usize = 100;
 
 /// How long a caller waits: longer than a busy machine takes for a batch.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// From a removal until its node knows of it, on a busy machine.
-const KNOWN_BOUND: Duration = Duration::from_secs(20);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An outage lets this limit pass, but a removed node is none. The file of the pepper is there
-/// anyway.
+/// This limit fails open in an outage, but not on a removed node. The pepper reuses an existing
+/// file.
 const SECTIONS: &str = "
 limits:
   costly: {by: [client], limit: 1000000, window: 365d}
@@ -49,10 +48,10 @@ fn check() -> Check {
 }
 
 /// Waits until a node would answer a request with this API key so.
-async fn wait_status(node: &Node, key: &str, due: u64) -> anyhow::Result<()> {
-    let what = format!("{due} from {}", node.name());
-    wait::until(&what, KNOWN_BOUND, async || match explained_status(node, PATH, key) {
-        Ok(status) if status == due => Probe::Holds(()),
+async fn wait_status(node: &Node, key: &str, expected: u64) -> anyhow::Result<()> {
+    let what = format!("{expected} from {}", node.name());
+    wait::until(&what, PROPAGATION_TIMEOUT, async || match explained_status(node, PATH, key) {
+        Ok(status) if status == expected => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await
@@ -60,10 +59,10 @@ async fn wait_status(node: &Node, key: &str, due: u64) -> anyhow::Result<()> {
 
 /// Removes c. Under load the others may seem to be behind for a moment, and then it is refused.
 async fn remove(by: &Node) -> anyhow::Result<()> {
-    wait::until("a removal", KNOWN_BOUND, async || {
+    wait::until("a removal", PROPAGATION_TIMEOUT, async || {
         match by.run_json(&["cluster", "remove", "c", "--yes"]) {
-            Ok(_) => Probe::Holds(()),
-            Err(error) if error.to_string().contains("no member is called c") => Probe::Holds(()),
+            Ok(_) => Probe::Ready(()),
+            Err(error) if error.to_string().contains("no member is called c") => Probe::Ready(()),
             Err(error) => Probe::NotYet(format!("{error:#}")),
         }
     })
@@ -71,17 +70,19 @@ async fn remove(by: &Node) -> anyhow::Result<()> {
 }
 
 async fn wait_not_ready(node: &Node, words: &str) -> anyhow::Result<()> {
-    wait::until("a node that is not ready", KNOWN_BOUND, async || {
+    wait::until("a node that is not ready", PROPAGATION_TIMEOUT, async || {
         match http::get(node.addresses().admin, "/readyz", &[]).await {
-            Ok(answer) if answer.status == 503 && answer.text().contains(words) => Probe::Holds(()),
+            Ok(response) if response.status == 503 && response.text().contains(words) => {
+                Probe::Ready(())
+            }
             other => Probe::NotYet(format!("{other:?}")),
         }
     })
     .await
 }
 
-/// Whatever an operator wants of the removed node is refused, with what helps.
-async fn has_no_power(node: &Node, key: &str) -> anyhow::Result<()> {
+/// Expects the removed node to refuse every operation, with advice.
+async fn expect_refuses_all(node: &Node, key: &str) -> anyhow::Result<()> {
     let refused = node.run_json(&["cluster", "add", "d"]).err().context("it added a member")?;
     ensure!(refused.to_string().contains(ADD), "{refused:#}");
     let refused = node.run_json(&["keys", "create", "--client", "evil"]).err().context("a key")?;
@@ -92,30 +93,30 @@ async fn has_no_power(node: &Node, key: &str) -> anyhow::Result<()> {
     let status = node.run_json(&["status"])?;
     ensure!(status["ready"] == false && status["troubles"].to_string().contains(ADD), "{status}");
     for limit in ["costly", "open"] {
-        let answer = client_of(node)?.check(&Check::limit(limit).value("client", "one")).await;
-        let error = answer.err().with_context(|| format!("it decided about {limit}"))?;
+        let response = node_client(node)?.check(&Check::limit(limit).value("client", "one")).await;
+        let error = response.err().with_context(|| format!("it decided about {limit}"))?;
         ensure!(error.to_string().contains("removed"), "{error}");
     }
     wait_status(node, key, 503).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_member_is_refused_until_added() -> anyhow::Result<()> {
+async fn removed_member_is_refused_until_added() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let created = cluster.node("a")?.run_json(&["keys", "create", "--client", "acme"])?;
     let key = created["key"].as_str().context("no key")?.to_owned();
     for node in cluster.nodes() {
         wait_status(node, &key, 200).await?;
     }
-    let callers = Callers::patient(&cluster, "c", 2, PATIENCE)?.go(check);
-    callers.more(SOME).await?;
+    let callers = Callers::with_timeout(&cluster, "c", 2, CALL_TIMEOUT)?.in_background(check);
+    callers.wait_calls(CALLS).await?;
     remove(cluster.node("a")?).await?;
     let removed = cluster.node("c")?;
     wait_not_ready(removed, ADD).await?;
     wait_logged(removed.process(), "cluster_removed_this_node", ADD).await?;
-    has_no_power(removed, &key).await?;
-    callers.more(SOME).await?;
-    let mut history = callers.end().await?;
+    expect_refuses_all(removed, &key).await?;
+    callers.wait_calls(CALLS).await?;
+    let mut history = callers.stop().await?;
     let answered = history.count(Outcome::Allowed) + history.count(Outcome::Denied);
     ensure!(answered == history.calls.len(), "{answered} of {}", history.calls.len());
     let status = cluster.node("a")?.status()?;
@@ -124,10 +125,10 @@ async fn a_removed_member_is_refused_until_added() -> anyhow::Result<()> {
     ensure!(status == 200, "a member answers the same key {status}");
 
     cluster.node("a")?.run_json(&["cluster", "add", "c"])?;
-    cluster.end("c").await?;
+    cluster.stop("c").await?;
     cluster.start_again("c").await?;
     cluster.wait_members(&NAMES).await?;
     wait_status(cluster.node("c")?, &key, 200).await?;
-    history.calls.extend(Callers::of(&cluster, 1)?.run(check, 20).await?.calls);
+    history.calls.extend(Callers::new(&cluster, 1)?.run(check, 20).await?.calls);
     history.expect_counted(hits(&cluster, "costly")?)
 }

@@ -1,5 +1,4 @@
-//! Nodes of a cluster over TLS: who is let in, certificates that are renewed under load, and what a
-//! node is told whose settings are not those of the others.
+//! Peer TLS: admission, certificate rotation under load, and diagnostics for mismatched settings.
 
 use std::cell::Cell;
 use std::fs;
@@ -9,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tollgate_client::Check;
-use tollgate_tests::certificates::{Authority, Issued};
+use tollgate_tests::certificates::{IssuedCert, TestCa};
 use tollgate_tests::cluster::{Cluster, NAMES, Node, SECRET, TLS_KEY, issue};
 use tollgate_tests::history::{History, Outcome};
-use tollgate_tests::launched;
 use tollgate_tests::process::Process;
-use tollgate_tests::raw_grpc::{RawAnswer, RawGrpc, framed};
+use tollgate_tests::raw_grpc::{RawGrpc, RawResponse, framed};
 use tollgate_tests::raw_h2::PREFACE;
+use tollgate_tests::startup;
 use tollgate_tests::wait::{self, Probe};
 use tonic::metadata::BinaryMetadataValue;
 
@@ -23,7 +22,7 @@ use crate::cluster::{LIMITS, SECTIONS};
 use crate::cluster_callers::Callers;
 
 /// For a change that nodes are to notice.
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the certificates of all nodes here are for.
 const HOST: &str = "127.0.0.1";
@@ -34,25 +33,25 @@ fn check() -> Check {
 
 /// Where a node listens for its peers.
 pub(crate) fn peer_address(node: &Node) -> anyhow::Result<SocketAddr> {
-    let listening = launched::events(node.process(), "listening");
+    let listening = startup::events(node.process(), "listening");
     let peer = listening.iter().find(|event| event["listener"] == "peer").context("no listener")?;
     Ok(peer["address"].as_str().context("no address")?.parse()?)
 }
 
-/// Waits until a node has said why it cannot speak with another.
-async fn told(process: &Process, why: &str) -> anyhow::Result<()> {
-    let told = wait::until(why, BOUND, async || {
-        let events = launched::events(process, "peer_handshake_failed");
+/// Waits until a node logs this handshake failure.
+async fn wait_handshake_error(process: &Process, why: &str) -> anyhow::Result<()> {
+    let logged = wait::until(why, TIMEOUT, async || {
+        let events = startup::events(process, "peer_handshake_failed");
         let is_why = |event: &serde_json::Value| {
             event["error"].as_str().is_some_and(|error| error.contains(why))
         };
         if events.iter().any(is_why) {
-            Probe::Holds(())
+            Probe::Ready(())
         } else {
             Probe::NotYet(format!("{events:?}"))
         }
     });
-    told.await.with_context(|| process.story())
+    logged.await.with_context(|| process.log_tail())
 }
 
 /// Expects that every call was decided.
@@ -63,18 +62,18 @@ fn all_decided(history: &History) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_with_certificates_share_one_limit_exactly() -> anyhow::Result<()> {
-    let authority = Authority::new()?;
-    let cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &authority).await?;
-    let history = Callers::of(&cluster, 4)?.run(check, 50).await?;
+async fn tls_members_share_one_limit() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &ca).await?;
+    let history = Callers::new(&cluster, 4)?.run(check, 50).await?;
     history.expect_shared(300)?;
     ensure!(history.count(Outcome::Allowed) == 300, "{}", history.count(Outcome::Allowed));
     ensure!(history.count(Outcome::Denied) == 300, "{}", history.count(Outcome::Denied));
     Ok(())
 }
 
-/// Asks a node who it is as a peer would, with the cluster's secret and in the clear.
-async fn hello(node: &Node) -> anyhow::Result<RawAnswer> {
+/// Sends a peer Hello with the cluster's secret, in plaintext.
+async fn hello(node: &Node) -> anyhow::Result<RawResponse> {
     let secret = BinaryMetadataValue::from_bytes(SECRET.as_bytes());
     let secret = std::str::from_utf8(secret.as_encoded_bytes())?;
     let mut stranger = RawGrpc::connect(peer_address(node)?).await?;
@@ -85,103 +84,103 @@ async fn hello(node: &Node) -> anyhow::Result<RawAnswer> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_with_the_right_secret_and_no_certificate_is_not_heard() -> anyhow::Result<()> {
+async fn secret_without_certificate_is_refused() -> anyhow::Result<()> {
     let clear = Cluster::start(LIMITS, SECTIONS).await?;
-    let answer = hello(&clear.nodes()[0]).await?;
-    ensure!(answer.code == tonic::Code::Ok && answer.body.len() > 5, "{answer:?}");
+    let response = hello(&clear.nodes()[0]).await?;
+    ensure!(response.code == tonic::Code::Ok && response.body.len() > 5, "{response:?}");
     drop(clear);
 
-    let authority = Authority::new()?;
-    let cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &authority).await?;
+    let ca = TestCa::new()?;
+    let cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &ca).await?;
     let node = &cluster.nodes()[0];
-    let answer = hello(node).await;
-    ensure!(answer.is_err(), "{answer:?}");
-    // Over TLS, too, nobody is spoken to who shows no certificate.
+    let response = hello(node).await;
+    ensure!(response.is_err(), "{response:?}");
+    // A TLS client without a certificate is refused too.
     let address = peer_address(node)?;
-    let mut stranger = authority.connect_as(address, HOST, None, &[b"h2"]).await?;
-    let mut said = Vec::new();
-    let heard = async {
+    let mut stranger = ca.connect_as(address, HOST, None, &[b"h2"]).await?;
+    let mut received = Vec::new();
+    let read = async {
         stranger.write_all(PREFACE).await?;
-        stranger.read_to_end(&mut said).await
+        stranger.read_to_end(&mut received).await
     };
-    let heard = tokio::time::timeout(BOUND, heard).await.context("the connection stays")?;
-    ensure!(heard.is_err() && said.is_empty(), "{heard:?}: {said:?}");
+    let read = tokio::time::timeout(TIMEOUT, read).await.context("the connection stays")?;
+    ensure!(read.is_err() && received.is_empty(), "{read:?}: {received:?}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_of_another_authority_is_not_let_in_until_it_has_the_right_certificate()
--> anyhow::Result<()> {
-    let (authority, strangers) = (Authority::new()?, Authority::new()?);
-    let mut cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &authority).await?;
+async fn untrusted_member_joins_after_new_certificate() -> anyhow::Result<()> {
+    let (ca, untrusted) = (TestCa::new()?, TestCa::new()?);
+    let mut cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &ca).await?;
     cluster.kill("c")?;
     // It trusts the others, who do not trust it.
-    let both = [authority.pem(), strangers.pem()].join("\n");
-    cluster.certify("c", &issue(&strangers)?, &both)?;
+    let both = [ca.pem(), untrusted.pem()].join("\n");
+    cluster.install_cert("c", &issue(&untrusted)?, &both)?;
     let stranger = cluster.launch("c")?;
-    told(&stranger, "the peer refuses this node's certificate").await?;
-    cluster.wait_whole().await?;
-    let history = Callers::of(&cluster, 2)?.run(check, 50).await?;
+    wait_handshake_error(&stranger, "the peer refuses this node's certificate").await?;
+    cluster.wait_healthy().await?;
+    let history = Callers::new(&cluster, 2)?.run(check, 50).await?;
     ensure!(history.count(Outcome::Allowed) == 200, "{}", history.count(Outcome::Allowed));
-    ensure!(launched::events(&stranger, "ready").is_empty(), "{}", stranger.story());
+    ensure!(startup::events(&stranger, "ready").is_empty(), "{}", stranger.log_tail());
     for node in cluster.nodes() {
-        let failed = launched::events(node.process(), "tls_handshake_failed");
+        let failed = startup::events(node.process(), "tls_handshake_failed");
         ensure!(failed.iter().any(|event| event["listener"] == "peer"), "{failed:?}");
     }
     // It need not be started again.
-    cluster.certify("c", &issue(&authority)?, &authority.pem())?;
-    cluster.take_back("c", stranger).await
+    cluster.install_cert("c", &issue(&ca)?, &ca.pem())?;
+    cluster.rejoin("c", stranger).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_settings_are_not_those_of_the_others_is_told_why() -> anyhow::Result<()> {
-    let authority = Authority::new()?;
-    let mut cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &authority).await?;
+async fn tls_mismatch_is_logged() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let mut cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &ca).await?;
     cluster.kill("c")?;
     let file = cluster.config_file("c");
     let config = fs::read_to_string(&file)?;
     let clear = config.lines().filter(|line| !line.starts_with(TLS_KEY));
     fs::write(&file, clear.collect::<Vec<_>>().join("\n"))?;
     let odd = cluster.launch("c")?;
-    told(&odd, "the peer speaks TLS, and this node does not").await?;
-    ensure!(launched::events(&odd, "ready").is_empty(), "{}", odd.story());
+    wait_handshake_error(&odd, "the peer speaks TLS, and this node does not").await?;
+    ensure!(startup::events(&odd, "ready").is_empty(), "{}", odd.log_tail());
     // One of the others leads and looks for it.
     let [a, b] = cluster.nodes() else { anyhow::bail!("not two nodes") };
     let why = "the peer does not speak TLS";
     tokio::select! {
-        told = told(a.process(), why) => told,
-        told = told(b.process(), why) => told,
+        logged = wait_handshake_error(a.process(), why) => logged,
+        logged = wait_handshake_error(b.process(), why) => logged,
     }
 }
 
-/// Gives every node a certificate of `issuer`, and waits until new connections are shown it.
-async fn renew(cluster: &Cluster, issuer: &Authority, trusted: &str) -> anyhow::Result<()> {
+/// Gives every node a certificate of `issuer`, and waits until new connections get it.
+async fn renew(cluster: &Cluster, issuer: &TestCa, trusted: &str) -> anyhow::Result<()> {
     let mut all = Vec::new();
     for name in NAMES {
         let issued = issue(issuer)?;
-        cluster.certify(name, &issued, trusted)?;
+        cluster.install_cert(name, &issued, trusted)?;
         all.push(issued);
     }
     for (node, issued) in cluster.nodes().iter().zip(&all) {
-        shows(node, issuer, issued).await?;
+        wait_serves_cert(node, issuer, issued).await?;
     }
     Ok(())
 }
 
-async fn shows(node: &Node, issuer: &Authority, issued: &Issued) -> anyhow::Result<()> {
+async fn wait_serves_cert(node: &Node, issuer: &TestCa, issued: &IssuedCert) -> anyhow::Result<()> {
     let address = peer_address(node)?;
-    wait::until("the new certificate", BOUND, async || match issuer.shown(address, HOST).await {
-        Ok(shown) if issued.is(&shown) => Probe::Holds(()),
-        Ok(_) => Probe::NotYet("another one".into()),
-        Err(error) => Probe::NotYet(format!("{error:#}")),
+    wait::until("the new certificate", TIMEOUT, async || {
+        match issuer.server_cert(address, HOST).await {
+            Ok(presented) if issued.matches_der(&presented) => Probe::Ready(()),
+            Ok(_) => Probe::NotYet("another one".into()),
+            Err(error) => Probe::NotYet(format!("{error:#}")),
+        }
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_and_their_authority_are_replaced_under_load_and_no_call_fails()
--> anyhow::Result<()> {
-    let (old, new) = (Authority::new()?, Authority::new()?);
+async fn ca_rotation_fails_no_calls() -> anyhow::Result<()> {
+    let (old, new) = (TestCa::new()?, TestCa::new()?);
     let mut cluster = Cluster::start_over_tls(LIMITS, SECTIONS, &old).await?;
     let is_done = Cell::new(false);
     let renewing = async {
@@ -194,28 +193,28 @@ async fn certificates_and_their_authority_are_replaced_under_load_and_no_call_fa
     };
     let loading = async {
         while !is_done.get() {
-            all_decided(&Callers::of(&cluster, 2)?.run(check, 20).await?)?;
+            all_decided(&Callers::new(&cluster, 2)?.run(check, 20).await?)?;
         }
         anyhow::Ok(())
     };
     tokio::try_join!(renewing, loading)?;
     // A certificate that the others would refuse is not taken.
     let node = &cluster.nodes()[0];
-    let good = new.shown(peer_address(node)?, HOST).await?;
-    cluster.certify(node.name(), &issue(&old)?, &new.pem())?;
-    let rejected = wait::until("a refusal", BOUND, async || {
-        match launched::events(node.process(), "tls_rejected").first() {
-            Some(event) => Probe::Holds(event.clone()),
+    let good = new.server_cert(peer_address(node)?, HOST).await?;
+    cluster.install_cert(node.name(), &issue(&old)?, &new.pem())?;
+    let rejected = wait::until("a refusal", TIMEOUT, async || {
+        match startup::events(node.process(), "tls_rejected").first() {
+            Some(event) => Probe::Ready(event.clone()),
             None => Probe::NotYet("none".to_owned()),
         }
     });
     let rejected = rejected.await?;
     ensure!(rejected["listener"] == "peer", "{rejected}");
-    ensure!(new.shown(peer_address(node)?, HOST).await? == good, "another one is shown");
-    // Connections that were there had gone on; all of these are new.
+    ensure!(new.server_cert(peer_address(node)?, HOST).await? == good, "another one is shown");
+    // Existing connections stayed open; restarts force new handshakes.
     for name in ["b", "c"] {
-        cluster.end(name).await?;
+        cluster.stop(name).await?;
         cluster.start_again(name).await?;
     }
-    all_decided(&Callers::of(&cluster, 2)?.run(check, 20).await?)
+    all_decided(&Callers::new(&cluster, 2)?.run(check, 20).await?)
 }

@@ -1,5 +1,5 @@
-//! Starts at which the counters are empty: what was spent before is forgotten, and a limit says whether
-//! it may be spent again.
+//! Starts at which the counters are empty: what was spent before is forgotten, and a limit says
+//! whether it may be spent again.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 use tonic::transport::Channel;
 
-/// Far above the second after which a node tells.
-const BOUND: Duration = Duration::from_secs(20);
+/// Far above the second after which a node reports.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const STARTS: &str = "tollgate_cold_starts_total ";
 
-/// Two limits of two hits, of which one begins as is said.
+/// Two limits of two hits, one with the given `cold_start`.
 fn limits(cold_start: &str) -> String {
     format!(
         "
@@ -32,14 +32,14 @@ descriptors:
 async fn admitted(mut client: RateLimitServiceClient<Channel>, key: &str) -> anyhow::Result<u32> {
     let mut admitted = 0;
     for _ in 0..3 {
-        let answer = client.should_rate_limit(request("d", &[(key, "x")])).await?.into_inner();
-        admitted += u32::from(rls::admitted(&answer)?);
+        let response = client.should_rate_limit(request("d", &[(key, "x")])).await?.into_inner();
+        admitted += u32::from(rls::admitted(&response)?);
     }
     Ok(admitted)
 }
 
 #[tokio::test]
-async fn a_restarted_node_allows_a_limit_again_unless_it_begins_spent() -> anyhow::Result<()> {
+async fn cold_start_mode_controls_restart() -> anyhow::Result<()> {
     let mut node = Tollgate::builder().limits("d.yaml", &limits("fresh")).start().await?;
     for key in ["lost", "kept"] {
         ensure!(admitted(node.rls().await?, key).await? == 2, "{key} at first");
@@ -49,11 +49,11 @@ async fn a_restarted_node_allows_a_limit_again_unless_it_begins_spent() -> anyho
     node.start_again().await?;
     ensure!(admitted(node.rls().await?, "lost").await? == 2, "a fresh one is not open again");
     ensure!(admitted(node.rls().await?, "kept").await? == 0, "more than the limit of a year");
-    let told = node.wait_events("cold_start", 1).await?;
-    ensure!(told.len() == 1 && told[0]["limits_spent"] == 1, "{told:?}");
+    let logged = node.wait_events("cold_start", 1).await?;
+    ensure!(logged.len() == 1 && logged[0]["limits_spent"] == 1, "{logged:?}");
     let metrics = node.admin_get("/metrics").await?;
     ensure!(metrics.text().contains("tollgate_cold_starts_total 1\n"), "{}", metrics.text());
-    // Whoever knows better opens it.
+    // An operator's reset opens it.
     let found = node.run_json(&["counters", "find", "kept"])?;
     let key = found["counters"][0]["key"].as_str().with_context(|| found.to_string())?;
     node.run_json(&["counters", "reset", key, "--yes"])?;
@@ -62,7 +62,7 @@ async fn a_restarted_node_allows_a_limit_again_unless_it_begins_spent() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_begins_once_and_a_reset_opens_its_limits_on_every_node() -> anyhow::Result<()> {
+async fn cluster_cold_starts_only_once() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&limits("spent"), "").await?;
     let started = async |cluster: &Cluster| -> anyhow::Result<u32> {
         let mut sum = 0;
@@ -71,8 +71,8 @@ async fn a_cluster_begins_once_and_a_reset_opens_its_limits_on_every_node() -> a
         }
         Ok(sum)
     };
-    wait::until("the cold start", BOUND, async || match started(&cluster).await {
-        Ok(1) => Probe::Holds(()),
+    wait::until("the cold start", TIMEOUT, async || match started(&cluster).await {
+        Ok(1) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await?;
@@ -83,17 +83,17 @@ async fn a_cluster_begins_once_and_a_reset_opens_its_limits_on_every_node() -> a
     let found = first.run_json(&["counters", "find", "kept"])?;
     let key = found["counters"][0]["key"].as_str().with_context(|| found.to_string())?;
     first.run_json(&["counters", "reset", key, "--yes"])?;
-    wait::until("the open limit", BOUND, async || match last.rls().await {
+    wait::until("the open limit", TIMEOUT, async || match last.rls().await {
         Ok(client) => match admitted(client, "kept").await {
             Ok(0) | Err(_) => Probe::NotYet("denied".to_owned()),
-            Ok(admitted) => Probe::Holds(admitted),
+            Ok(admitted) => Probe::Ready(admitted),
         },
         Err(error) => Probe::NotYet(format!("{error:#}")),
     })
     .await?;
     // What the wait has left.
     admitted(last.rls().await?, "kept").await?;
-    // One that comes back is sent the counters: nothing begins.
+    // A rejoining node receives the counters, so there is no cold start.
     cluster.kill("b")?;
     cluster.start_again("b").await?;
     ensure!(admitted(cluster.node("b")?.rls().await?, "kept").await? == 0, "it forgot");
@@ -101,7 +101,7 @@ async fn a_cluster_begins_once_and_a_reset_opens_its_limits_on_every_node() -> a
     Ok(())
 }
 
-/// How often a node told that counters began empty.
+/// The cold starts that a node has reported.
 async fn starts(node: &Node) -> anyhow::Result<u32> {
     let page = http::get(node.addresses().admin, "/metrics", &[]).await?;
     let text = page.text();

@@ -1,4 +1,4 @@
-//! The command line's contract as scripts and terminals see it: codes, forms, colour, questions.
+//! The CLI's contract with scripts and terminals: exit codes, formats, colour, prompts.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -11,16 +11,16 @@ use serde_json::json;
 use tempfile::TempDir;
 use tollgate_tests::binary;
 use tollgate_tests::http;
-use tollgate_tests::launched;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::skip::skip;
+use tollgate_tests::startup;
 use tollgate_tests::wait::{self, Probe};
 
-const BOUND: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 const ESCAPE: char = '\u{1b}';
 
-/// Of the terminal on which calls are tried: few, so that much has to be folded.
+/// The test terminal's width: narrow, to force wrapping.
 const COLUMNS: usize = 60;
 
 const CONFIG: &str = r#"
@@ -40,10 +40,10 @@ descriptors:
 ";
 
 #[tokio::test]
-async fn what_is_piped_has_no_escape_codes_unless_asked_for() -> anyhow::Result<()> {
+async fn piped_output_is_plain_by_default() -> anyhow::Result<()> {
     let node = Node::start().await?;
     let key = node.spend().await?;
-    let asking = ["explain", "--domain=shop", "--entry=user=alice"];
+    let explain = ["explain", "--domain=shop", "--entry=user=alice"];
     let show = ["counters", "show", &key];
     for (call, has_colour) in [
         (&["status"][..], true),
@@ -52,7 +52,7 @@ async fn what_is_piped_has_no_escape_codes_unless_asked_for() -> anyhow::Result<
         (&["counters", "find"], true),
         (&["counters", "top"], true),
         (&show, true),
-        (&asking, true),
+        (&explain, true),
         (&["version"], false),
         (&["check", "--env"], true),
         (&["schema"], false),
@@ -61,11 +61,11 @@ async fn what_is_piped_has_no_escape_codes_unless_asked_for() -> anyhow::Result<
         (&["--help"], true),
     ] {
         let colour = |variables: &[(&str, &str)], more: &[&str]| -> anyhow::Result<bool> {
-            let ran = node.run_with(&[call, more].concat(), variables)?;
+            let result = node.run_with(&[call, more].concat(), variables)?;
             // No variable is set: `check --env` has no name to print.
-            let is_empty = ran.stdout.is_empty() && !more.contains(&"name");
-            ensure!(ran.code == 0 && !is_empty, "{call:?}: {ran:?}");
-            Ok(ran.stdout.contains(ESCAPE) || ran.stderr.contains(ESCAPE))
+            let is_empty = result.stdout.is_empty() && !more.contains(&"name");
+            ensure!(result.code == 0 && !is_empty, "{call:?}: {result:?}");
+            Ok(result.stdout.contains(ESCAPE) || result.stderr.contains(ESCAPE))
         };
         ensure!(!colour(&[], &[])?, "{call:?}");
         ensure!(colour(&[("CLICOLOR_FORCE", "1")], &[])? == has_colour, "{call:?}");
@@ -82,7 +82,7 @@ async fn what_is_piped_has_no_escape_codes_unless_asked_for() -> anyhow::Result<
 }
 
 #[tokio::test]
-async fn every_form_says_the_same() -> anyhow::Result<()> {
+async fn all_output_formats_agree() -> anyhow::Result<()> {
     let node = Node::start().await?;
     let key = node.spend().await?;
     let found = |form: &str| node.run(&["counters", "find", "-o", form]);
@@ -96,17 +96,16 @@ async fn every_form_says_the_same() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn every_code_is_seen_from_outside_and_every_failure_says_what_to_try() -> anyhow::Result<()>
-{
+async fn failures_have_exit_codes_and_advice() -> anyhow::Result<()> {
     let node = Node::start().await?;
     let key = node.spend().await?;
-    let wrong = node.folder.path().join("wrong.yaml");
+    let wrong = node.dir.path().join("wrong.yaml");
     fs::write(&wrong, "nodes: 1\n")?;
     let wrong = wrong.display().to_string();
-    let token = node.folder.path().join("token").display().to_string();
+    let token = node.dir.path().join("token").display().to_string();
     fs::write(&token, "secret")?;
     let admin = format!("--endpoint=http://{}", node.admin);
-    let nobody = format!("--socket={}", node.folder.path().join("none").display());
+    let nobody = format!("--socket={}", node.dir.path().join("none").display());
     let token = format!("--token-file={token}");
     let none = "0".repeat(32);
     for (call, code) in [
@@ -132,12 +131,12 @@ async fn every_code_is_seen_from_outside_and_every_failure_says_what_to_try() ->
         (&["status", &nobody, "--wait", "--timeout=10ms"], 5),
         (&["explain", "--domain=shop", "--entry=user=alice", "--exit-code"], 6),
     ] {
-        let ran = node.run(call)?;
-        ensure!(ran.code == code, "{call:?} should end with {code}: {ran:?}");
-        ensure!(!ran.stderr.contains("secret"), "{call:?}: {ran:?}");
+        let result = node.run(call)?;
+        ensure!(result.code == code, "{call:?} should end with {code}: {result:?}");
+        ensure!(!result.stderr.contains("secret"), "{call:?}: {result:?}");
         if !matches!(code, 0 | 6) {
-            let last = ran.stderr.lines().last().unwrap_or_default();
-            ensure!(last.starts_with("next: "), "{call:?}: {ran:?}");
+            let last = result.stderr.lines().last().unwrap_or_default();
+            ensure!(last.starts_with("next: "), "{call:?}: {result:?}");
         }
     }
     // Others can read it.
@@ -147,17 +146,17 @@ async fn every_code_is_seen_from_outside_and_every_failure_says_what_to_try() ->
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_until_it_is_interrupted() -> anyhow::Result<()> {
+async fn watch_runs_until_interrupted() -> anyhow::Result<()> {
     let node = Node::start().await?;
     let mut command = node.command(&["status", "--watch=100ms", "-o", "json"])?;
     let mut process = Process::start("watch", &mut command)?;
-    wait::until("three answers", BOUND, async || match process.stdout().all().len() {
+    wait::until("three answers", TIMEOUT, async || match process.stdout().all().len() {
         0..3 => Probe::NotYet("fewer".into()),
-        _ => Probe::Holds(()),
+        _ => Probe::Ready(()),
     })
     .await?;
     process.signal(Signal::Interrupt)?;
-    let exit = process.wait_exit(BOUND).await?;
+    let exit = process.wait_exit(TIMEOUT).await?;
     ensure!(exit.code() == Some(130), "{exit}");
     let lines = process.stdout().all();
     ensure!(lines.iter().all(|line| line.starts_with('{')), "{lines:?}");
@@ -165,23 +164,23 @@ async fn a_watch_goes_on_until_it_is_interrupted() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_wait_lasts_until_the_node_is_there() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let socket = folder.path().join("admin.sock");
+async fn wait_blocks_until_node_starts() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let socket = dir.path().join("admin.sock");
     let mut command = binary::command()?;
     command.args(["status", "--wait", "--timeout=30s", "-o", "name"]);
     let mut waiting = Process::start("wait", command.env("TOLLGATE_ADMIN_SOCKET", &socket))?;
-    let _node = Node::start_in(folder).await?;
-    let exit = waiting.wait_exit(BOUND).await?;
-    ensure!(exit.code() == Some(0), "{exit}\n{}", waiting.story());
-    ensure!(waiting.stdout().all().iter().any(|line| line == "decide"), "{}", waiting.story());
+    let _node = Node::start_in(dir).await?;
+    let exit = waiting.wait_exit(TIMEOUT).await?;
+    ensure!(exit.code() == Some(0), "{exit}\n{}", waiting.log_tail());
+    ensure!(waiting.stdout().all().iter().any(|line| line == "decide"), "{}", waiting.log_tail());
     Ok(())
 }
 
 #[tokio::test]
-async fn a_terminal_is_coloured_and_its_width_kept_and_a_person_is_asked() -> anyhow::Result<()> {
+async fn terminal_gets_colour_truncation_and_prompts() -> anyhow::Result<()> {
     if !has_script() {
-        skip("a_terminal_is_coloured_and_its_width_kept_and_a_person_is_asked", "no `script`");
+        skip("terminal_gets_colour_truncation_and_prompts", "no `script`");
         return Ok(());
     }
     let node = Node::start().await?;
@@ -235,12 +234,12 @@ async fn whatever_is_printed_fits_the_terminal() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a line takes of a terminal, without the codes that colour it.
+/// A line's display width, without colour codes.
 fn columns(line: &str) -> usize {
     let mut parts = line.trim_end().split(ESCAPE);
     let first = parts.next().unwrap_or_default().chars().count();
     let rest = parts.filter_map(|part| part.split_once('m'));
-    first + rest.map(|(_, shown)| shown.chars().count()).sum::<usize>()
+    first + rest.map(|(_, visible)| visible.chars().count()).sum::<usize>()
 }
 
 fn has_script() -> bool {
@@ -256,11 +255,11 @@ struct Node {
     http: SocketAddr,
     admin: SocketAddr,
     socket: PathBuf,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 #[derive(Debug)]
-struct Ran {
+struct RunOutput {
     code: i32,
     stdout: String,
     stderr: String,
@@ -271,18 +270,17 @@ impl Node {
         Self::start_in(tempfile::tempdir()?).await
     }
 
-    async fn start_in(folder: TempDir) -> anyhow::Result<Self> {
-        fs::create_dir(folder.path().join("limits"))?;
-        fs::write(folder.path().join("limits/shop.yaml"), LIMITS)?;
-        let (file, socket) =
-            (folder.path().join("tollgate.yaml"), folder.path().join("admin.sock"));
+    async fn start_in(dir: TempDir) -> anyhow::Result<Self> {
+        fs::create_dir(dir.path().join("limits"))?;
+        fs::write(dir.path().join("limits/shop.yaml"), LIMITS)?;
+        let (file, socket) = (dir.path().join("tollgate.yaml"), dir.path().join("admin.sock"));
         fs::write(&file, CONFIG)?;
         let mut command = binary::command()?;
         command.arg("serve").arg("-c").arg(&file).env("TOLLGATE_ADMIN_SOCKET", &socket);
         let mut process = Process::start("tollgate", &mut command)?;
-        let addresses = launched::ready(&mut process).await?;
+        let addresses = startup::ready(&mut process).await?;
         let (http, admin) = (addresses.http, addresses.admin);
-        Ok(Self { _process: process, http, admin, socket, folder })
+        Ok(Self { _process: process, http, admin, socket, dir })
     }
 
     /// Spends alice's one hit; the key of her counter.
@@ -300,16 +298,20 @@ impl Node {
         Ok(command)
     }
 
-    fn run(&self, arguments: &[&str]) -> anyhow::Result<Ran> {
+    fn run(&self, arguments: &[&str]) -> anyhow::Result<RunOutput> {
         self.run_with(arguments, &[])
     }
 
-    fn run_with(&self, arguments: &[&str], variables: &[(&str, &str)]) -> anyhow::Result<Ran> {
+    fn run_with(
+        &self,
+        arguments: &[&str],
+        variables: &[(&str, &str)],
+    ) -> anyhow::Result<RunOutput> {
         let mut command = self.command(arguments)?;
         let output = command.envs(variables.iter().copied()).stdin(Stdio::null()).output()?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-        Ok(Ran { code: output.status.code().context("a signal")?, stdout, stderr })
+        Ok(RunOutput { code: output.status.code().context("a signal")?, stdout, stderr })
     }
 
     /// What a person sees who calls this on a terminal of 60 columns and types `typed`.

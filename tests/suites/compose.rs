@@ -1,4 +1,4 @@
-//! One answer from several services: what clients get when all are well, slow, failing or gone.
+//! Composed responses from services that are healthy, slow, failing or down.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,18 +8,18 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tollgate_tests::http::{self, Answer};
+use tollgate_tests::http::{self, HttpResponse};
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
-use super::edge_apart::{Apart, folder_with};
+use super::edge_standalone::{StandaloneEdge, config_dir_with};
 
-/// For what has to come, on a busy machine.
-const BOUND: Duration = Duration::from_secs(20);
+/// Wait timeout, sized for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Three services, of which the client can do without the last.
+/// Three services, the last one optional.
 struct Services {
     users: Upstream,
     feed: Upstream,
@@ -30,9 +30,9 @@ impl Services {
     async fn start() -> anyhow::Result<Self> {
         let (users, feed) = (Upstream::start().await?, Upstream::start().await?);
         let notes = Upstream::start().await?;
-        users.say(r#"{"id": 7, "name": "Ann", "balance": 100.10, "password": "x"}"#);
-        feed.say(r#"{"items": [{"id": 2}, {"id": 1}]}"#);
-        notes.say(r#"["hello"]"#);
+        users.set_body(r#"{"id": 7, "name": "Ann", "balance": 100.10, "password": "x"}"#);
+        feed.set_body(r#"{"items": [{"id": 2}, {"id": 1}]}"#);
+        notes.set_body(r#"["hello"]"#);
         Ok(Self { users, feed, notes })
     }
 
@@ -72,22 +72,22 @@ upstreams:
     }
 }
 
-async fn home(edge: SocketAddr) -> anyhow::Result<Answer> {
+async fn home(edge: SocketAddr) -> anyhow::Result<HttpResponse> {
     http::get(edge, "/api/homepage?page=3&other=1", &[]).await
 }
 
-const WHOLE: &str = r#"{"user":{"id":7,"name":"Ann","balance":100.10},"feed":[{"id": 2}, {"id": 1}],"notifications":["hello"]}"#;
+const FULL_BODY: &str = r#"{"user":{"id":7,"name":"Ann","balance":100.10},"feed":[{"id": 2}, {"id": 1}],"notifications":["hello"]}"#;
 
 #[tokio::test]
-async fn three_services_become_one_answer() -> anyhow::Result<()> {
+async fn three_services_compose_one_response() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let (node, edge) = services.node([""; 3]).await?;
-    let answer = home(edge).await?;
-    ensure!(answer.status == 200 && answer.text() == WHOLE, "{answer:?}");
-    ensure!(answer.header("content-type") == Some("application/json"), "{answer:?}");
-    ensure!(answer.header("x-partial").is_none(), "{answer:?}");
-    // Only what a leg names goes on.
-    ensure!(services.feed.take_newest()?.uri == "/feed?page=3");
+    let response = home(edge).await?;
+    ensure!(response.status == 200 && response.text() == FULL_BODY, "{response:?}");
+    ensure!(response.header("content-type") == Some("application/json"), "{response:?}");
+    ensure!(response.header("x-partial").is_none(), "{response:?}");
+    // Only the parameters that a leg names are forwarded.
+    ensure!(services.feed.take_last()?.uri == "/feed?page=3");
     services.notes.fail(100, 503);
     let partial = home(edge).await?;
     let text: Value = serde_json::from_slice(&partial.body)?;
@@ -96,34 +96,37 @@ async fn three_services_become_one_answer() -> anyhow::Result<()> {
     ensure!(partial.header("cache-control") == Some("no-store"), "{partial:?}");
     ensure!(text["notifications"] == json!([]) && text["errors"] == missing, "{text}");
     ensure!(text["user"]["name"] == "Ann" && text["feed"][0]["id"] == 2, "{text}");
-    let shown = node.admin_get("/metrics").await?;
+    let output = node.admin_get("/metrics").await?;
     for (leg, status, count) in
         [("user", 200, 2), ("notifications", 200, 1), ("notifications", 503, 1)]
     {
         let labels = format!(r#"route="home",leg="{leg}",status="{status}""#);
-        let found = shown.metric(&format!("tollgate_edge_leg_requests_total{{{labels}}}"));
+        let found = output.metric(&format!("tollgate_edge_leg_requests_total{{{labels}}}"));
         ensure!(found == Some(count), "{leg} {status}: {found:?}");
     }
     let taken = r#"tollgate_edge_leg_seconds_count{route="home",leg="feed"}"#;
-    ensure!(shown.metric(taken) == Some(2), "{}", shown.text());
+    ensure!(output.metric(taken) == Some(2), "{}", output.text());
     Ok(())
 }
 
 #[tokio::test]
-async fn a_required_service_decides_about_the_answer() -> anyhow::Result<()> {
+async fn required_leg_determines_status() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let (_node, edge) = services.node([", response_status: {500: 503}", "", ""]).await?;
     for (status, expected) in [(404, 404), (500, 503), (502, 502), (302, 502)] {
         services.users.fail(100, status);
-        let answer = home(edge).await?;
-        ensure!(answer.status.as_u16() == expected, "{status}: {answer:?}");
+        let response = home(edge).await?;
+        ensure!(response.status.as_u16() == expected, "{status}: {response:?}");
     }
     services.users.fail(0, 200);
-    services.feed.say("<html>");
-    let answer = home(edge).await?;
-    let text: Value = serde_json::from_slice(&answer.body)?;
-    ensure!(answer.status == 502 && text["error"] == "answer_not_json", "{answer:?}");
-    ensure!(text["leg"] == "feed" && answer.header("x-ratelimit-limit").is_some(), "{answer:?}");
+    services.feed.set_body("<html>");
+    let response = home(edge).await?;
+    let text: Value = serde_json::from_slice(&response.body)?;
+    ensure!(response.status == 502 && text["error"] == "answer_not_json", "{response:?}");
+    ensure!(
+        text["leg"] == "feed" && response.header("x-ratelimit-limit").is_some(),
+        "{response:?}"
+    );
     let posted = http::post(edge, "/api/homepage", &[], "{}").await?;
     ensure!(posted.status == 405 && posted.header("allow") == Some("GET, HEAD"), "{posted:?}");
     Ok(())
@@ -131,64 +134,64 @@ async fn a_required_service_decides_about_the_answer() -> anyhow::Result<()> {
 
 /// A port that nobody listens on any more, as of a service that is down.
 #[tokio::test]
-async fn services_that_are_down_are_named_or_mapped() -> anyhow::Result<()> {
+async fn down_services_are_reported() -> anyhow::Result<()> {
     for (is_required, expected) in [(false, 200), (true, 502)] {
         let mut services = Services::start().await?;
         let (_node, edge) = services.node([""; 3]).await?;
-        ensure!(home(edge).await?.text() == WHOLE);
+        ensure!(home(edge).await?.text() == FULL_BODY);
         let gone = if is_required { &mut services.feed } else { &mut services.notes };
         drop(std::mem::replace(gone, Upstream::start().await?));
-        let answer = home(edge).await?;
-        ensure!(answer.status.as_u16() == expected, "{answer:?}");
-        ensure!(answer.text().contains("upstream_unreachable"), "{answer:?}");
+        let response = home(edge).await?;
+        ensure!(response.status.as_u16() == expected, "{response:?}");
+        ensure!(response.text().contains("upstream_unreachable"), "{response:?}");
     }
     Ok(())
 }
 
-/// Each service answers only once all of them have been asked.
+/// Each service answers only once all of them have been called.
 #[tokio::test]
-async fn independent_legs_run_at_the_same_time() -> anyhow::Result<()> {
+async fn independent_legs_run_concurrently() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let (_node, edge) = services.node([""; 3]).await?;
     services.all().into_iter().for_each(|service| service.hold(true));
-    let asked = tokio::spawn(home(edge));
-    let all = async || match services.all().map(Upstream::under_way) {
-        [1, 1, 1] => Probe::Holds(()),
+    let request = tokio::spawn(home(edge));
+    let all = async || match services.all().map(Upstream::in_flight) {
+        [1, 1, 1] => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     };
-    wait::until("three requests", BOUND, all).await?;
+    wait::until("three requests", TIMEOUT, all).await?;
     services.all().into_iter().rev().for_each(|service| service.hold(false));
-    ensure!(asked.await??.text() == WHOLE);
+    ensure!(request.await??.text() == FULL_BODY);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_ends_every_leg() -> anyhow::Result<()> {
+async fn client_disconnect_cancels_every_leg() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let (node, edge) = services.node([""; 3]).await?;
     services.all().into_iter().for_each(|service| service.hold(true));
     let mut client = TcpStream::connect(edge).await?;
     client.write_all(b"GET /api/homepage HTTP/1.1\r\nhost: a\r\n\r\n").await?;
     let until = async |count| {
-        let all = async || match services.all().map(Upstream::under_way) {
-            found if found == [count; 3] => Probe::Holds(()),
+        let all = async || match services.all().map(Upstream::in_flight) {
+            found if found == [count; 3] => Probe::Ready(()),
             other => Probe::NotYet(format!("{other:?}")),
         };
-        wait::until("requests under way", BOUND, all).await
+        wait::until("requests under way", TIMEOUT, all).await
     };
     until(1).await?;
     drop(client);
     until(0).await?;
-    let log = node.folder().join("access.log");
-    let noted = async || match std::fs::read_to_string(&log) {
-        Ok(text) if text.matches(r#""reason":"cancelled""#).count() == 4 => Probe::Holds(()),
+    let log = node.dir().join("access.log");
+    let logged = async || match std::fs::read_to_string(&log) {
+        Ok(text) if text.matches(r#""reason":"cancelled""#).count() == 4 => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     };
-    wait::until("a line with three legs", BOUND, noted).await
+    wait::until("a line with three legs", TIMEOUT, logged).await
 }
 
 #[tokio::test]
-async fn legs_and_their_retries_are_charged_once() -> anyhow::Result<()> {
+async fn legs_and_retries_charge_once() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let [_, _, notes] = services.all().map(Upstream::address);
     let sections = services.sections([""; 3]);
@@ -199,31 +202,34 @@ async fn legs_and_their_retries_are_charged_once() -> anyhow::Result<()> {
     let edge = node.edge_addr()?;
     services.notes.fail(100, 503);
     for left in ["99", "98", "97"] {
-        let answer = home(edge).await?;
-        ensure!(answer.header("x-ratelimit-remaining") == Some(left), "{answer:?}");
+        let response = home(edge).await?;
+        ensure!(response.header("x-ratelimit-remaining") == Some(left), "{response:?}");
     }
-    ensure!(services.notes.arrived() > 3, "nothing was tried again");
-    ensure!(services.users.arrived() == 3);
+    ensure!(services.notes.received() > 3, "nothing was tried again");
+    ensure!(services.users.received() == 3);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_slow_service_costs_no_more_than_its_time() -> anyhow::Result<()> {
+async fn slow_leg_times_out() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let keys = ", timeout: 300ms, breaker: {failures: 2, open: 1m, open_max: 1m}";
     let (node, edge) = services.node(["", "", keys]).await?;
     services.notes.hold(true);
     for reason in ["upstream_late", "upstream_late", "breaker_open"] {
-        let answer = home(edge).await?;
-        ensure!(answer.status == 200 && answer.text().contains(reason), "{reason}: {answer:?}");
+        let response = home(edge).await?;
+        ensure!(
+            response.status == 200 && response.text().contains(reason),
+            "{reason}: {response:?}"
+        );
     }
-    ensure!(services.notes.arrived() == 2, "its breaker is open");
-    let shown = node.run_json(&["status"])?;
-    ensure!(shown["failing_services"][0]["route"] == "home/notifications", "{shown}");
+    ensure!(services.notes.received() == 2, "its breaker is open");
+    let output = node.run_json(&["status"])?;
+    ensure!(output["failing_services"][0]["route"] == "home/notifications", "{output}");
     Ok(())
 }
 
-/// A part that only its client may have makes the whole such a one; what lacks a part is kept by nobody.
+/// One private part makes the whole response private; a partial response is not cacheable.
 #[tokio::test]
 async fn caches_keep_what_all_services_allow() -> anyhow::Result<()> {
     let services = Services::start().await?;
@@ -235,24 +241,24 @@ async fn caches_keep_what_all_services_allow() -> anyhow::Result<()> {
     );
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
     let edge = node.edge_addr()?;
-    let says = |control: &str| -> anyhow::Result<_> {
+    let cache_headers = |control: &str| -> anyhow::Result<_> {
         let pairs = [("cache-control", control), ("vary", "accept-language")];
         let pairs = pairs.map(|(name, value)| Ok((name.parse()?, value.parse()?)));
         pairs.into_iter().collect::<anyhow::Result<_>>()
     };
-    services.users.give(says("private, max-age=60")?);
-    services.feed.give(says("max-age=60")?);
-    let answer = home(edge).await?;
-    ensure!(answer.header("cache-control") == Some("private"), "{answer:?}");
-    ensure!(answer.header("vary") == Some("accept-language"), "{answer:?}");
+    services.users.set_headers(cache_headers("private, max-age=60")?);
+    services.feed.set_headers(cache_headers("max-age=60")?);
+    let response = home(edge).await?;
+    ensure!(response.header("cache-control") == Some("private"), "{response:?}");
+    ensure!(response.header("vary") == Some("accept-language"), "{response:?}");
     services.notes.fail(100, 500);
     ensure!(home(edge).await?.header("cache-control") == Some("no-store"));
     Ok(())
 }
 
-/// A service that begins to answer and does not go on is known to its breaker, as one that says nothing.
+/// A stalled body is a breaker failure, like no response at all.
 #[tokio::test]
-async fn a_body_that_hangs_opens_the_breaker() -> anyhow::Result<()> {
+async fn hanging_body_opens_the_breaker() -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let hanging = listener.local_addr()?;
     let mut servers = JoinSet::new();
@@ -274,17 +280,17 @@ async fn a_body_that_hangs_opens_the_breaker() -> anyhow::Result<()> {
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
     let edge = node.edge_addr()?;
     for reason in ["upstream_late", "upstream_late", "breaker_open"] {
-        let answer = home(edge).await?;
-        ensure!(answer.text().contains(reason), "{reason}: {answer:?}");
+        let response = home(edge).await?;
+        ensure!(response.text().contains(reason), "{reason}: {response:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_leg_takes_part_in_a_rollout() -> anyhow::Result<()> {
+async fn leg_follows_a_rollout() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let next = Upstream::start().await?;
-    next.say(r#"{"items": "next"}"#);
+    next.set_body(r#"{"items": "next"}"#);
     let more = format!(
         "  feed-next: {{endpoints: ['{}']}}
 rollouts: {{feed-2: {{routes: [home], from: feed, to: feed-next}}}}
@@ -294,24 +300,25 @@ rollouts: {{feed-2: {{routes: [home], from: feed, to: feed-next}}}}
     let node = Tollgate::builder().edge("access_log: access.log");
     let node = node.sections(&(services.sections([""; 3]) + &more)).start().await?;
     let edge = node.edge_addr()?;
-    ensure!(home(edge).await?.text() == WHOLE);
+    ensure!(home(edge).await?.text() == FULL_BODY);
     node.run_json(&["canary", "start", "feed-2"])?;
     node.run_json(&["canary", "set-weight", "feed-2", "100"])?;
     let new = async || match home(edge).await {
-        Ok(answer) if answer.text().contains(r#""feed":"next""#) => Probe::Holds(()),
+        Ok(response) if response.text().contains(r#""feed":"next""#) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     };
-    wait::until("the new version", BOUND, new).await?;
-    let shown = node.admin_get("/metrics").await?;
+    wait::until("the new version", TIMEOUT, new).await?;
+    let output = node.admin_get("/metrics").await?;
     let counted =
         r#"tollgate_rollout_requests_total{rollout="feed-2",version="canary",status="200"}"#;
-    ensure!(shown.metric(counted) >= Some(1), "{}", shown.text());
+    ensure!(output.metric(counted) >= Some(1), "{}", output.text());
     Ok(())
 }
 
-/// Who it is, and what earlier legs answered, in the paths of later ones: decided here, and by a node elsewhere.
+/// Identity and earlier legs' responses in later legs' paths, on a node's edge and a standalone
+/// one.
 #[tokio::test]
-async fn legs_ask_by_identity_and_earlier_answers() -> anyhow::Result<()> {
+async fn legs_use_identity_and_earlier_responses() -> anyhow::Result<()> {
     let (services, issuer) = (Services::start().await?, Issuer::new("k")?);
     let [users, feed, notes] = services.all().map(Upstream::address);
     let sections = format!(
@@ -332,18 +339,18 @@ upstreams:
 ",
         issuer.keys()?
     );
-    services.users.say(r#"{"id": 7.50, "ids": ["a/b", 2]}"#);
+    services.users.set_body(r#"{"id": 7.50, "ids": ["a/b", 2]}"#);
     let more = json!({"iss": "https://idp.example", "aud": "api", "org": {"id": "x y"}});
     let token = format!("Bearer {}", issuer.token("ann@shop", &more)?);
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
-    let folder = folder_with(node.decide_addr(), &sections)?;
-    let apart = Apart::start(&folder, &[]).await?;
-    for edge in [node.edge_addr()?, apart.address] {
-        let answer = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
-        ensure!(answer.status == 200, "{answer:?}");
-        let asked = services.all().map(Upstream::take_newest);
+    let dir = config_dir_with(node.decide_addr(), &sections)?;
+    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    for edge in [node.edge_addr()?, standalone.address] {
+        let response = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
+        ensure!(response.status == 200, "{response:?}");
+        let received = services.all().map(Upstream::take_last);
         let [user, feed, notes] =
-            asked.map(|head| head.map(|head| (head.uri.to_string(), head.headers)));
+            received.map(|head| head.map(|head| (head.uri.to_string(), head.headers)));
         let (notes, headers) = notes?;
         ensure!(headers["x-key"] == "k" && headers["x-user-id"] == "ann@shop", "{headers:?}");
         let (user, headers) = user?;
@@ -353,29 +360,32 @@ upstreams:
         ensure!(notes == "/2,1");
     }
     let edge = node.edge_addr()?;
-    // Nothing to ask for is no failure, and no question about everybody.
-    services.feed.say(r#"{"items": []}"#);
-    let answer = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
-    ensure!(answer.status == 200 && answer.text().ends_with(r#""notes":null}"#), "{answer:?}");
-    ensure!(services.notes.take_newest().is_err());
-    // One that would lead elsewhere is no segment.
+    // An empty list skips the leg: it neither fails nor queries everything.
+    services.feed.set_body(r#"{"items": []}"#);
+    let response = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
+    ensure!(
+        response.status == 200 && response.text().ends_with(r#""notes":null}"#),
+        "{response:?}"
+    );
+    ensure!(services.notes.take_last().is_err());
+    // A value that would escape its path segment is refused.
     for user in ["..", "a/b", "a;b"] {
         let token = format!("Bearer {}", issuer.token(user, &more)?);
-        let answer = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
-        ensure!(answer.status == 502 && answer.text().contains("target"), "{answer:?}");
+        let response = http::get(edge, "/api/v2/home", &[("authorization", &token)]).await?;
+        ensure!(response.status == 502 && response.text().contains("target"), "{response:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn explain_shows_what_legs_would_ask() -> anyhow::Result<()> {
+async fn explain_shows_leg_requests() -> anyhow::Result<()> {
     let services = Services::start().await?;
     let (node, _) = services.node([""; 3]).await?;
     let url = "https://shop.example/api/homepage?page=3";
-    let shown = node.run_json(&["explain", "--url", url])?;
-    let paths: Vec<_> = (0..3).map(|at| shown["legs"][at]["path"].clone()).collect();
-    ensure!(paths == ["/users/7", "/feed?page=3", "/notes"], "{shown}");
-    ensure!(shown["legs"][0]["changes"] == json!(["body: remove /password"]), "{shown}");
-    ensure!(services.all().map(Upstream::arrived) == [0; 3], "nobody is asked");
+    let output = node.run_json(&["explain", "--url", url])?;
+    let paths: Vec<_> = (0..3).map(|at| output["legs"][at]["path"].clone()).collect();
+    ensure!(paths == ["/users/7", "/feed?page=3", "/notes"], "{output}");
+    ensure!(output["legs"][0]["changes"] == json!(["body: remove /password"]), "{output}");
+    ensure!(services.all().map(Upstream::received) == [0; 3], "nobody is asked");
     Ok(())
 }

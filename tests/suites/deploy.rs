@@ -1,7 +1,8 @@
-//! What `deploy/` ships fits together and fits the binary: the image's recipe, units, manifests.
+//! Checks that the Dockerfile, units and manifests in `deploy/` agree with each other and the
+//! binary.
 //!
-//! Neither a container engine nor Kubernetes takes part. `deploy_compose.rs` starts what the compose
-//! file describes, `deploy_kubernetes.rs` reads the manifests.
+//! Neither a container engine nor Kubernetes takes part. `deploy_compose.rs` starts what the
+//! compose file describes, `deploy_kubernetes.rs` reads the manifests.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -12,29 +13,29 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tollgate_tests::binary;
 use tollgate_tests::held_port::HeldPort;
-use tollgate_tests::launched::events;
 use tollgate_tests::process::Process;
 use tollgate_tests::skip::skip;
+use tollgate_tests::startup::events;
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 use tollgate_tests::wait::{self, Probe};
 
 /// Where every one of these files expects the binary.
 const INSTALLED: &str = "/usr/bin/tollgate";
 
-/// What a node may take to end, from SIGTERM on: 5 s in which health checks are told, 10 s for calls
-/// in flight, 5 s for statistics, and what others need to take over.
-pub(crate) const END_SECONDS: u64 = 25;
+/// A node's shutdown time after SIGTERM: 5 s of drain notice, 10 s for calls in flight, 5 s for
+/// statistics, and time for others to take over.
+pub(crate) const SHUTDOWN_SECONDS: u64 = 25;
 
 /// What `tollgate check` says of a listener that every client of the network reaches.
 pub(crate) const OPEN_LISTENER: &str = "quota of any client";
 
 /// The text of a file of `deploy/`.
 pub(crate) fn text(path: &str) -> anyhow::Result<String> {
-    fs::read_to_string(folder().join(path)).with_context(|| path.to_owned())
+    fs::read_to_string(deploy_dir().join(path)).with_context(|| path.to_owned())
 }
 
 /// The folder `deploy/`.
-pub(crate) fn folder() -> PathBuf {
+pub(crate) fn deploy_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
 }
 
@@ -47,12 +48,12 @@ pub(crate) fn expect_accepted(arguments: &[&str]) -> anyhow::Result<()> {
 
 /// Fails unless the binary reads this variable.
 pub(crate) fn expect_known(variable: &str) -> anyhow::Result<()> {
-    let mut known = String::new();
+    let mut help_text = String::new();
     for command in [&["serve", "--help"][..], &["status", "--help"], &["--help"]] {
         let help = binary::command()?.args(command).output()?;
-        known.push_str(&String::from_utf8(help.stdout)?);
+        help_text.push_str(&String::from_utf8(help.stdout)?);
     }
-    let mut words = known.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let mut words = help_text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     ensure!(words.any(|word| word == variable), "tollgate knows no {variable}");
     Ok(())
 }
@@ -65,10 +66,9 @@ pub(crate) fn expect_pinned(image: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails unless `tollgate check` takes a configuration, and finds no listener open to all. The
-/// cluster's secret lies beside it, not in `secrets`, and what it would write to is a folder made
-/// here.
-pub(crate) fn expect_right(config: &str, secrets: &str) -> anyhow::Result<()> {
+/// Fails unless `tollgate check` accepts a configuration and finds no listener open to all. Paths
+/// under `secrets` and the data directory are redirected to a temporary one.
+pub(crate) fn expect_valid_config(config: &str, secrets: &str) -> anyhow::Result<()> {
     let here = tempfile::tempdir()?;
     let data = here.path().join("data");
     fs::create_dir(&data)?;
@@ -79,20 +79,20 @@ pub(crate) fn expect_right(config: &str, secrets: &str) -> anyhow::Result<()> {
     fs::write(&file, &text)?;
     let output = binary::command()?.arg("check").arg(file).output()?;
     ensure!(output.status.success(), "{text}\n{output:?}");
-    // Whoever takes it over as it stands gives nobody else's quota away.
+    // Used unchanged, it must not expose clients' quotas.
     let notes = String::from_utf8_lossy(&output.stderr);
     ensure!(!notes.contains(OPEN_LISTENER), "{text}\n{notes}");
     Ok(())
 }
 
-/// The image as its recipe makes it.
+/// The parsed Dockerfile.
 pub(crate) struct Image {
     /// Word and rest of each instruction.
     instructions: Vec<(String, String)>,
 }
 
 impl Image {
-    /// Reads the recipe.
+    /// Reads the Dockerfile.
     pub(crate) fn read() -> anyhow::Result<Self> {
         let text = text("docker/Dockerfile")?;
         let lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
@@ -127,11 +127,11 @@ impl Image {
     }
 }
 
-/// Those that look for its absence rely on these words.
+/// Other tests rely on this text to check for the warning's absence.
 #[test]
 fn check_warns_of_open_listeners() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("tollgate.yaml");
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("tollgate.yaml");
     fs::write(&file, "listeners: {decide: {address: \"0.0.0.0:8081\"}}\n")?;
     let output = binary::command()?.arg("check").arg(file).output()?;
     let notes = String::from_utf8_lossy(&output.stderr);
@@ -140,7 +140,7 @@ fn check_warns_of_open_listeners() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_image_is_made_of_what_is_there_and_runs_as_nobody_special() -> anyhow::Result<()> {
+fn dockerfile_is_consistent_and_non_root() -> anyhow::Result<()> {
     let image = Image::read()?;
     let entry: Vec<String> = serde_json::from_str(image.last("ENTRYPOINT")?)?;
     ensure!(entry == [INSTALLED], "{entry:?}");
@@ -165,17 +165,17 @@ fn the_image_is_made_of_what_is_there_and_runs_as_nobody_special() -> anyhow::Re
             "no {published}"
         );
     }
-    let made: String = image.all("RUN").collect();
+    let run_steps: String = image.all("RUN").collect();
     // xtask/tests/packages copies this directory as the last stage does, and runs the result.
     let dist = "xtask dist --only image --out /dist && mv /dist/image /image";
-    ensure!(made.contains(dist), "nothing creates /image: {made}");
+    ensure!(run_steps.contains(dist), "nothing creates /image: {run_steps}");
     for copied in image.all("COPY") {
         let words: Vec<_> = copied.split(' ').filter(|word| !word.starts_with("--")).collect();
         let [sources @ .., _] = words.as_slice() else { anyhow::bail!("COPY {copied}") };
         for source in sources {
             let is_there = match copied.contains("--from=build") {
                 true => source.starts_with("/image/"),
-                false => folder().join("..").join(source).exists(),
+                false => deploy_dir().join("..").join(source).exists(),
             };
             ensure!(is_there, "COPY {copied}: no {source}");
         }
@@ -184,9 +184,9 @@ fn the_image_is_made_of_what_is_there_and_runs_as_nobody_special() -> anyhow::Re
 }
 
 #[test]
-fn configurations_of_units_are_right() -> anyhow::Result<()> {
-    expect_right(&text("systemd/tollgate.yaml")?, "")?;
-    expect_right(&text("systemd/cluster.yaml")?, "")
+fn systemd_configurations_are_valid() -> anyhow::Result<()> {
+    expect_valid_config(&text("systemd/tollgate.yaml")?, "")?;
+    expect_valid_config(&text("systemd/cluster.yaml")?, "")
 }
 
 /// The units, the second as one of its instances.
@@ -194,7 +194,7 @@ const UNITS: [(&str, &str); 2] =
     [("tollgate.service", "tollgate.service"), ("tollgate@.service", "tollgate@a.service")];
 
 #[test]
-fn units_name_what_the_binary_knows_and_give_it_time_to_end() -> anyhow::Result<()> {
+fn units_match_binary_and_shutdown_time() -> anyhow::Result<()> {
     for (unit, _) in UNITS {
         let unit = text(&format!("systemd/{unit}"))?;
         let value = |key: &str| {
@@ -208,7 +208,7 @@ fn units_name_what_the_binary_knows_and_give_it_time_to_end() -> anyhow::Result<
         text(&format!("systemd/{}", config.context("no configuration")?))?;
         expect_known(value("Environment")?.split('=').next().context("no variable")?)?;
         let end: u64 = value("TimeoutStopSec")?.trim_end_matches('s').parse()?;
-        ensure!(end > END_SECONDS, "killed after {end} s");
+        ensure!(end > SHUTDOWN_SECONDS, "killed after {end} s");
         ensure!(value("StartLimitIntervalSec")? == "0", "given up for good after some failures");
         ensure!(value("ProcSubset").is_err(), "the boot id is hidden: see `boot_id` of raft");
     }
@@ -220,14 +220,14 @@ const WITHOUT_BOOT_ID: &str =
     "mount --bind /dev/null /proc/sys/kernel/random/boot_id && exec \"$0\" \"$@\"";
 
 #[tokio::test]
-async fn a_hidden_boot_id_is_told() -> anyhow::Result<()> {
+async fn hidden_boot_id_is_logged() -> anyhow::Result<()> {
     let hidden = |program: &OsStr| {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", WITHOUT_BOOT_ID]).arg(program);
         command
     };
     if !hidden("true".as_ref()).output().is_ok_and(|it| it.status.success()) {
-        skip("deploy::a_hidden_boot_id_is_told", "nothing can be mounted here");
+        skip("deploy::hidden_boot_id_is_logged", "nothing can be mounted here");
         return Ok(());
     }
     let here = tempfile::tempdir()?;
@@ -254,16 +254,16 @@ async fn a_hidden_boot_id_is_told() -> anyhow::Result<()> {
     // It waits for the others all the while.
     wait::until("a warning", Duration::from_secs(20), async || {
         match events(&process, "boot_id_unknown").first() {
-            Some(_) => Probe::Holds(()),
-            None => Probe::NotYet(process.story()),
+            Some(_) => Probe::Ready(()),
+            None => Probe::NotYet(process.log_tail()),
         }
     })
     .await
 }
 
 #[test]
-fn systemd_takes_the_units_and_finds_them_safe() -> anyhow::Result<()> {
-    let name = "deploy::systemd_takes_the_units_and_finds_them_safe";
+fn units_pass_systemd_analyze() -> anyhow::Result<()> {
+    let name = "deploy::units_pass_systemd_analyze";
     if !Command::new("systemd-analyze")
         .arg("--version")
         .output()
@@ -283,7 +283,7 @@ fn systemd_takes_the_units_and_finds_them_safe() -> anyhow::Result<()> {
     // An exposure of 10 is that of a unit that protects nothing; the threshold is ten times it.
     for verb in [&["verify", "--man=no"][..], &["security", "--offline=true", "--threshold=20"]] {
         let output = Command::new("systemd-analyze").args(verb).args(&units).output()?;
-        // It may have words about units of the machine, too.
+        // It may also complain about the host's own units.
         let errors = String::from_utf8_lossy(&output.stderr);
         let is_about_ours = errors.contains(&*here.path().to_string_lossy());
         ensure!(output.status.success() && !is_about_ours, "{verb:?}: {output:?}");
@@ -292,7 +292,7 @@ fn systemd_takes_the_units_and_finds_them_safe() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_guide_names_metrics_that_there_are() -> anyhow::Result<()> {
+fn operations_guide_uses_documented_metrics() -> anyhow::Result<()> {
     let words = |text: &'static str| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let documented: Vec<_> = words(include_str!("../../docs/metrics.md")).collect();
     let guide = words(include_str!("../../docs/operations.md"));

@@ -1,8 +1,8 @@
-//! What `deploy/compose` describes, started as processes of this machine: its commands, variables and
-//! mounts, with its configuration and its Envoy's.
+//! What `deploy/compose` describes, started as processes of this machine: its commands, variables
+//! and mounts, with its configuration and its Envoy's.
 //!
-//! Only addresses and paths are others: names of services are ports on loopback, and what is mounted
-//! lies in a temporary folder.
+//! Only addresses and paths differ: service names become loopback ports, and mounts a temporary
+//! directory.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,26 +18,27 @@ use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::upstream::Upstream;
-use tollgate_tests::{binary, launched, python};
+use tollgate_tests::{binary, python, startup};
 
 use crate::deploy::{
-    END_SECONDS, Image, expect_accepted, expect_known, expect_pinned, expect_right, folder, text,
+    Image, SHUTDOWN_SECONDS, deploy_dir, expect_accepted, expect_known, expect_pinned,
+    expect_valid_config, text,
 };
 
 /// Where Compose puts secrets.
 const SECRETS: &str = "/run/secrets/";
 
 /// The services of the compose file, and where their files lie here.
-struct Composed {
+struct ComposeProject {
     services: serde_json::Map<String, Value>,
     /// A container's paths and this machine's, for all services.
     mounted: BTreeMap<String, PathBuf>,
     here: TempDir,
 }
 
-impl Composed {
+impl ComposeProject {
     fn read(python: &Path) -> anyhow::Result<Self> {
-        let mut file = python::yaml(python, &folder().join("compose/compose.yaml"))?.remove(0);
+        let mut file = python::yaml(python, &deploy_dir().join("compose/compose.yaml"))?.remove(0);
         let here = tempfile::tempdir()?;
         let mut mounted = BTreeMap::new();
         for name in file["secrets"].as_object().context("no secrets")?.keys() {
@@ -66,7 +67,7 @@ impl Composed {
 
     /// A text with this machine's paths in it. Each container has the folders of its own that the
     /// compose file lets it write to.
-    fn localized(&self, name: &str, text: &str) -> anyhow::Result<String> {
+    fn localize(&self, name: &str, text: &str) -> anyhow::Result<String> {
         let mut replaced = text.to_owned();
         for (target, path) in &self.mounted {
             replaced = replaced.replace(target, &path.to_string_lossy());
@@ -85,11 +86,11 @@ impl Composed {
         let service = &self.services[name];
         let mut command = binary::command()?;
         for argument in list(&service["command"]).filter(|_| arguments.is_none()) {
-            command.arg(self.localized(name, argument)?);
+            command.arg(self.localize(name, argument)?);
         }
         command.args(arguments.unwrap_or_default());
         for (variable, value) in Image::read()?.environment() {
-            command.env(variable, self.localized(name, value)?);
+            command.env(variable, self.localize(name, value)?);
         }
         for (variable, value) in service["environment"].as_object().into_iter().flatten() {
             command.env(variable, value.as_str().context("no text")?);
@@ -99,7 +100,8 @@ impl Composed {
 
     /// Writes the nodes' configuration with ports of this machine, which are held.
     fn configure(&self, python: &Path) -> anyhow::Result<Vec<HeldPort>> {
-        let mut config = python::yaml(python, &folder().join("compose/cluster.yaml"))?.remove(0);
+        let mut config =
+            python::yaml(python, &deploy_dir().join("compose/cluster.yaml"))?.remove(0);
         let mut held = Vec::new();
         for member in
             config["cluster"]["members"].as_object_mut().context("no members")?.values_mut()
@@ -117,7 +119,7 @@ impl Composed {
         let (name, _) = self.nodes().next().context("no nodes")?;
         fs::write(
             self.here.path().join("cluster.yaml"),
-            self.localized(name, &config.to_string())?,
+            self.localize(name, &config.to_string())?,
         )?;
         Ok(held)
     }
@@ -128,75 +130,76 @@ fn list(value: &Value) -> impl Iterator<Item = &str> {
     value.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// Gives every address of Envoy's bootstrap to `place`, and takes what it says instead.
+/// Rewrites every address in Envoy's bootstrap with the callback.
 fn readdress(
     value: &mut Value,
-    place: &impl Fn(&str, u64) -> anyhow::Result<SocketAddr>,
+    resolve: &impl Fn(&str, u64) -> anyhow::Result<SocketAddr>,
 ) -> anyhow::Result<()> {
     if let Some(address) = value.get_mut("socket_address") {
         let host = address["address"].as_str().context("no address")?;
-        let place = place(host, address["port_value"].as_u64().context("no port")?)?;
-        *address = json!({"address": place.ip(), "port_value": place.port()});
+        let resolved = resolve(host, address["port_value"].as_u64().context("no port")?)?;
+        *address = json!({"address": resolved.ip(), "port_value": resolved.port()});
         return Ok(());
     }
     match value {
-        Value::Object(inner) => inner.values_mut().try_for_each(|value| readdress(value, place)),
-        Value::Array(inner) => inner.iter_mut().try_for_each(|value| readdress(value, place)),
+        Value::Object(inner) => inner.values_mut().try_for_each(|value| readdress(value, resolve)),
+        Value::Array(inner) => inner.iter_mut().try_for_each(|value| readdress(value, resolve)),
         _ => Ok(()),
     }
 }
 
 #[test]
-fn services_name_what_is_there_and_have_time_to_end() -> anyhow::Result<()> {
-    let name = "deploy_compose::services_name_what_is_there_and_have_time_to_end";
+fn services_match_binary_and_shutdown_time() -> anyhow::Result<()> {
+    let name = "deploy_compose::services_match_binary_and_shutdown_time";
     let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
-    expect_right(&text("compose/cluster.yaml")?, SECRETS)?;
-    let composed = Composed::read(&python)?;
-    for service in composed.services.values() {
+    expect_valid_config(&text("compose/cluster.yaml")?, SECRETS)?;
+    let project = ComposeProject::read(&python)?;
+    for service in project.services.values() {
         expect_pinned(service["image"].as_str().context("no image")?)?;
         for awaited in service["depends_on"].as_object().into_iter().flatten() {
-            ensure!(composed.services.contains_key(awaited.0), "no service {}", awaited.0);
+            ensure!(project.services.contains_key(awaited.0), "no service {}", awaited.0);
         }
     }
-    ensure!(composed.nodes().count() == 3, "{} nodes", composed.nodes().count());
-    for (name, node) in composed.nodes() {
+    ensure!(project.nodes().count() == 3, "{} nodes", project.nodes().count());
+    for (name, node) in project.nodes() {
         expect_accepted(&list(&node["command"]).collect::<Vec<_>>())?;
         for variable in node["environment"].as_object().context("no environment")?.keys() {
             expect_known(variable)?;
         }
         let end = node["stop_grace_period"].as_str().and_then(|end| end.strip_suffix('s'));
         let end: u64 = end.context("no time to end")?.parse()?;
-        ensure!(end > END_SECONDS, "{name} is killed after {end} s");
+        ensure!(end > SHUTDOWN_SECONDS, "{name} is killed after {end} s");
     }
     // One of them builds the image for all.
-    let builds: Vec<_> = composed.nodes().filter_map(|(_, node)| node.get("build")).collect();
+    let builds: Vec<_> = project.nodes().filter_map(|(_, node)| node.get("build")).collect();
     let [build] = builds.as_slice() else { anyhow::bail!("{builds:?}") };
-    let context = folder().join("compose").join(build["context"].as_str().context("no context")?);
+    let context =
+        deploy_dir().join("compose").join(build["context"].as_str().context("no context")?);
     let recipe = context.join(build["dockerfile"].as_str().context("no recipe")?);
     ensure!(recipe.is_file() && context.join("Cargo.toml").is_file(), "{build}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_third_request_of_a_user_is_429_whichever_nodes_are_there() -> anyhow::Result<()> {
-    let name = "deploy_compose::the_third_request_of_a_user_is_429_whichever_nodes_are_there";
+async fn compose_limit_survives_node_loss() -> anyhow::Result<()> {
+    let name = "deploy_compose::compose_limit_survives_node_loss";
     let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
-    let composed = Composed::read(&python)?;
-    let _held = composed.configure(&python)?;
+    let project = ComposeProject::read(&python)?;
+    let _held = project.configure(&python)?;
     let mut started = Vec::new();
-    for (name, _) in composed.nodes() {
-        started.push((name, Process::start(name, &mut composed.command(name, None)?)?));
+    for (name, _) in project.nodes() {
+        started.push((name, Process::start(name, &mut project.command(name, None)?)?));
     }
     let mut decide = BTreeMap::new();
     for (name, process) in &mut started {
-        decide.insert(name.as_str(), launched::ready(process).await?.decide);
-        let health = composed.command(name, Some(&Image::read()?.health_check()?))?.output()?;
+        decide.insert(name.as_str(), startup::ready(process).await?.decide);
+        let health = project.command(name, Some(&Image::read()?.health_check()?))?.output()?;
         ensure!(health.status.success(), "{name}: {health:?}");
     }
 
     let upstream = Upstream::start().await?;
-    let mut bootstrap = python::yaml(&python, &folder().join("compose/envoy.yaml"))?.remove(0);
+    let mut bootstrap = python::yaml(&python, &deploy_dir().join("compose/envoy.yaml"))?.remove(0);
     readdress(&mut bootstrap, &|host: &str, port: u64| match (host, port) {
         ("127.0.0.1", 9901) | ("0.0.0.0", 10_000) => Ok(SocketAddr::from(([127, 0, 0, 1], 0))),
         ("api", 8080) => Ok(upstream.address()),
@@ -207,11 +210,11 @@ async fn the_third_request_of_a_user_is_429_whichever_nodes_are_there() -> anyho
     envoy.expect("/", &[("x-user", "alice")], &[200, 200, 429, 429, 429, 429]).await?;
     envoy.expect("/", &[("x-user", "bob")], &[200, 200, 429]).await?;
     envoy.expect("/", &[], &[200, 200, 200]).await?;
-    ensure!(upstream.arrived() == 7, "{} arrived", upstream.arrived());
+    ensure!(upstream.received() == 7, "{} arrived", upstream.received());
 
-    // Envoy still takes the node for a healthy one: what it cannot ask there it asks another.
+    // Envoy still considers the node healthy and retries failed calls on another.
     let (_, mut ended) = started.remove(0);
     ended.signal(Signal::Terminate)?;
-    ended.wait_exit(Duration::from_secs(END_SECONDS)).await?;
+    ended.wait_exit(Duration::from_secs(SHUTDOWN_SECONDS)).await?;
     envoy.expect("/", &[("x-user", "carol")], &[200, 200, 429, 429, 429, 429]).await
 }

@@ -1,7 +1,7 @@
-//! The manifests of `deploy/kubernetes` are what Kubernetes takes, and mean each other.
+//! The manifests in `deploy/kubernetes` are valid and consistent with each other.
 //!
-//! Schemas say nothing of names: a selector that meets no pod and a probe of a port that nobody opens
-//! are as right to them as any other. What the configuration says is read from it, not repeated here.
+//! Schemas do not check names: they accept a selector that matches no pod, or a probe of a closed
+//! port. Expected values are read from the configuration.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use serde_json::Value;
 use tollgate_tests::python;
 
 use crate::deploy::{
-    END_SECONDS, expect_accepted, expect_known, expect_pinned, expect_right, folder,
+    SHUTDOWN_SECONDS, deploy_dir, expect_accepted, expect_known, expect_pinned, expect_valid_config,
 };
 
 /// Applied by hand: a template, and a policy for other namespaces.
@@ -24,7 +24,7 @@ const KUSTOMIZATION: &str = "kustomization.yaml";
 /// The manifests, without the file that lists them.
 fn files() -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder().join("kubernetes"))? {
+    for entry in fs::read_dir(deploy_dir().join("kubernetes"))? {
         let path = entry?.path();
         let is_yaml = path.extension().is_some_and(|extension| extension == "yaml");
         if is_yaml && !path.ends_with(KUSTOMIZATION) {
@@ -35,7 +35,7 @@ fn files() -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// All objects, and what each is asked about most.
+/// All objects, and the node configuration in them.
 struct Manifests {
     objects: Vec<Value>,
     /// `tollgate.yaml` as the pods get it.
@@ -59,12 +59,12 @@ impl Manifests {
         Ok(read)
     }
 
-    fn of(&self, kind: &str) -> impl Iterator<Item = &Value> {
+    fn by_kind(&self, kind: &str) -> impl Iterator<Item = &Value> {
         self.objects.iter().filter(move |object| object["kind"] == kind)
     }
 
     fn one(&self, kind: &str, name: &str) -> anyhow::Result<&Value> {
-        let found = self.of(kind).find(|object| object["metadata"]["name"] == name);
+        let found = self.by_kind(kind).find(|object| object["metadata"]["name"] == name);
         found.with_context(|| format!("no {kind} {name}"))
     }
 
@@ -107,19 +107,23 @@ fn kubernetes_takes_every_manifest() -> anyhow::Result<()> {
         let mut validate = Command::new(&python);
         validate.args(["-m", "kubernetes_validate", "--strict", "-k", version]);
         let output = validate.args(files()?).output()?;
-        let said = String::from_utf8_lossy(&output.stdout);
+        let printed = String::from_utf8_lossy(&output.stdout);
         // A kind that it does not know is a warning to it.
-        let is_known = said.lines().all(|line| line.starts_with("INFO"));
-        ensure!(output.status.success() && is_known && !said.is_empty(), "{version}: {output:?}");
+        let is_known = printed.lines().all(|line| line.starts_with("INFO"));
+        ensure!(
+            output.status.success() && is_known && !printed.is_empty(),
+            "{version}: {output:?}"
+        );
     }
     Ok(())
 }
 
 #[test]
-fn what_is_applied_is_there_and_nothing_is_forgotten() -> anyhow::Result<()> {
-    let name = "deploy_kubernetes::what_is_applied_is_there_and_nothing_is_forgotten";
+fn kustomization_lists_every_manifest() -> anyhow::Result<()> {
+    let name = "deploy_kubernetes::kustomization_lists_every_manifest";
     let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
-    let list = python::yaml(&python, &folder().join("kubernetes").join(KUSTOMIZATION))?.remove(0);
+    let list =
+        python::yaml(&python, &deploy_dir().join("kubernetes").join(KUSTOMIZATION))?.remove(0);
     let listed = all(&list["resources"])?.iter().filter_map(Value::as_str);
     let mut listed: Vec<_> = listed.chain(NOT_APPLIED).collect();
     listed.sort_unstable();
@@ -134,10 +138,10 @@ fn what_is_applied_is_there_and_nothing_is_forgotten() -> anyhow::Result<()> {
 }
 
 #[test]
-fn its_configuration_is_right_and_its_members_are_the_pods() -> anyhow::Result<()> {
-    let name = "deploy_kubernetes::its_configuration_is_right_and_its_members_are_the_pods";
+fn configured_members_match_the_pods() -> anyhow::Result<()> {
+    let name = "deploy_kubernetes::configured_members_match_the_pods";
     let Some(manifests) = manifests_or_skip(name)? else { return Ok(()) };
-    expect_right(&manifests.text, "/run/secrets/tollgate/")?;
+    expect_valid_config(&manifests.text, "/run/secrets/tollgate/")?;
     let set = manifests.set()?;
     let peers = text(&set["serviceName"], "serviceName")?;
     let service = &manifests.one("Service", peers)?["spec"];
@@ -173,23 +177,23 @@ fn no_machine_gets_two_members() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a selector takes pods of these labels; one that is empty would take all.
-fn takes(selector: &Value, labels: &Value) -> bool {
-    let wanted = selector.get("matchLabels").unwrap_or(selector).as_object();
-    wanted.is_some_and(|wanted| {
-        !wanted.is_empty() && wanted.iter().all(|(name, value)| labels[name] == *value)
+/// Whether a selector matches these labels. An empty one, which would match all, is refused.
+fn selects(selector: &Value, labels: &Value) -> bool {
+    let expected = selector.get("matchLabels").unwrap_or(selector).as_object();
+    expected.is_some_and(|expected| {
+        !expected.is_empty() && expected.iter().all(|(name, value)| labels[name] == *value)
     })
 }
 
 #[test]
-fn every_selector_takes_the_pods() -> anyhow::Result<()> {
-    let name = "deploy_kubernetes::every_selector_takes_the_pods";
+fn every_selector_matches_the_pods() -> anyhow::Result<()> {
+    let name = "deploy_kubernetes::every_selector_matches_the_pods";
     let Some(manifests) = manifests_or_skip(name)? else { return Ok(()) };
     let set = manifests.set()?;
     let policy = &manifests.one("NetworkPolicy", "tollgate")?["spec"];
     let mut selectors = vec![&set["selector"], &policy["podSelector"]];
-    selectors.extend(manifests.of("Service").map(|service| &service["spec"]["selector"]));
-    selectors.extend(manifests.of("PodDisruptionBudget").map(|one| &one["spec"]["selector"]));
+    selectors.extend(manifests.by_kind("Service").map(|service| &service["spec"]["selector"]));
+    selectors.extend(manifests.by_kind("PodDisruptionBudget").map(|one| &one["spec"]["selector"]));
     let spread = all(&set["template"]["spec"]["topologySpreadConstraints"])?;
     selectors.extend(spread.iter().map(|constraint| &constraint["labelSelector"]));
     // Peers reach each other.
@@ -200,19 +204,20 @@ fn every_selector_takes_the_pods() -> anyhow::Result<()> {
     ensure!(selectors.len() == 8, "{selectors:?}");
     for selector in selectors {
         let labels = &set["template"]["metadata"]["labels"];
-        ensure!(takes(selector, labels), "{selector} does not take {labels}");
+        ensure!(selects(selector, labels), "{selector} does not take {labels}");
     }
     Ok(())
 }
 
 #[test]
-fn every_port_that_is_named_is_one_that_a_node_opens() -> anyhow::Result<()> {
-    let name = "deploy_kubernetes::every_port_that_is_named_is_one_that_a_node_opens";
+fn named_ports_match_node_listeners() -> anyhow::Result<()> {
+    let name = "deploy_kubernetes::named_ports_match_node_listeners";
     let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
     let manifests = Manifests::read(&python)?;
     let ports = manifests.ports()?;
-    // What the configuration leaves out is as the example has it, which is tested to be the default.
-    let example = folder().join("../docs/config.example.yaml");
+    // What the configuration leaves out is as the example has it, which is tested to be the
+    // default.
+    let example = deploy_dir().join("../docs/config.example.yaml");
     let defaults = python::yaml(&python, &example)?.remove(0);
     for (name, port) in ports.iter().filter(|(name, _)| *name != "peer") {
         let own = &manifests.config["listeners"][name]["address"];
@@ -228,7 +233,7 @@ fn every_port_that_is_named_is_one_that_a_node_opens() -> anyhow::Result<()> {
         let get = &container[probe]["httpGet"];
         ensure!(get["path"] == path && get["port"] == "admin", "{probe}: {get}");
     }
-    for service in manifests.of("Service") {
+    for service in manifests.by_kind("Service") {
         for port in all(&service["spec"]["ports"])? {
             let target = ports.get(text(&port["targetPort"], "targetPort")?);
             ensure!(target == port["port"].as_u64().as_ref(), "{port}");
@@ -248,13 +253,13 @@ fn every_port_that_is_named_is_one_that_a_node_opens() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_pod_has_what_its_node_reads_and_time_to_end() -> anyhow::Result<()> {
-    let name = "deploy_kubernetes::a_pod_has_what_its_node_reads_and_time_to_end";
+fn pod_has_mounts_and_grace_period() -> anyhow::Result<()> {
+    let name = "deploy_kubernetes::pod_has_mounts_and_grace_period";
     let Some(manifests) = manifests_or_skip(name)? else { return Ok(()) };
     let (set, container) = (manifests.set()?, manifests.container()?);
     let pod = &set["template"]["spec"];
     let end = pod["terminationGracePeriodSeconds"].as_u64().context("no time to end")?;
-    ensure!(end > END_SECONDS, "killed after {end} s");
+    ensure!(end > SHUTDOWN_SECONDS, "killed after {end} s");
     expect_pinned(text(&container["image"], "image")?)?;
     let arguments = all(&container["args"])?.iter().filter_map(Value::as_str).collect::<Vec<_>>();
     expect_accepted(&arguments)?;
@@ -270,8 +275,8 @@ fn a_pod_has_what_its_node_reads_and_time_to_end() -> anyhow::Result<()> {
     let mounts = all(&container["volumeMounts"])?;
     for path in paths {
         let is_mounted = |mount: &Value| {
-            let folder = mount["mountPath"].as_str();
-            folder.is_some_and(|folder| Path::new(path).starts_with(folder))
+            let dir = mount["mountPath"].as_str();
+            dir.is_some_and(|dir| Path::new(path).starts_with(dir))
         };
         ensure!(mounts.iter().any(is_mounted), "{path} is on no volume");
     }

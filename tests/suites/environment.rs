@@ -1,7 +1,7 @@
 //! The environment of envoyproxy/ratelimit: a node that is started by its variables alone.
 //!
-//! What each variable means is tested with the server; here it is seen that a process lives by
-//! them: it answers, reloads, warns, and refuses what would be less safe than it looks.
+//! The server crate tests each variable's meaning. These tests check that a process started with
+//! them serves, reloads, warns, and refuses unsafe settings.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -13,22 +13,22 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tollgate_tests::binary;
 use tollgate_tests::http;
-use tollgate_tests::launched::{self, Addresses, events, loopback};
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::rls::{
     RateLimitRequest, RateLimitResponse, RateLimitServiceClient, admitted, request,
 };
-use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_BOUND};
+use tollgate_tests::startup::{self, Addresses, events, loopback};
+use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_TIMEOUT};
 use tollgate_tests::wait::{self, Probe};
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-const BOUND: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What lies in the folder of a process that is started without `--config`.
-const BESIDE: &str = r#"
+const LOCAL_CONFIG: &str = r#"
 node: {workers: 1, drain_notice: 0s}
 listeners:
   decide: {address: "127.0.0.1:0"}
@@ -58,9 +58,9 @@ impl Runtime {
 
     /// Writes a release with this file of limits.
     fn release(&self, name: &str, yaml: &str) -> anyhow::Result<()> {
-        let folder = self.0.path().join(name).join("ratelimit/config");
-        fs::create_dir_all(&folder)?;
-        fs::write(folder.join("a.yaml"), yaml)?;
+        let dir = self.0.path().join(name).join("ratelimit/config");
+        fs::create_dir_all(&dir)?;
+        fs::write(dir.join("a.yaml"), yaml)?;
         Ok(())
     }
 
@@ -82,9 +82,9 @@ struct Node {
 }
 
 /// A process with these variables, which may end at once.
-fn spawn(folder: &Path, arguments: &[&str], variables: &[(&str, &str)]) -> anyhow::Result<Process> {
+fn spawn(dir: &Path, arguments: &[&str], variables: &[(&str, &str)]) -> anyhow::Result<Process> {
     let mut command = binary::command()?;
-    command.env(ADMIN_SOCKET_VARIABLE, folder.join("admin.sock"));
+    command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
     command
         .env("LOG_FORMAT", "json")
         .env("TOLLGATE_DRAIN_NOTICE", "0s")
@@ -102,7 +102,7 @@ impl Node {
     }
 
     async fn ready(mut process: Process) -> anyhow::Result<Self> {
-        let Addresses { decide, http, admin } = launched::ready(&mut process).await?;
+        let Addresses { decide, http, admin } = startup::ready(&mut process).await?;
         Ok(Self { process, decide, http, admin })
     }
 
@@ -110,22 +110,22 @@ impl Node {
         Ok(Endpoint::from_shared(format!("http://{}", self.decide))?.connect().await?)
     }
 
-    async fn ask(&self) -> anyhow::Result<Result<RateLimitResponse, tonic::Status>> {
+    async fn check(&self) -> anyhow::Result<Result<RateLimitResponse, tonic::Status>> {
         let mut client = RateLimitServiceClient::new(self.channel().await?);
-        let asked: RateLimitRequest = request("d", &[("k", "v")]);
-        Ok(client.should_rate_limit(asked).await.map(tonic::Response::into_inner))
+        let message: RateLimitRequest = request("d", &[("k", "v")]);
+        Ok(client.should_rate_limit(message).await.map(tonic::Response::into_inner))
     }
 
     async fn health(&self) -> anyhow::Result<ServingStatus> {
         let mut client = HealthClient::new(self.channel().await?);
-        let asked = HealthCheckRequest { service: "ratelimit".into() };
-        Ok(client.check(asked).await?.into_inner().status())
+        let message = HealthCheckRequest { service: "ratelimit".into() };
+        Ok(client.check(message).await?.into_inner().status())
     }
 
     async fn expect_limit_soon(&self, number: u32) -> anyhow::Result<()> {
-        wait::until("the new limit", BOUND, async || match self.ask().await {
-            Ok(Ok(answer)) if limit(&answer) == Some(number) => Probe::Holds(()),
-            Ok(answer) => Probe::NotYet(format!("{answer:?}")),
+        wait::until("the new limit", TIMEOUT, async || match self.check().await {
+            Ok(Ok(response)) if limit(&response) == Some(number) => Probe::Ready(()),
+            Ok(response) => Probe::NotYet(format!("{response:?}")),
             Err(error) => Probe::Never(format!("{error:#}")),
         })
         .await
@@ -133,14 +133,14 @@ impl Node {
 
     async fn stop(mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::Terminate)?;
-        let exit = self.process.wait_exit(STOP_BOUND).await?;
+        let exit = self.process.wait_exit(STOP_TIMEOUT).await?;
         ensure!(exit.success(), "{exit}");
         Ok(())
     }
 }
 
 #[tokio::test]
-async fn variables_alone_start_a_node_that_answers_and_follows_the_link() -> anyhow::Result<()> {
+async fn environment_starts_node_and_follows_symlink() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     runtime.release("one", &limits(2))?;
     runtime.release("two", &limits(9))?;
@@ -152,11 +152,11 @@ async fn variables_alone_start_a_node_that_answers_and_follows_the_link() -> any
         ("LIMIT_RESPONSE_HEADERS_ENABLED", "true"),
     ];
     let node = Node::start(&runtime, &redis).await?;
-    let answer = node.ask().await??;
-    ensure!(admitted(&answer)? && limit(&answer) == Some(2), "{answer:?}");
-    let names: Vec<_> = answer.response_headers_to_add.iter().map(|h| h.key.as_str()).collect();
+    let response = node.check().await??;
+    ensure!(admitted(&response)? && limit(&response) == Some(2), "{response:?}");
+    let names: Vec<_> = response.response_headers_to_add.iter().map(|h| h.key.as_str()).collect();
     ensure!(names == ["RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset"], "{names:?}");
-    ensure!(admitted(&node.ask().await??)? && !admitted(&node.ask().await??)?);
+    ensure!(admitted(&node.check().await??)? && !admitted(&node.check().await??)?);
     let ignored = events(&node.process, "environment_ignored");
     ensure!(ignored.len() == 1, "{ignored:?}");
     ensure!(ignored[0]["names"] == "BACKEND_TYPE, REDIS_SOCKET_TYPE, REDIS_URL", "{ignored:?}");
@@ -170,15 +170,15 @@ async fn variables_alone_start_a_node_that_answers_and_follows_the_link() -> any
 }
 
 #[tokio::test]
-async fn a_file_beside_decides_where_no_variable_does() -> anyhow::Result<()> {
+async fn local_file_applies_without_variables() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     runtime.release("one", &limits(2))?;
     runtime.swap("one")?;
-    let folder = runtime.0.path();
-    fs::write(folder.join("tollgate.yaml"), BESIDE)?;
+    let dir = runtime.0.path();
+    fs::write(dir.join("tollgate.yaml"), LOCAL_CONFIG)?;
     let start = |variables: &[(&str, &str)]| {
         let mut command = binary::command()?;
-        command.current_dir(folder).env(ADMIN_SOCKET_VARIABLE, folder.join("admin.sock"));
+        command.current_dir(dir).env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
         if !variables.is_empty() {
             loopback(&mut command);
         }
@@ -197,27 +197,27 @@ async fn a_file_beside_decides_where_no_variable_does() -> anyhow::Result<()> {
         ("TOLLGATE_DRAIN_NOTICE", "0s"),
     ];
     let node = Node::ready(start(&variables)?).await?;
-    ensure!(limit(&node.ask().await??) == Some(2));
+    ensure!(limit(&node.check().await??) == Some(2));
     let unread = events(&node.process, "file_not_read");
     ensure!(unread.len() == 1 && unread[0]["file"] == "tollgate.yaml", "{unread:?}");
     node.stop().await
 }
 
 #[tokio::test]
-async fn without_files_that_are_right_calls_fail_until_there_are_some() -> anyhow::Result<()> {
+async fn calls_fail_until_files_are_valid() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     runtime.release("one", "domain: ''")?;
     runtime.swap("one")?;
     let node = Node::start(&runtime, &[("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", "1")]).await?;
-    let error = node.ask().await?.err().context("an answer without a configuration")?;
+    let error = node.check().await?.err().context("an answer without a configuration")?;
     ensure!(error.code() == tonic::Code::Unknown, "{error:?}");
     ensure!(error.message() == "no rate limit configuration loaded", "{error:?}");
     ensure!(node.health().await? == ServingStatus::NotServing);
     ensure!(http::get(node.http, "/healthcheck", &[]).await?.status == 500);
     ensure!(http::get(node.admin, "/readyz", &[]).await?.status == 503);
     ensure!(http::get(node.admin, "/livez", &[]).await?.status == 200);
-    let shown = http::get(node.admin, "/rlconfig", &[]).await?.text().into_owned();
-    ensure!(shown.contains("config file cannot have empty domain"), "{shown}");
+    let output = http::get(node.admin, "/rlconfig", &[]).await?.text().into_owned();
+    ensure!(output.contains("config file cannot have empty domain"), "{output}");
     let metrics = http::get(node.admin, "/metrics", &[]).await?.text().into_owned();
     ensure!(metrics.contains("tollgate_config_last_reload_success 0"), "{metrics}");
     ensure!(metrics.contains("reason=\"not_loaded\"} 1"), "{metrics}");
@@ -225,8 +225,8 @@ async fn without_files_that_are_right_calls_fail_until_there_are_some() -> anyho
     runtime.release("one", &limits(5))?;
     node.expect_limit_soon(5).await?;
     ensure!(http::get(node.admin, "/readyz", &[]).await?.status == 200);
-    wait::until("health", BOUND, async || match node.health().await {
-        Ok(ServingStatus::Serving) => Probe::Holds(()),
+    wait::until("health", TIMEOUT, async || match node.health().await {
+        Ok(ServingStatus::Serving) => Probe::Ready(()),
         Ok(status) => Probe::NotYet(format!("{status:?}")),
         Err(error) => Probe::Never(format!("{error:#}")),
     })
@@ -236,15 +236,15 @@ async fn without_files_that_are_right_calls_fail_until_there_are_some() -> anyho
 }
 
 #[tokio::test]
-async fn a_root_that_comes_later_is_read_at_once() -> anyhow::Result<()> {
+async fn late_runtime_root_loads_immediately() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let node = Node::start(&runtime, &[]).await?;
-    let error = node.ask().await?.err().context("an answer without a configuration")?;
+    let error = node.check().await?.err().context("an answer without a configuration")?;
     ensure!(error.code() == tonic::Code::Unknown, "{error:?}");
     // The reference's default: health waits for nothing.
     ensure!(node.health().await? == ServingStatus::Serving);
 
-    // Well before the next look at the files, which is after 30 s.
+    // Well before the next poll of the files, which is after 30 s.
     runtime.release("one", &limits(5))?;
     runtime.swap("one")?;
     node.expect_limit_soon(5).await?;
@@ -252,50 +252,50 @@ async fn a_root_that_comes_later_is_read_at_once() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn files_count_beside_the_folder_and_below_it() -> anyhow::Result<()> {
+async fn sibling_and_nested_files_load() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
-    let folder = runtime.root().join("ratelimit");
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join("config.yml"), limits(5))?;
+    let dir = runtime.root().join("ratelimit");
+    fs::create_dir_all(&dir)?;
+    fs::write(dir.join("config.yml"), limits(5))?;
     let node = Node::start(&runtime, &[]).await?;
     node.expect_limit_soon(5).await?;
-    fs::remove_file(folder.join("config.yml"))?;
-    fs::create_dir_all(folder.join("config/team"))?;
-    fs::write(folder.join("config/team/a.yaml"), limits(7))?;
+    fs::remove_file(dir.join("config.yml"))?;
+    fs::create_dir_all(dir.join("config/team"))?;
+    fs::write(dir.join("config/team/a.yaml"), limits(7))?;
     node.expect_limit_soon(7).await?;
     node.stop().await
 }
 
 #[tokio::test]
-async fn what_would_be_less_safe_keeps_the_node_from_starting() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
+async fn unsafe_variables_prevent_startup() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
     let variables = [("GRPC_SERVER_USE_TLS", "true"), ("GRPC_SERVER_TLS_KEY", "none.key")];
     let mut variables = variables.to_vec();
     variables.push(("SHADOW_MODE", "yes"));
     for arguments in [&["serve"] as &[_], &["check", "--env"]] {
-        let mut process = spawn(folder.path(), arguments, &variables)?;
-        let exit = process.wait_exit(BOUND).await?;
+        let mut process = spawn(dir.path(), arguments, &variables)?;
+        let exit = process.wait_exit(TIMEOUT).await?;
         ensure!(exit.code() == Some(3), "{exit}");
-        let said = process.stderr().all().join("\n");
+        let stderr = process.stderr().all().join("\n");
         for line in [
             "GRPC_SERVER_TLS_CERT: GRPC_SERVER_USE_TLS needs it",
             "SHADOW_MODE: expected a boolean, found \"yes\"",
         ] {
-            ensure!(said.contains(line), "no `{line}` in\n{said}");
+            ensure!(stderr.contains(line), "no `{line}` in\n{stderr}");
         }
-        ensure!(!said.contains("listening"), "{said}");
+        ensure!(!stderr.contains("listening"), "{stderr}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn check_shows_every_variable_and_no_secret() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
+async fn check_lists_variables_without_secrets() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
     let variables = [("REDIS_AUTH", "hunter2"), ("RUNTIME_ROOT", "/data")];
-    let mut process = spawn(folder.path(), &["check", "--env"], &variables)?;
-    let exit = process.wait_exit(BOUND).await?;
+    let mut process = spawn(dir.path(), &["check", "--env"], &variables)?;
+    let exit = process.wait_exit(TIMEOUT).await?;
     ensure!(exit.success(), "{exit}");
-    let shown = process.stdout().all().join("\n");
+    let output = process.stdout().all().join("\n");
     for (name, value) in
         [("REDIS_AUTH", "(set)"), ("RUNTIME_ROOT", "\"/data\""), ("USE_STATSD", "-")]
     {
@@ -303,14 +303,14 @@ async fn check_shows_every_variable_and_no_secret() -> anyhow::Result<()> {
             let mut words = line.split_whitespace();
             words.next() == Some(name) && words.next() == Some(value)
         };
-        ensure!(shown.lines().any(is_line), "no {name} {value} in\n{shown}");
+        ensure!(output.lines().any(is_line), "no {name} {value} in\n{output}");
     }
-    ensure!(!shown.contains("hunter2"), "{shown}");
+    ensure!(!output.contains("hunter2"), "{output}");
     Ok(())
 }
 
 #[tokio::test]
-async fn a_file_wins_and_one_warning_names_the_variables() -> anyhow::Result<()> {
+async fn file_overrides_variables_with_warning() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     runtime.release("one", &limits(2))?;
     let file = runtime.0.path().join("tollgate.yaml");
@@ -331,12 +331,12 @@ telemetry: {log_format: json}
     let names = overridden[0]["names"].as_str().unwrap_or_default();
     ensure!(names.contains("SHADOW_MODE") && names.contains("GRPC_SERVER_USE_TLS"), "{names}");
     for admits in [true, true, false] {
-        ensure!(admitted(&node.ask().await??)? == admits, "SHADOW_MODE won");
+        ensure!(admitted(&node.check().await??)? == admits, "SHADOW_MODE won");
     }
     node.stop().await
 }
 
-fn limit(answer: &RateLimitResponse) -> Option<u32> {
-    let current = answer.statuses.first()?.current_limit.as_ref()?;
+fn limit(response: &RateLimitResponse) -> Option<u32> {
+    let current = response.statuses.first()?.current_limit.as_ref()?;
     Some(current.requests_per_unit)
 }

@@ -1,4 +1,4 @@
-//! Envoy's ext_authz against a real Envoy: what the upstream sees, and what clients are told.
+//! Envoy's ext_authz against a real Envoy: what the upstream sees, and what clients get.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,23 +13,23 @@ use tollgate_tests::envoy_route::Route;
 use tollgate_tests::http;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::authorized::{Authorized, only, plain};
+use crate::authz_fixture::{AuthzFixture, no_claims, single_header};
 
 /// For Envoy to notice that nobody answers.
-const BOUND: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ways to write a header that an upstream may take for `x-user-id`.
 const SPELLINGS: [&str; 6] =
     ["x-user-id", "X-User-ID", "x_user_id", "X_USER_ID", "x-user_id", "x_user-id"];
 
 #[tokio::test]
-async fn the_upstream_is_told_who_asks_and_gets_no_credential() -> anyhow::Result<()> {
-    let name = "ext_authz::the_upstream_is_told_who_asks_and_gets_no_credential";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, _| bootstrap).await?;
+async fn upstream_gets_identity_without_credential() -> anyhow::Result<()> {
+    let name = "ext_authz::upstream_gets_identity_without_credential";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap).await?;
         let more = json!({"email": "ann@example.com", "roles": ["admin", "a,b"], "azp": "shop", "tier": "pro"});
-        let ann = world.bearer("ann", &more)?;
-        let head = world.passed("/orders/7?x=1", &[("authorization", &ann)]).await?;
+        let ann = fixture.bearer("ann", &more)?;
+        let head = fixture.expect_forwarded("/orders/7?x=1", &[("authorization", &ann)]).await?;
         for (name, value) in [
             ("x-user-id", Some("ann")),
             ("x-user-email", Some("ann@example.com")),
@@ -38,7 +38,7 @@ async fn the_upstream_is_told_who_asks_and_gets_no_credential() -> anyhow::Resul
             ("x-client-tier", Some("pro")),
             ("authorization", None),
         ] {
-            assert_eq!(only(&head, name)?, value, "{name}");
+            assert_eq!(single_header(&head, name)?, value, "{name}");
         }
         assert_eq!(head.uri, "/orders/7?x=1");
     }
@@ -47,27 +47,28 @@ async fn the_upstream_is_told_who_asks_and_gets_no_credential() -> anyhow::Resul
 
 /// E2, E3.
 #[tokio::test]
-async fn no_client_brings_a_header_that_tells_who_it_is() -> anyhow::Result<()> {
-    let name = "ext_authz::no_client_brings_a_header_that_tells_who_it_is";
-    for binary in envoy::every_or_skip(name)? {
+async fn forged_identity_headers_are_stripped() -> anyhow::Result<()> {
+    let name = "ext_authz::forged_identity_headers_are_stripped";
+    for binary in envoy::all_or_skip(name)? {
         for raw in [false, true] {
-            let how = ExtAuthz { encode_raw_headers: raw, ..ExtAuthz::default() };
-            let world = Authorized::start(&binary, |bootstrap, _| bootstrap.ext_authz(how)).await?;
-            let bob = world.bearer("bob", &plain())?;
+            let filter = ExtAuthz { encode_raw_headers: raw, ..ExtAuthz::default() };
+            let fixture =
+                AuthzFixture::start(&binary, |bootstrap, _| bootstrap.ext_authz(filter)).await?;
+            let bob = fixture.bearer("bob", &no_claims())?;
             for spelling in SPELLINGS {
                 let forged =
                     [(spelling, "root"), ("x-auth-anything", "root"), ("x-user-role", "admin")];
                 for path in ["/open/x", "/optional"] {
-                    let head = world.passed(path, &forged).await?;
-                    let shown = format!("{:?}", head.headers);
+                    let head = fixture.expect_forwarded(path, &forged).await?;
+                    let rendered = format!("{:?}", head.headers);
                     assert!(
-                        !shown.contains("root") && !shown.contains("admin"),
-                        "{spelling}: {shown}"
+                        !rendered.contains("root") && !rendered.contains("admin"),
+                        "{spelling}: {rendered}"
                     );
                 }
-                let known = [&forged[..], &[("authorization", &*bob)]].concat();
-                let head = world.passed("/orders/1", &known).await?;
-                assert_eq!(only(&head, "x-user-id")?, Some("bob"), "{spelling}");
+                let authenticated = [&forged[..], &[("authorization", &*bob)]].concat();
+                let head = fixture.expect_forwarded("/orders/1", &authenticated).await?;
+                assert_eq!(single_header(&head, "x-user-id")?, Some("bob"), "{spelling}");
                 assert!(!format!("{:?}", head.headers).contains("root"), "{spelling}");
             }
         }
@@ -76,12 +77,13 @@ async fn no_client_brings_a_header_that_tells_who_it_is() -> anyhow::Result<()> 
 }
 
 #[tokio::test]
-async fn who_may_not_is_told_why_and_reaches_nothing() -> anyhow::Result<()> {
-    let name = "ext_authz::who_may_not_is_told_why_and_reaches_nothing";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, _| bootstrap).await?;
-        let bob = world.bearer("bob", &plain())?;
-        let expired = world.bearer("bob", &json!({"exp": 1_700_000_000, "iat": 1_699_999_000}))?;
+async fn denials_explain_and_never_forward() -> anyhow::Result<()> {
+    let name = "ext_authz::denials_explain_and_never_forward";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap).await?;
+        let bob = fixture.bearer("bob", &no_claims())?;
+        let expired =
+            fixture.bearer("bob", &json!({"exp": 1_700_000_000, "iat": 1_699_999_000}))?;
         let twice = format!("{bob},{bob}");
         for (path, credential, status, error, challenge) in [
             ("/orders/1", "", 401, "unauthenticated", Some("Bearer")),
@@ -120,23 +122,23 @@ async fn who_may_not_is_told_why_and_reaches_nothing() -> anyhow::Result<()> {
         ] {
             let headers = [("authorization", credential)];
             let headers = if credential.is_empty() { &[][..] } else { &headers };
-            let answer = world.refused(path, headers, status).await?;
-            let body: serde_json::Value = serde_json::from_slice(&answer.body)?;
+            let response = fixture.expect_refused(path, headers, status).await?;
+            let body: serde_json::Value = serde_json::from_slice(&response.body)?;
             assert_eq!(body["error"], error, "{path}");
-            assert_eq!(answer.header("content-type"), Some("application/json"));
-            assert_eq!(answer.header("www-authenticate"), challenge, "{path} {credential}");
-            assert!(answer.header("x-user-id").is_none());
+            assert_eq!(response.header("content-type"), Some("application/json"));
+            assert_eq!(response.header("www-authenticate"), challenge, "{path} {credential}");
+            assert!(response.header("x-user-id").is_none());
         }
     }
     Ok(())
 }
 
-/// E5: Envoy sends a path on as it came, so one that could be read in another way goes nowhere.
+/// E5: Envoy forwards a path unchanged, so an ambiguous one is refused.
 #[tokio::test]
-async fn no_other_spelling_of_a_path_leads_past_its_rule() -> anyhow::Result<()> {
-    let name = "ext_authz::no_other_spelling_of_a_path_leads_past_its_rule";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, _| bootstrap).await?;
+async fn path_encodings_never_bypass_rules() -> anyhow::Result<()> {
+    let name = "ext_authz::path_encodings_never_bypass_rules";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap).await?;
         for path in [
             "/open/../closed",
             "/open/%2e%2e/closed",
@@ -149,61 +151,61 @@ async fn no_other_spelling_of_a_path_leads_past_its_rule() -> anyhow::Result<()>
             "/closed%00",
             "/open/..%252fclosed",
         ] {
-            let answer = world.envoy.get(path, &[]).await?;
-            assert_eq!(answer.status, 400, "{path}: {answer:?}");
+            let response = fixture.envoy.get(path, &[]).await?;
+            assert_eq!(response.status, 400, "{path}: {response:?}");
         }
-        world.refused("/%63losed", &[], 403).await?;
-        assert_eq!(world.upstream.arrived(), 0);
+        fixture.expect_refused("/%63losed", &[], 403).await?;
+        assert_eq!(fixture.upstream.received(), 0);
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn clients_of_grpc_are_told_in_its_own_codes() -> anyhow::Result<()> {
-    let name = "ext_authz::clients_of_grpc_are_told_in_its_own_codes";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, _| bootstrap).await?;
+async fn grpc_clients_get_grpc_codes() -> anyhow::Result<()> {
+    let name = "ext_authz::grpc_clients_get_grpc_codes";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap).await?;
         for (path, code) in [("/orders/1", "16"), ("/closed", "7"), ("/nowhere", "5")] {
             let headers = [("content-type", "application/grpc"), ("te", "trailers")];
-            let answer = world.envoy.get(path, &headers).await?;
-            assert_eq!(answer.header("grpc-status"), Some(code), "{path}: {answer:?}");
-            assert_eq!(answer.status, 200, "{path}");
+            let response = fixture.envoy.get(path, &headers).await?;
+            assert_eq!(response.header("grpc-status"), Some(code), "{path}: {response:?}");
+            assert_eq!(response.status, 200, "{path}");
         }
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_route_that_envoy_names_counts_whatever_the_path() -> anyhow::Result<()> {
-    let name = "ext_authz::a_route_that_envoy_names_counts_whatever_the_path";
-    for binary in envoy::every_or_skip(name)? {
+async fn route_from_envoy_overrides_path() -> anyhow::Result<()> {
+    let name = "ext_authz::route_from_envoy_overrides_path";
+    for binary in envoy::all_or_skip(name)? {
         let routes = [("/a", "open"), ("/b", "closed"), ("/c", "unknown")];
-        let world = Authorized::start(&binary, |bootstrap, _| {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| {
             let route = |(path, id)| Route::new(path).context("route", id);
             routes.map(route).into_iter().fold(bootstrap, |bootstrap, route| bootstrap.route(route))
         });
-        let world = world.await?;
-        world.passed("/a/anything", &[]).await?;
-        world.refused("/b/anything", &[], 403).await?;
-        world.refused("/c/anything", &[], 404).await?;
+        let fixture = fixture.await?;
+        fixture.expect_forwarded("/a/anything", &[]).await?;
+        fixture.expect_refused("/b/anything", &[], 403).await?;
+        fixture.expect_refused("/c/anything", &[], 404).await?;
     }
     Ok(())
 }
 
-/// E18 of the other side: nobody answers, and Envoy's operator has said what then.
+/// E18 from Envoy's side: the service is down, so its failure mode applies.
 #[tokio::test]
-async fn while_nobody_answers_envoys_failure_mode_decides() -> anyhow::Result<()> {
-    let name = "ext_authz::while_nobody_answers_envoys_failure_mode_decides";
-    for binary in envoy::every_or_skip(name)? {
+async fn outage_applies_envoy_failure_mode() -> anyhow::Result<()> {
+    let name = "ext_authz::outage_applies_envoy_failure_mode";
+    for binary in envoy::all_or_skip(name)? {
         for (allow, status) in [(false, 403), (true, 200)] {
-            let how = ExtAuthz { failure_mode_allow: allow, ..ExtAuthz::default() };
-            let mut world =
-                Authorized::start(&binary, |bootstrap, _| bootstrap.ext_authz(how)).await?;
-            world.refused("/closed", &[], 403).await?;
-            world.tollgate.kill()?;
-            wait::until("the failure mode", BOUND, async || {
-                match world.envoy.get("/optional", &[("authorization", "Bearer x")]).await {
-                    Ok(answer) if answer.status == status => Probe::Holds(()),
+            let filter = ExtAuthz { failure_mode_allow: allow, ..ExtAuthz::default() };
+            let mut fixture =
+                AuthzFixture::start(&binary, |bootstrap, _| bootstrap.ext_authz(filter)).await?;
+            fixture.expect_refused("/closed", &[], 403).await?;
+            fixture.tollgate.kill()?;
+            wait::until("the failure mode", TIMEOUT, async || {
+                match fixture.envoy.get("/optional", &[("authorization", "Bearer x")]).await {
+                    Ok(response) if response.status == status => Probe::Ready(()),
                     other => Probe::NotYet(format!("{other:?}")),
                 }
             })
@@ -213,36 +215,38 @@ async fn while_nobody_answers_envoys_failure_mode_decides() -> anyhow::Result<()
     Ok(())
 }
 
-/// E8: a question that cannot be understood is answered, so that no failure mode decides about it.
+/// E8: an unreadable request is denied, so no failure mode applies.
 #[tokio::test]
-async fn a_question_that_is_too_long_is_answered_no() -> anyhow::Result<()> {
-    let name = "ext_authz::a_question_that_is_too_long_is_answered_no";
-    for binary in envoy::every_or_skip(name)? {
-        let how = ExtAuthz { failure_mode_allow: true, ..ExtAuthz::default() };
+async fn oversized_check_request_is_denied() -> anyhow::Result<()> {
+    let name = "ext_authz::oversized_check_request_is_denied";
+    for binary in envoy::all_or_skip(name)? {
+        let filter = ExtAuthz { failure_mode_allow: true, ..ExtAuthz::default() };
         let short = "bounds: {message_bytes_max: 8KiB}";
-        let world =
-            Authorized::start_with(&binary, "", short, |bootstrap, _| bootstrap.ext_authz(how))
-                .await?;
+        let fixture = AuthzFixture::start_with(&binary, "", short, |bootstrap, _| {
+            bootstrap.ext_authz(filter)
+        })
+        .await?;
         let long = "a".repeat(9_000);
-        world.refused("/open/x", &[("x-any", &long)], 400).await?;
-        world.passed("/open/x", &[("x-any", &long[..4_000])]).await?;
+        fixture.expect_refused("/open/x", &[("x-any", &long)], 400).await?;
+        fixture.expect_forwarded("/open/x", &[("x-any", &long[..4_000])]).await?;
     }
     Ok(())
 }
 
-/// E7, E8: nor can bytes that are no text bring an error about.
+/// E7, E8: non-UTF-8 bytes cause no error either.
 #[tokio::test]
-async fn bytes_that_are_no_text_are_judged_like_others() -> anyhow::Result<()> {
-    let name = "ext_authz::bytes_that_are_no_text_are_judged_like_others";
+async fn binary_header_values_are_evaluated_normally() -> anyhow::Result<()> {
+    let name = "ext_authz::binary_header_values_are_evaluated_normally";
     let odd: Vec<u8> = (0x80..=0xff).collect();
-    for binary in envoy::every_or_skip(name)? {
+    for binary in envoy::all_or_skip(name)? {
         for raw in [false, true] {
-            let how = ExtAuthz {
+            let filter = ExtAuthz {
                 failure_mode_allow: true,
                 encode_raw_headers: raw,
                 ..ExtAuthz::default()
             };
-            let world = Authorized::start(&binary, |bootstrap, _| bootstrap.ext_authz(how)).await?;
+            let fixture =
+                AuthzFixture::start(&binary, |bootstrap, _| bootstrap.ext_authz(filter)).await?;
             for (path, header, statuses) in [
                 ("/open/x", "x-any: ", &["200"][..]),
                 ("/closed", "x-any: ", &["403"]),
@@ -255,81 +259,81 @@ async fn bytes_that_are_no_text_are_judged_like_others() -> anyhow::Result<()> {
                 let head =
                     format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n{header}");
                 let request = [head.as_bytes(), &odd, b"\r\n\r\n"].concat();
-                let answer = exchanged(world.envoy.address(), &request).await?;
-                let status = answer.split(' ').nth(1).unwrap_or_default();
-                ensure!(statuses.contains(&status), "{path} {header}: {answer}");
+                let response = raw_exchange(fixture.envoy.address(), &request).await?;
+                let status = response.split(' ').nth(1).unwrap_or_default();
+                ensure!(statuses.contains(&status), "{path} {header}: {response}");
             }
         }
     }
     Ok(())
 }
 
-/// What is answered to these bytes, until the end of the connection.
-pub(crate) async fn exchanged(address: SocketAddr, request: &[u8]) -> anyhow::Result<String> {
+/// Sends raw bytes and reads until the connection closes.
+pub(crate) async fn raw_exchange(address: SocketAddr, request: &[u8]) -> anyhow::Result<String> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(request).await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        anyhow::Ok(String::from_utf8_lossy(&answer).into_owned())
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await?;
+        anyhow::Ok(String::from_utf8_lossy(&response).into_owned())
     };
-    tokio::time::timeout(BOUND, exchange).await?
+    tokio::time::timeout(TIMEOUT, exchange).await?
 }
 
-/// E9: Envoy ends a request with 503 that is given a value with a line feed.
+/// E9: Envoy returns 503 if a header value contains a line feed.
 #[tokio::test]
-async fn no_claim_writes_a_header_or_ends_a_request() -> anyhow::Result<()> {
-    let name = "ext_authz::no_claim_writes_a_header_or_ends_a_request";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, _| bootstrap).await?;
-        for (user, told) in [
+async fn claims_cannot_inject_headers() -> anyhow::Result<()> {
+    let name = "ext_authz::claims_cannot_inject_headers";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap).await?;
+        for (user, expected) in [
             ("a\r\nx-user-role: admin", Some("a%0D%0Ax-user-role: admin")),
             ("a\0b", Some("a%00b")),
             ("Zo\u{eb}", Some("Zo%C3%AB")),
             ("a,b", Some("a,b")),
             (&*"a".repeat(5_000), None),
         ] {
-            let known = world.bearer(user, &plain())?;
-            let forged = [("authorization", &*known), ("x-user-id", "root")];
-            let head = world.passed("/orders/1", &forged).await?;
-            assert_eq!(only(&head, "x-user-id")?, told);
-            assert_eq!(only(&head, "x-user-role")?, None);
+            let authenticated = fixture.bearer(user, &no_claims())?;
+            let forged = [("authorization", &*authenticated), ("x-user-id", "root")];
+            let head = fixture.expect_forwarded("/orders/1", &forged).await?;
+            assert_eq!(single_header(&head, "x-user-id")?, expected);
+            assert_eq!(single_header(&head, "x-user-role")?, None);
         }
     }
     Ok(())
 }
 
-/// What is asked over HTTP is answered as over gRPC.
+/// The HTTP service behaves like the gRPC one.
 #[tokio::test]
-async fn envoy_may_ask_over_http_too() -> anyhow::Result<()> {
-    let name = "ext_authz::envoy_may_ask_over_http_too";
-    for binary in envoy::every_or_skip(name)? {
-        let world = Authorized::start(&binary, |bootstrap, tollgate| {
+async fn envoy_authorizes_over_http() -> anyhow::Result<()> {
+    let name = "ext_authz::envoy_authorizes_over_http";
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = AuthzFixture::start(&binary, |bootstrap, tollgate| {
             bootstrap
                 .ext_authz(ExtAuthz { http: Some(tollgate.http_addr()), ..ExtAuthz::default() })
         });
-        let world = world.await?;
-        let ann = world.bearer("ann", &plain())?;
+        let fixture = fixture.await?;
+        let ann = fixture.bearer("ann", &no_claims())?;
         let forged = [("authorization", &*ann), ("x-user-email", "root"), ("x_user_id", "root")];
-        let head = world.passed("/orders/1?a=b", &forged).await?;
-        assert_eq!(only(&head, "x-user-id")?, Some("ann"));
+        let head = fixture.expect_forwarded("/orders/1?a=b", &forged).await?;
+        assert_eq!(single_header(&head, "x-user-id")?, Some("ann"));
         assert!(!format!("{:?}", head.headers).contains("root"), "{:?}", head.headers);
-        world.refused("/orders/1", &[], 401).await?;
-        world.refused("/open/../closed", &[], 400).await?;
+        fixture.expect_refused("/orders/1", &[], 401).await?;
+        fixture.expect_refused("/open/../closed", &[], 400).await?;
     }
     Ok(())
 }
 
 /// E16, E18.
 #[tokio::test]
-async fn nobody_but_a_declared_proxy_asks_over_http() -> anyhow::Result<()> {
+async fn forward_auth_requires_trusted_proxy() -> anyhow::Result<()> {
     let issuer = tollgate_tests::issuer::Issuer::new("k1")?;
-    let node = crate::authorized::node(&issuer)?.start().await?;
+    let node = crate::authz_fixture::node(&issuer)?.start().await?;
     let headers =
         [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/open/x")];
     for path in ["/auth/forward", "/auth/nginx", "/auth/envoy/open/x"] {
-        let answer = http::get(node.http_addr(), path, &headers).await?;
-        assert_eq!(answer.status, 403, "{path}: {answer:?}");
+        let response = http::get(node.http_addr(), path, &headers).await?;
+        assert_eq!(response.status, 403, "{path}: {response:?}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! nginx, Traefik and Caddy each protect an upstream by what Tollgate says.
+//! nginx, Traefik and Caddy each protect an upstream through Tollgate's forward auth.
 //!
 //! `identity_headers.rs` has what they let through of a client's headers.
 
@@ -9,19 +9,19 @@ use tollgate_tests::proxy::{Kind, Proxy};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
-use crate::authorized::{node, only};
-use crate::recipes::{Arrange, Places, caddy, nginx, traefik};
+use crate::authz_fixture::{node, single_header};
+use crate::proxy_configs::{ConfigureFn, ProxyAddresses, caddy, nginx, traefik};
 
-/// Protects an upstream, and asks for it as everybody.
-async fn protects(name: &str, kind: Kind, arrange: Arrange) -> anyhow::Result<()> {
+/// Protects an upstream and sends requests as each kind of client.
+async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
     let Some(program) = kind.or_skip(name) else { return Ok(()) };
     let issuer = Issuer::new("k1")?;
     let started = node(&issuer)?.http("forward_auth: {proxies: [127.0.0.1]}").start();
     let node: Tollgate = started.await?;
     let upstream = Upstream::start().await?;
     let (tollgate, behind) = (node.http_addr(), upstream.address());
-    let proxy = Proxy::start(&program, |folder, proxy| {
-        arrange(folder, Places { proxy, tollgate, upstream: behind })
+    let proxy = Proxy::start(&program, |dir, proxy| {
+        arrange(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
     });
     let proxy = proxy.await?;
     let ann = format!("Bearer {}", issuer.token("ann", &json!({"roles": ["admin"]}))?);
@@ -34,14 +34,15 @@ async fn protects(name: &str, kind: Kind, arrange: Arrange) -> anyhow::Result<()
     ] {
         let headers = [("authorization", credential)];
         let headers = if credential.is_empty() { &[][..] } else { &headers };
-        let answer = proxy.get(path, headers).await?;
-        ensure!(answer.status == 200, "{kind:?} {path}: {answer:?}");
-        let head = upstream.take_newest()?;
-        let told = |name| only(&head, name).map(|value| value.filter(|value| !value.is_empty()));
-        assert_eq!((told("x-user-id")?, told("x-user-role")?), (user, role), "{kind:?} {path}");
+        let response = proxy.get(path, headers).await?;
+        ensure!(response.status == 200, "{kind:?} {path}: {response:?}");
+        let head = upstream.take_last()?;
+        let header =
+            |name| single_header(&head, name).map(|value| value.filter(|value| !value.is_empty()));
+        assert_eq!((header("x-user-id")?, header("x-user-role")?), (user, role), "{kind:?} {path}");
         assert_eq!(head.uri, path);
     }
-    let before = upstream.arrived();
+    let before = upstream.received();
     for (path, credential, status) in [
         ("/orders/7", "", 401),
         ("/orders/7", "Bearer x", 401),
@@ -50,27 +51,27 @@ async fn protects(name: &str, kind: Kind, arrange: Arrange) -> anyhow::Result<()
     ] {
         let headers = [("authorization", credential)];
         let headers = if credential.is_empty() { &[][..] } else { &headers };
-        let answer = proxy.get(path, headers).await?;
-        ensure!(answer.status == status, "{kind:?} {path}: not {status} but {answer:?}");
+        let response = proxy.get(path, headers).await?;
+        ensure!(response.status == status, "{kind:?} {path}: not {status} but {response:?}");
     }
-    // What leads past a rule elsewhere: some proxies tidy it up before they ask, none lets it pass.
+    // Path traversal: some proxies normalize it first, and none lets it pass.
     for path in ["/open/../closed", "/open/%2e%2e/closed", "/open/..%2fclosed", "//closed"] {
-        let answer = proxy.get(path, &[("authorization", &ann)]).await?;
-        ensure!(answer.status.is_client_error(), "{kind:?} {path}: {answer:?}");
+        let response = proxy.get(path, &[("authorization", &ann)]).await?;
+        ensure!(response.status.is_client_error(), "{kind:?} {path}: {response:?}");
     }
-    assert_eq!(upstream.arrived(), before, "{kind:?}");
+    assert_eq!(upstream.received(), before, "{kind:?}");
     Ok(())
 }
 
 #[tokio::test]
 async fn nginx_protects_an_upstream() -> anyhow::Result<()> {
-    protects("forward_auth::nginx_protects_an_upstream", Kind::Nginx, nginx).await
+    expect_protected("forward_auth::nginx_protects_an_upstream", Kind::Nginx, nginx).await
 }
 
-/// It takes 401 and 403 only, and tells of a spent limit all the same.
+/// nginx accepts only 401 and 403, yet still reports a spent limit.
 #[tokio::test]
-async fn nginx_tells_when_to_come_back() -> anyhow::Result<()> {
-    let name = "forward_auth::nginx_tells_when_to_come_back";
+async fn nginx_sends_retry_after() -> anyhow::Result<()> {
+    let name = "forward_auth::nginx_sends_retry_after";
     let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };
     let sections = "
 limits: {few: {by: [ip], limit: 2, window: 365d}}
@@ -82,26 +83,29 @@ routes:
     let node = node.start().await?;
     let upstream = Upstream::start().await?;
     let (tollgate, behind) = (node.http_addr(), upstream.address());
-    let proxy = Proxy::start(&program, |folder, proxy| {
-        nginx(folder, Places { proxy, tollgate, upstream: behind })
+    let proxy = Proxy::start(&program, |dir, proxy| {
+        nginx(dir, ProxyAddresses { proxy, tollgate, upstream: behind })
     });
     let proxy = proxy.await?;
     for status in [200, 200, 429] {
-        let answer = proxy.get("/few", &[]).await?;
-        ensure!(answer.status == status, "not {status} but {answer:?}");
-        ensure!(answer.headers.contains_key("retry-after") == (status == 429), "{answer:?}");
+        let response = proxy.get("/few", &[]).await?;
+        ensure!(response.status == status, "not {status} but {response:?}");
+        ensure!(response.headers.contains_key("retry-after") == (status == 429), "{response:?}");
     }
-    let answer = proxy.get("/nowhere", &[]).await?;
-    ensure!(answer.status == 403 && !answer.headers.contains_key("retry-after"), "{answer:?}");
+    let response = proxy.get("/nowhere", &[]).await?;
+    ensure!(
+        response.status == 403 && !response.headers.contains_key("retry-after"),
+        "{response:?}"
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn traefik_protects_an_upstream() -> anyhow::Result<()> {
-    protects("forward_auth::traefik_protects_an_upstream", Kind::Traefik, traefik).await
+    expect_protected("forward_auth::traefik_protects_an_upstream", Kind::Traefik, traefik).await
 }
 
 #[tokio::test]
 async fn caddy_protects_an_upstream() -> anyhow::Result<()> {
-    protects("forward_auth::caddy_protects_an_upstream", Kind::Caddy, caddy).await
+    expect_protected("forward_auth::caddy_protects_an_upstream", Kind::Caddy, caddy).await
 }

@@ -25,12 +25,12 @@ use tollgate_tests::upstream::Upstream;
 const LIMIT: u32 = 2;
 
 #[tokio::test]
-async fn harness_envoy_talks_to_an_rls_service() -> anyhow::Result<()> {
-    let name = "harness_envoy_talks_to_an_rls_service";
+async fn envoy_calls_fake_rls_service() -> anyhow::Result<()> {
+    let name = "envoy_calls_fake_rls_service";
     let Some(binary) = envoy::binary_or_skip(name)? else {
         return Ok(());
     };
-    let service = Throwaway::start().await?;
+    let service = FakeRls::start().await?;
     let upstream = Upstream::start().await?;
     let route = Route::new("/limited")
         .descriptor(&[generic_key("limited"), request_header("x-user", "user")]);
@@ -38,23 +38,26 @@ async fn harness_envoy_talks_to_an_rls_service() -> anyhow::Result<()> {
     let envoy = Envoy::start(&binary, &bootstrap).await?;
 
     for (user, expected) in [("a", 200), ("b", 200), ("a", 200), ("a", 429), ("b", 200)] {
-        let answer = envoy.get("/limited/x", &[("x-user", user)]).await?;
-        ensure!(answer.status == expected, "{user}: {answer:?}");
-        let denied = answer.header("x-envoy-ratelimited");
-        ensure!(denied == (expected == 429).then_some("true"), "{user}: {answer:?}");
-        ensure!(answer.header("x-ratelimit-limit") == Some("2, 2;w=3600"), "{user}: {answer:?}");
+        let response = envoy.get("/limited/x", &[("x-user", user)]).await?;
+        ensure!(response.status == expected, "{user}: {response:?}");
+        let denied = response.header("x-envoy-ratelimited");
+        ensure!(denied == (expected == 429).then_some("true"), "{user}: {response:?}");
+        ensure!(
+            response.header("x-ratelimit-limit") == Some("2, 2;w=3600"),
+            "{user}: {response:?}"
+        );
     }
-    // Neither an action without its header nor another path is asked about.
+    // Neither an action without its header nor another path causes a call.
     ensure!(envoy.get("/limited", &[]).await?.status == 200);
     ensure!(envoy.get("/free", &[("x-user", "a")]).await?.status == 200);
-    ensure!(upstream.arrived() == 6, "{} arrived", upstream.arrived());
+    ensure!(upstream.received() == 6, "{} arrived", upstream.received());
     ensure!(envoy.counter("cluster.upstream.ratelimit.over_limit").await? == 1);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_refused_connection_is_what_envoys_failure_mode_decides() -> anyhow::Result<()> {
-    let name = "a_refused_connection_is_what_envoys_failure_mode_decides";
+async fn refused_connection_applies_failure_mode() -> anyhow::Result<()> {
+    let name = "refused_connection_applies_failure_mode";
     let Some(binary) = envoy::binary_or_skip(name)? else {
         return Ok(());
     };
@@ -68,32 +71,32 @@ async fn a_refused_connection_is_what_envoys_failure_mode_decides() -> anyhow::R
     ensure!(open.get("/", &[]).await?.status == 200);
     let closed = Envoy::start(&binary, &bootstrap.failure_mode_deny()).await?;
     ensure!(closed.get("/", &[]).await?.status == 500);
-    ensure!(upstream.arrived() == 1);
+    ensure!(upstream.received() == 1);
     drop(held);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_raw_call_reads_both_kinds_of_status() -> anyhow::Result<()> {
+async fn raw_call_reads_both_status_forms() -> anyhow::Result<()> {
     use tollgate_tests::rls::{SHOULD_RATE_LIMIT, request};
-    let service = Throwaway::start().await?;
+    let service = FakeRls::start().await?;
     let mut raw = RawGrpc::connect(service.address).await?;
     let message = prost::Message::encode_to_vec(&request("d", &[("k", "v")]));
-    let answer = raw.call(SHOULD_RATE_LIMIT, &message).await?;
-    ensure!(answer.code == tonic::Code::Ok && answer.body.len() > 5, "{answer:?}");
+    let response = raw.call(SHOULD_RATE_LIMIT, &message).await?;
+    ensure!(response.code == tonic::Code::Ok && response.body.len() > 5, "{response:?}");
     // Without a message there are only trailers.
-    let answer = raw.call("/no.such.Service/Method", &message).await?;
-    ensure!(answer.code == tonic::Code::Unimplemented, "{answer:?}");
+    let response = raw.call("/no.such.Service/Method", &message).await?;
+    ensure!(response.code == tonic::Code::Unimplemented, "{response:?}");
     Ok(())
 }
 
 /// A rate-limit service that counts in a map. Dropped, it ends.
-struct Throwaway {
+struct FakeRls {
     address: std::net::SocketAddr,
     _serving: JoinSet<()>,
 }
 
-impl Throwaway {
+impl FakeRls {
     async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tollgate_tests::http;
-use tollgate_tests::raw_grpc::CALL_BOUND;
+use tollgate_tests::raw_grpc::CALL_TIMEOUT;
 use tollgate_tests::rls::request;
 use tollgate_tests::tollgate::Tollgate;
 use tonic_health::pb::HealthCheckRequest;
@@ -24,16 +24,16 @@ async fn start() -> anyhow::Result<Tollgate> {
 }
 
 #[tokio::test]
-async fn grpc_health_knows_the_server_and_the_service() -> anyhow::Result<()> {
+async fn grpc_health_covers_server_and_service() -> anyhow::Result<()> {
     let tollgate = start().await?;
     let mut health = HealthClient::new(tollgate.channel().await?);
     for service in ["", "ratelimit"] {
-        let asked = HealthCheckRequest { service: service.into() };
-        let status = health.check(asked).await?.into_inner().status();
+        let probe = HealthCheckRequest { service: service.into() };
+        let status = health.check(probe).await?.into_inner().status();
         ensure!(status == ServingStatus::Serving, "{service:?}: {status:?}");
     }
-    let asked = HealthCheckRequest { service: "no such service".into() };
-    let refused = health.check(asked).await.err().map(|status| status.code());
+    let probe = HealthCheckRequest { service: "no such service".into() };
+    let refused = health.check(probe).await.err().map(|status| status.code());
     ensure!(refused == Some(tonic::Code::NotFound), "{refused:?}");
     Ok(())
 }
@@ -41,18 +41,18 @@ async fn grpc_health_knows_the_server_and_the_service() -> anyhow::Result<()> {
 #[tokio::test]
 async fn http_health_says_ok() -> anyhow::Result<()> {
     let tollgate = start().await?;
-    let answer = tollgate.http_get("/healthcheck").await?;
-    ensure!(answer.status == 200 && answer.text() == "OK", "{answer:?}");
+    let response = tollgate.http_get("/healthcheck").await?;
+    ensure!(response.status == 200 && response.text() == "OK", "{response:?}");
     ensure!(tollgate.http_get("/no/such/path").await?.status == 404);
     Ok(())
 }
 
 #[tokio::test]
-async fn the_admin_listener_is_alive_ready_and_measured() -> anyhow::Result<()> {
+async fn admin_serves_probes_and_metrics() -> anyhow::Result<()> {
     let tollgate = start().await?;
     for path in ["/livez", "/readyz"] {
-        let answer = tollgate.admin_get(path).await?;
-        ensure!(answer.status == 200, "{path}: {answer:?}");
+        let response = tollgate.admin_get(path).await?;
+        ensure!(response.status == 200, "{path}: {response:?}");
     }
     tollgate.rls().await?.should_rate_limit(request("health", &[("any", "one")])).await?;
     let metrics = tollgate.admin_get("/metrics").await?;
@@ -62,12 +62,12 @@ async fn the_admin_listener_is_alive_ready_and_measured() -> anyhow::Result<()> 
 }
 
 #[tokio::test]
-async fn malformed_requests_are_answered_and_change_nothing() -> anyhow::Result<()> {
+async fn malformed_requests_are_harmless() -> anyhow::Result<()> {
     let mut tollgate = start().await?;
     let http = tollgate.http_addr();
     for body in ["", "{", "null", r#"{"domain":7}"#, r#"{"unknown":"field"}"#] {
-        let answer = http::post(http, "/json", &[], body).await?;
-        ensure!(answer.status.is_client_error(), "{body}: {answer:?}");
+        let response = http::post(http, "/json", &[], body).await?;
+        ensure!(response.status.is_client_error(), "{body}: {response:?}");
     }
     expect_too_large(http).await?;
     for address in [http, tollgate.admin_addr()] {
@@ -87,7 +87,7 @@ async fn malformed_requests_are_answered_and_change_nothing() -> anyhow::Result<
 async fn expect_too_large(address: SocketAddr) -> anyhow::Result<()> {
     let body = format!(r#"{{"domain":"{}"}}"#, "x".repeat(2 * 1024 * 1024));
     match http::post(address, "/json", &[], body).await {
-        Ok(answer) => ensure!(answer.status.is_client_error(), "{answer:?}"),
+        Ok(response) => ensure!(response.status.is_client_error(), "{response:?}"),
         Err(error) => ensure!(error.chain().any(|cause| cause.is::<hyper::Error>()), "{error:?}"),
     }
     Ok(())
@@ -100,7 +100,7 @@ async fn send_and_close(address: SocketAddr, bytes: &[u8]) -> anyhow::Result<()>
     stream.shutdown().await?;
     let mut rest = Vec::new();
     // A reset is an end too; only a connection that stays open is not.
-    let ended = tokio::time::timeout(CALL_BOUND, stream.read_to_end(&mut rest)).await;
+    let ended = tokio::time::timeout(CALL_TIMEOUT, stream.read_to_end(&mut rest)).await;
     ensure!(ended.is_ok(), "{address} holds on to a connection that sent {bytes:?}");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! What reaches an upstream behind each proxy, configured as docs/authorization.md says: nobody but Tollgate
-//! tells who a client is, and credentials go no further than configured.
+//! What reaches an upstream behind each proxy, configured as docs/authorization.md says: only
+//! Tollgate sets identity headers, and credentials go no further than configured.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,9 +13,9 @@ use tollgate_tests::proxy::{self, Kind, Proxy};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
-use crate::authorized::only;
-use crate::ext_authz::exchanged;
-use crate::recipes::{self, Arrange, Places};
+use crate::authz_fixture::single_header;
+use crate::ext_authz::raw_exchange;
+use crate::proxy_configs::{self, ConfigureFn, ProxyAddresses};
 
 /// Names that some upstream takes for those of Tollgate's own headers.
 const FORGED: [&str; 12] = [
@@ -34,34 +34,34 @@ const FORGED: [&str; 12] = [
 ];
 
 /// A node with an upstream that it knows, too.
-struct World {
+struct Fixture {
     node: Tollgate,
     upstream: Upstream,
-    /// What ann shows.
+    /// Ann's JWT.
     token: String,
-    /// What acme shows.
+    /// Acme's API key.
     key: String,
 }
 
 /// A proxy before that upstream.
 #[derive(Clone, Copy)]
-struct Front {
+struct FrontProxy {
     address: SocketAddr,
-    /// What a client is told that says who it is.
+    /// The status for a forged identity header.
     forged: u16,
-    /// What a client is told that shows a credential in the query.
+    /// The status for a credential in the query.
     in_query: u16,
     /// Whether it leaves credentials where a provider says `forward: true`.
     forwards: bool,
 }
 
-impl World {
+impl Fixture {
     async fn start(reserved_headers: &str) -> anyhow::Result<Self> {
         let (issuer, upstream) = (Issuer::new("k1")?, Upstream::start().await?);
         let address = upstream.address();
-        let places = "[{header: authorization, scheme: Bearer}, {cookie: session}, {query: key}]";
+        let sources = "[{header: authorization, scheme: Bearer}, {cookie: session}, {query: key}]";
         let jwt = format!(
-            "issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{file: keys.json}}, from: {places}"
+            "issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{file: keys.json}}, from: {sources}"
         );
         let sections = format!(
             "providers:
@@ -85,15 +85,15 @@ routes:
         let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
         let http = format!("forward_auth: {{proxies: [127.0.0.1]{reserved_headers}}}");
         let node = node.sections(&sections).http(&http).edge("").start().await?;
-        let made = node.run_json(&["keys", "create", "--client", "acme"])?;
-        let key = made["key"].as_str().context("no key")?.to_owned();
+        let created = node.run_json(&["keys", "create", "--client", "acme"])?;
+        let key = created["key"].as_str().context("no key")?.to_owned();
         Ok(Self { node, upstream, token: issuer.token("ann", &json!({}))?, key })
     }
 
-    /// What a client is told, and the request as it arrived, if it did.
-    async fn ask(
+    /// The client's status, and the request that the upstream got, if any.
+    async fn get(
         &self,
-        front: Front,
+        front: FrontProxy,
         target: &str,
         lines: &[(&str, &str)],
     ) -> anyhow::Result<(u16, Option<Parts>)> {
@@ -103,83 +103,90 @@ routes:
         self.send(front, &format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n{lines}")).await
     }
 
-    /// The same for a head as it stands here.
-    async fn send(&self, front: Front, head: &str) -> anyhow::Result<(u16, Option<Parts>)> {
+    /// The same for a raw head.
+    async fn send(&self, front: FrontProxy, head: &str) -> anyhow::Result<(u16, Option<Parts>)> {
         let request = format!("{head}Connection: close\r\n\r\n");
-        let answer = exchanged(front.address, request.as_bytes()).await?;
-        let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.with_context(|| format!("{request}{answer}"))?;
-        let arrived = self.upstream.take_newest().ok();
-        ensure!(arrived.is_some() == (status == 200), "{request}{answer}{arrived:?}");
-        Ok((status, arrived))
+        let response = raw_exchange(front.address, request.as_bytes()).await?;
+        let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
+        let status = status.with_context(|| format!("{request}{response}"))?;
+        let received = self.upstream.take_last().ok();
+        ensure!(received.is_some() == (status == 200), "{request}{response}{received:?}");
+        Ok((status, received))
     }
 
     /// The same for a request that has to arrive.
-    async fn passed(
+    async fn expect_forwarded(
         &self,
-        front: Front,
+        front: FrontProxy,
         target: &str,
         lines: &[(&str, &str)],
     ) -> anyhow::Result<Parts> {
-        let (status, arrived) = self.ask(front, target, lines).await?;
-        arrived.with_context(|| format!("{target} {lines:?}: {status}"))
+        let (status, received) = self.get(front, target, lines).await?;
+        received.with_context(|| format!("{target} {lines:?}: {status}"))
     }
 
-    /// Whoever says nothing of itself gets in, or says what is true.
-    async fn honest_clients_get_in(&self, front: Front) -> anyhow::Result<()> {
+    /// Clients with absent or truthful identity headers pass.
+    async fn check_honest_clients(&self, front: FrontProxy) -> anyhow::Result<()> {
         let bearer = format!("Bearer {}", self.token);
-        self.passed(front, "/open/x", &[]).await?;
+        self.expect_forwarded(front, "/open/x", &[]).await?;
         let own = [("Cookie", "a=1; b=2"), ("Authorization", "Basic eDp5"), ("X-Any", "1")];
-        let head = self.passed(front, "/open/x", &own).await?;
-        ensure!(only(&head, "cookie")? == Some("a=1; b=2"), "{head:?}");
-        ensure!(only(&head, "x-any")? == Some("1"), "{head:?}");
-        ensure!(!front.forwards || only(&head, "authorization")? == Some("Basic eDp5"), "{head:?}");
-        for said in [&[][..], &[("X-User-Id", "ann")]] {
-            let lines = [&[("Authorization", &*bearer)][..], said].concat();
-            let head = self.passed(front, "/orders/1", &lines).await?;
-            ensure!(only(&head, "x-user-id")? == Some("ann"), "{head:?}");
+        let head = self.expect_forwarded(front, "/open/x", &own).await?;
+        ensure!(single_header(&head, "cookie")? == Some("a=1; b=2"), "{head:?}");
+        ensure!(single_header(&head, "x-any")? == Some("1"), "{head:?}");
+        ensure!(
+            !front.forwards || single_header(&head, "authorization")? == Some("Basic eDp5"),
+            "{head:?}"
+        );
+        for claimed in [&[][..], &[("X-User-Id", "ann")]] {
+            let lines = [&[("Authorization", &*bearer)][..], claimed].concat();
+            let head = self.expect_forwarded(front, "/orders/1", &lines).await?;
+            ensure!(single_header(&head, "x-user-id")? == Some("ann"), "{head:?}");
         }
         Ok(())
     }
 
-    /// Whoever says that it is somebody else is refused, or nobody hears of it.
-    async fn nobody_says_who_they_are(&self, front: Front) -> anyhow::Result<()> {
+    /// A forged identity header is refused or stripped.
+    async fn check_forged_headers(&self, front: FrontProxy) -> anyhow::Result<()> {
         let bearer = format!("Bearer {}", self.token);
         for name in FORGED {
             for (target, user) in [("/open/x", None), ("/orders/1", Some("ann"))] {
                 let lines = [(name, "root"), ("Authorization", &*bearer)];
                 let lines = &lines[..1 + usize::from(user.is_some())];
-                let (status, arrived) = self.ask(front, target, lines).await?;
+                let (status, received) = self.get(front, target, lines).await?;
                 ensure!(name != "x-user-id" || status == front.forged, "{target}: {status}");
-                let Some(head) = arrived else {
+                let Some(head) = received else {
                     ensure!((400..500).contains(&status), "{name}: {status}");
                     continue;
                 };
                 ensure!(!format!("{:?}", head.headers).contains("root"), "{name}: {head:?}");
-                let told = only(&head, "x-user-id")?.filter(|told| !told.is_empty());
-                ensure!(told == user, "{name}: {head:?}");
+                let reported =
+                    single_header(&head, "x-user-id")?.filter(|reported| !reported.is_empty());
+                ensure!(reported == user, "{name}: {head:?}");
             }
         }
         Ok(())
     }
 
     /// A proxy may remove the headers that `Connection` names, but none of Tollgate's.
-    async fn nobody_hides_who_they_are(&self, front: Front) -> anyhow::Result<()> {
+    async fn check_connection_header(&self, front: FrontProxy) -> anyhow::Result<()> {
         let key = ("X-Api-Key", &*self.key);
-        self.passed(front, "/orders/1", &[key, ("Connection", "TE")]).await?;
+        self.expect_forwarded(front, "/orders/1", &[key, ("Connection", "TE")]).await?;
         for named in ["X-Client-Id", "TE, x-client-id"] {
             let lines = [key, ("Connection", named)];
-            let (status, arrived) = self.ask(front, "/orders/1", &lines).await?;
-            match arrived {
-                Some(head) => ensure!(only(&head, "x-client-id")? == Some("acme"), "{head:?}"),
+            let (status, received) = self.get(front, "/orders/1", &lines).await?;
+            match received {
+                Some(head) => {
+                    ensure!(single_header(&head, "x-client-id")? == Some("acme"), "{head:?}")
+                }
                 None => ensure!(status == 400, "{named}: {status}"),
             }
         }
         Ok(())
     }
 
-    /// The host by which a proxy forwards a request is judged, whatever other host the request names.
-    async fn nobody_is_judged_by_another_host(&self, front: Front) -> anyhow::Result<()> {
+    /// The host by which a proxy forwards a request is the one authorized, whatever other host the
+    /// request names.
+    async fn check_host_spoofing(&self, front: FrontProxy) -> anyhow::Result<()> {
         let inner = "GET http://inner.test/open/x HTTP/1.1\r\nHost: inner.test\r\n";
         let (status, _) = self.send(front, &format!("{inner}X-Api-Key: {}\r\n", self.key)).await?;
         ensure!(status == 200, "{status}");
@@ -194,7 +201,7 @@ routes:
         Ok(())
     }
 
-    async fn credentials_go_no_further(&self, front: Front) -> anyhow::Result<()> {
+    async fn check_credentials_stripped(&self, front: FrontProxy) -> anyhow::Result<()> {
         let Self { token, key, .. } = self;
         let (bearer, query) = (format!("Bearer {token}"), format!("?a=1&key={token}"));
         let (alone, among) = (format!("session={token}"), format!("a=1; session={token}; b=2"));
@@ -206,96 +213,99 @@ routes:
             (&*query, ("Accept", &"*/*".to_owned()), token, None),
         ] {
             let line = [(line.0, &**line.1)];
-            let shown = |head: &Parts| format!("{} {:?}", head.uri, head.headers).contains(secret);
-            let (status, arrived) = self.ask(front, &format!("/orders/1{query}"), &line).await?;
+            let has_secret =
+                |head: &Parts| format!("{} {:?}", head.uri, head.headers).contains(secret);
+            let (status, received) = self.get(front, &format!("/orders/1{query}"), &line).await?;
             ensure!(status == if query.is_empty() { 200 } else { front.in_query }, "{status}");
-            if let Some(head) = arrived {
-                ensure!(!shown(&head), "{head:?}");
-                let left = only(&head, "cookie")?.filter(|left| !left.is_empty());
+            if let Some(head) = received {
+                ensure!(!has_secret(&head), "{head:?}");
+                let left = single_header(&head, "cookie")?.filter(|left| !left.is_empty());
                 ensure!(left == cookies, "{head:?}");
             }
             if front.forwards && secret == token {
-                let head = self.passed(front, &format!("/kept/1{query}"), &line).await?;
-                ensure!(shown(&head), "{head:?}");
+                let head = self.expect_forwarded(front, &format!("/kept/1{query}"), &line).await?;
+                ensure!(has_secret(&head), "{head:?}");
             }
         }
         Ok(())
     }
 
-    /// Its name begins as reserved ones do.
-    async fn a_key_may_stand_in_x_auth_token(&self, front: Front) -> anyhow::Result<()> {
+    /// Its name has a reserved prefix.
+    async fn check_x_auth_token(&self, front: FrontProxy) -> anyhow::Result<()> {
         let key = [("X-Auth-Token", &*self.key)];
-        for (target, client, is_kept) in [
+        for (target, client, is_forwarded) in [
             ("/tokens/1", Some("acme"), false),
             ("/kept_tokens/1", Some("acme"), true),
             ("/open/x", None, true),
         ] {
-            let head = self.passed(front, target, &key).await?;
-            let said =
-                |name| only(&head, name).map(|value| value.filter(|value| !value.is_empty()));
-            ensure!(said("x-client-id")? == client, "{target}: {head:?}");
-            let is_there = said("x-auth-token")?.is_some();
-            ensure!(is_there == (is_kept && front.forwards), "{target}: {head:?}");
+            let head = self.expect_forwarded(front, target, &key).await?;
+            let header = |name| {
+                single_header(&head, name).map(|value| value.filter(|value| !value.is_empty()))
+            };
+            ensure!(header("x-client-id")? == client, "{target}: {head:?}");
+            let is_there = header("x-auth-token")?.is_some();
+            ensure!(is_there == (is_forwarded && front.forwards), "{target}: {head:?}");
         }
         Ok(())
     }
 
-    async fn tollgate_alone_says_who_it_is(&self, front: Front) -> anyhow::Result<()> {
-        self.honest_clients_get_in(front).await?;
-        self.nobody_says_who_they_are(front).await?;
-        self.nobody_hides_who_they_are(front).await?;
-        self.nobody_is_judged_by_another_host(front).await
+    async fn check_identity(&self, front: FrontProxy) -> anyhow::Result<()> {
+        self.check_honest_clients(front).await?;
+        self.check_forged_headers(front).await?;
+        self.check_connection_header(front).await?;
+        self.check_host_spoofing(front).await
     }
 
-    async fn everything_holds(&self, front: Front) -> anyhow::Result<()> {
-        self.tollgate_alone_says_who_it_is(front).await?;
-        self.a_key_may_stand_in_x_auth_token(front).await?;
-        self.credentials_go_no_further(front).await
+    async fn check_all(&self, front: FrontProxy) -> anyhow::Result<()> {
+        self.check_identity(front).await?;
+        self.check_x_auth_token(front).await?;
+        self.check_credentials_stripped(front).await
     }
 
-    /// Starts a proxy that asks over HTTP.
-    async fn behind(&self, program: &Path, arrange: Arrange) -> anyhow::Result<Proxy> {
+    /// Starts a forward-auth proxy.
+    async fn start_proxy(&self, program: &Path, arrange: ConfigureFn) -> anyhow::Result<Proxy> {
         let (tollgate, upstream) = (self.node.http_addr(), self.upstream.address());
-        let proxy = Proxy::start(program, |folder, proxy| {
-            arrange(folder, Places { proxy, tollgate, upstream })
+        let proxy = Proxy::start(program, |dir, proxy| {
+            arrange(dir, ProxyAddresses { proxy, tollgate, upstream })
         });
         let proxy = proxy.await?;
-        // It was asked whether it is ready.
-        self.upstream.take_newest()?;
+        // Discard the readiness probe.
+        self.upstream.take_last()?;
         Ok(proxy)
     }
 }
 
-/// An Envoy of each version that there is, asking as the document says.
-async fn envoys(name: &str, is_http: bool) -> anyhow::Result<()> {
-    for binary in envoy::every_or_skip(name)? {
-        let world = World::start("").await?;
-        let (node, upstream) = (&world.node, world.upstream.address());
-        let bootstrap = recipes::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
+/// Checks every available Envoy version, configured as documented.
+async fn check_envoys(name: &str, is_http: bool) -> anyhow::Result<()> {
+    for binary in envoy::all_or_skip(name)? {
+        let fixture = Fixture::start("").await?;
+        let (node, upstream) = (&fixture.node, fixture.upstream.address());
+        let bootstrap =
+            proxy_configs::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
         let envoy = Envoy::start_text(&binary, &bootstrap, &[]).await?;
         let in_query = if is_http { 400 } else { 200 };
-        let front = Front { address: envoy.address(), forged: 200, in_query, forwards: true };
-        world.everything_holds(front).await?;
+        let front = FrontProxy { address: envoy.address(), forged: 200, in_query, forwards: true };
+        fixture.check_all(front).await?;
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn envoy_over_grpc_keeps_upstreams_safe() -> anyhow::Result<()> {
-    envoys("identity_headers::envoy_over_grpc_keeps_upstreams_safe", false).await
+    check_envoys("identity_headers::envoy_over_grpc_keeps_upstreams_safe", false).await
 }
 
 #[tokio::test]
 async fn envoy_over_http_keeps_upstreams_safe() -> anyhow::Result<()> {
-    envoys("identity_headers::envoy_over_http_keeps_upstreams_safe", true).await
+    check_envoys("identity_headers::envoy_over_http_keeps_upstreams_safe", true).await
 }
 
 #[tokio::test]
 async fn the_edge_keeps_upstreams_safe() -> anyhow::Result<()> {
-    let world = World::start("").await?;
-    let address = world.node.edge_addr()?;
-    let front = Front { address, forged: 200, in_query: 200, forwards: true };
-    world.everything_holds(front).await
+    let fixture = Fixture::start("").await?;
+    let address = fixture.node.edge_addr()?;
+    let front = FrontProxy { address, forged: 200, in_query: 200, forwards: true };
+    fixture.check_all(front).await
 }
 
 /// Its recipe takes credentials away itself, whatever their provider says.
@@ -303,13 +313,13 @@ async fn the_edge_keeps_upstreams_safe() -> anyhow::Result<()> {
 async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "identity_headers::nginx_keeps_upstreams_safe";
     let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };
-    let world = World::start("").await?;
-    let proxy = world.behind(&program, recipes::nginx).await?;
+    let fixture = Fixture::start("").await?;
+    let proxy = fixture.start_proxy(&program, proxy_configs::nginx).await?;
     let address = proxy.address();
-    let front = Front { address, forged: 400, in_query: 400, forwards: false };
-    world.everything_holds(front).await?;
+    let front = FrontProxy { address, forged: 400, in_query: 400, forwards: false };
+    fixture.check_all(front).await?;
     // A client of HTTP/1.0 need not name a host: nginx takes the server's name.
-    let (status, _) = world.send(front, "GET /open/x HTTP/1.0\r\n").await?;
+    let (status, _) = fixture.send(front, "GET /open/x HTTP/1.0\r\n").await?;
     ensure!(status == 200, "{status}");
     Ok(())
 }
@@ -318,28 +328,28 @@ async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
 async fn traefik_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "identity_headers::traefik_keeps_upstreams_safe";
     let Some(program) = Kind::Traefik.or_skip(name) else { return Ok(()) };
-    let world = World::start("").await?;
-    let proxy = world.behind(&program, recipes::traefik).await?;
+    let fixture = Fixture::start("").await?;
+    let proxy = fixture.start_proxy(&program, proxy_configs::traefik).await?;
     let address = proxy.address();
-    world.everything_holds(Front { address, forged: 400, in_query: 400, forwards: true }).await
+    fixture.check_all(FrontProxy { address, forged: 400, in_query: 400, forwards: true }).await
 }
 
-/// The older one leaves what an answer lacks, so that the document asks for a newer one; nobody forges headers
-/// there either.
+/// The older Caddy keeps headers that the response lacks, so the docs require a newer one; forging
+/// fails there too.
 #[tokio::test]
 async fn caddy_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "identity_headers::caddy_keeps_upstreams_safe";
     let (newest, older) = (Kind::Caddy.or_skip(name), proxy::older_caddy_or_skip(name));
     for (program, is_newest) in [(newest, true), (older, false)] {
         let Some(program) = program else { continue };
-        let world = World::start("").await?;
-        let proxy = world.behind(&program, recipes::caddy).await?;
+        let fixture = Fixture::start("").await?;
+        let proxy = fixture.start_proxy(&program, proxy_configs::caddy).await?;
         let address = proxy.address();
-        let front = Front { address, forged: 400, in_query: 400, forwards: true };
-        world.tollgate_alone_says_who_it_is(front).await?;
+        let front = FrontProxy { address, forged: 400, in_query: 400, forwards: true };
+        fixture.check_identity(front).await?;
         if is_newest {
-            world.a_key_may_stand_in_x_auth_token(front).await?;
-            world.credentials_go_no_further(front).await?;
+            fixture.check_x_auth_token(front).await?;
+            fixture.check_credentials_stripped(front).await?;
         }
     }
     Ok(())
@@ -349,7 +359,7 @@ async fn caddy_keeps_upstreams_safe() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_refused_header_is_named() -> anyhow::Result<()> {
     for (setting, status) in [("", 400), (", reserved_headers: allow", 200)] {
-        let world = World::start(setting).await?;
+        let fixture = Fixture::start(setting).await?;
         let headers = [
             ("x-forwarded-method", "GET"),
             ("x-forwarded-host", "a"),
@@ -357,21 +367,22 @@ async fn a_refused_header_is_named() -> anyhow::Result<()> {
             ("x_user_id", "root"),
         ];
         for path in ["/auth/forward", "/auth/nginx"] {
-            let answer = tollgate_tests::http::get(world.node.http_addr(), path, &headers).await?;
-            let told = answer
+            let response =
+                tollgate_tests::http::get(fixture.node.http_addr(), path, &headers).await?;
+            let reported = response
                 .header("x-tollgate-status")
-                .map_or(answer.status.as_u16(), |told| told.parse().unwrap_or_default());
-            ensure!(told == status, "{path}: {answer:?}");
-            ensure!(status == 200 || answer.text().contains(": x_user_id\""), "{answer:?}");
+                .map_or(response.status.as_u16(), |reported| reported.parse().unwrap_or_default());
+            ensure!(reported == status, "{path}: {response:?}");
+            ensure!(status == 200 || response.text().contains(": x_user_id\""), "{response:?}");
         }
         if status == 200 {
             continue;
         }
-        let decisions = world.node.wait_events("decision", 2).await?;
+        let decisions = fixture.node.wait_events("decision", 2).await?;
         let is_named =
             |line: &Value| line["reason"] == "reserved_header" && line["header"] == "x_user_id";
         ensure!(decisions.iter().all(is_named), "{decisions:?}");
-        let metrics = world.node.admin_get("/metrics").await?;
+        let metrics = fixture.node.admin_get("/metrics").await?;
         let counted =
             r#"tollgate_authorizations_total{api="forward_auth",result="reserved_header"} 2"#;
         ensure!(metrics.text().contains(counted), "{}", metrics.text());

@@ -1,8 +1,8 @@
-//! The same tokens for Tollgate and for Envoy's own `jwt_authn`: Tollgate never takes one that Envoy
-//! refuses.
+//! The same tokens for Tollgate and for Envoy's own `jwt_authn`: Tollgate never takes one that
+//! Envoy refuses.
 //!
-//! It refuses many that Envoy takes: those without `exp` or for no audience, of another `typ`, with `crit`,
-//! `b64` or `zip`, from the future, with padding.
+//! It refuses many that Envoy takes: those without `exp` or for no audience, of another `typ`, with
+//! `crit`, `b64` or `zip`, from the future, with padding.
 
 use anyhow::ensure;
 use serde_json::{Value, json};
@@ -12,10 +12,10 @@ use tollgate_tests::http;
 use tollgate_tests::issuer::{self, AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::upstream::Upstream;
 
-use crate::authorized::node;
+use crate::authz_fixture::node;
 
 /// Changes of a good token's text that are tried.
-const CHANGES: usize = 400;
+const MUTATIONS: usize = 400;
 
 fn jwt_authn(issuer: &Issuer) -> anyhow::Result<Value> {
     Ok(json!({
@@ -34,8 +34,8 @@ fn jwt_authn(issuer: &Issuer) -> anyhow::Result<Value> {
     }))
 }
 
-/// Tokens that are signed rightly and say something odd.
-fn odd(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
+/// Validly signed tokens with unusual content.
+fn odd_tokens(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
     let now = issuer::now();
     let good = json!({"iss": ISSUER, "aud": AUDIENCE, "sub": "ann", "iat": now, "exp": now + 600});
     let values = [
@@ -58,12 +58,12 @@ fn odd(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
         json!(now + 3_600),
     ];
     let (header, payload) = (r#"{"alg":"ES256","kid":"k1"}"#, good.to_string());
-    let mut tokens = vec![issuer.signed(header, &payload)?];
+    let mut tokens = vec![issuer.sign_raw(header, &payload)?];
     for claim in ["iss", "aud", "sub", "iat", "exp", "nbf", "jti"] {
         for value in &values {
             let mut claims = good.clone();
             claims[claim] = value.clone();
-            tokens.push(issuer.signed(header, &claims.to_string())?);
+            tokens.push(issuer.sign_raw(header, &claims.to_string())?);
         }
     }
     for header in [
@@ -82,7 +82,7 @@ fn odd(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
         r#"["ES256"]"#,
         "",
     ] {
-        tokens.push(issuer.signed(header, &payload)?);
+        tokens.push(issuer.sign_raw(header, &payload)?);
     }
     for payload in [
         payload.replacen('{', r#"{"iss":"x","#, 1),
@@ -90,13 +90,13 @@ fn odd(issuer: &Issuer) -> anyhow::Result<Vec<String>> {
         format!("{payload}x"),
         String::new(),
     ] {
-        tokens.push(issuer.signed(header, &payload)?);
+        tokens.push(issuer.sign_raw(header, &payload)?);
     }
     Ok(tokens)
 }
 
 /// A good token with one letter changed, taken out or put in.
-fn changed(good: &str, number: usize) -> String {
+fn mutate(good: &str, number: usize) -> String {
     const LETTERS: &[u8] = b"AQgw059azZ-_.=+/ ~";
     let at = number.wrapping_mul(2_654_435_761) % good.len();
     let letter = char::from(LETTERS[number % LETTERS.len()]);
@@ -109,8 +109,8 @@ fn changed(good: &str, number: usize) -> String {
 }
 
 #[tokio::test]
-async fn no_token_counts_that_envoy_refuses() -> anyhow::Result<()> {
-    let name = "jwt_differential::no_token_counts_that_envoy_refuses";
+async fn never_accepts_what_envoy_refuses() -> anyhow::Result<()> {
+    let name = "jwt_differential::never_accepts_what_envoy_refuses";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
     let issuer = Issuer::new("k1")?;
     let started = node(&issuer)?.http("forward_auth: {proxies: [127.0.0.1]}").start();
@@ -119,8 +119,8 @@ async fn no_token_counts_that_envoy_refuses() -> anyhow::Result<()> {
     let bootstrap = Bootstrap::new(node.decide_addr(), upstream.address(), "none");
     let envoy = Envoy::start(&binary, &bootstrap.first_filter(jwt_authn(&issuer)?)).await?;
     let good = issuer.token("ann", &json!({}))?;
-    let mut tokens = odd(&issuer)?;
-    tokens.extend((0..CHANGES).map(|number| changed(&good, number)));
+    let mut tokens = odd_tokens(&issuer)?;
+    tokens.extend((0..MUTATIONS).map(|number| mutate(&good, number)));
     tokens.push(good);
     let (mut both, mut stricter) = (0, 0);
     for token in tokens {
@@ -138,7 +138,7 @@ async fn no_token_counts_that_envoy_refuses() -> anyhow::Result<()> {
         both += usize::from(is_ours);
         stricter += usize::from(theirs && !is_ours);
     }
-    // A test in which nothing counts would prove nothing.
+    // A test in which nothing is accepted would prove nothing.
     ensure!(both >= 2 && stricter >= 5, "{both} counted for both, {stricter} for Envoy only");
     Ok(())
 }

@@ -18,12 +18,12 @@ const PLAN: u32 = 5;
 const FLOOD: usize = 2_000;
 
 /// Requests of the flood before each one of the clients.
-const MEANWHILE: usize = 50;
+const FLOOD_STEP: usize = 50;
 
 /// Requests of the flood at a time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
-/// A year: a window that turns in the middle of a run admits twice.
+/// A year: a window that rolls over in the middle of a run admits twice.
 fn sections(issuer: &Issuer) -> anyhow::Result<String> {
     let keys = issuer.keys()?;
     Ok(format!(
@@ -40,19 +40,18 @@ routes:
     ))
 }
 
-/// Asks the open route for hosts that nobody asked for before; how many got no answer for want of
-/// room.
+/// Requests the open route with new hosts; returns how many were refused by the full ledger.
 async fn flood(edge: SocketAddr, hosts: Range<usize>) -> anyhow::Result<usize> {
     let mut clients = JoinSet::new();
-    for client in 0..AT_ONCE {
-        let hosts = hosts.clone().skip(client).step_by(AT_ONCE);
+    for client in 0..CONCURRENCY {
+        let hosts = hosts.clone().skip(client).step_by(CONCURRENCY);
         clients.spawn(async move {
             let mut refused = 0;
             for host in hosts {
                 let host = format!("h{host}.example");
-                let answer = http::get(edge, "/open", &[("host", &host)]).await?;
-                ensure!(matches!(answer.status.as_u16(), 200 | 503), "{answer:?}");
-                refused += usize::from(answer.status == 503);
+                let response = http::get(edge, "/open", &[("host", &host)]).await?;
+                ensure!(matches!(response.status.as_u16(), 200 | 503), "{response:?}");
+                refused += usize::from(response.status == 503);
             }
             anyhow::Ok(refused)
         });
@@ -62,7 +61,7 @@ async fn flood(edge: SocketAddr, hosts: Range<usize>) -> anyhow::Result<usize> {
 }
 
 #[tokio::test]
-async fn a_flood_of_hosts_costs_paying_clients_nothing() -> anyhow::Result<()> {
+async fn host_flood_spares_paying_clients() -> anyhow::Result<()> {
     let issuer = Issuer::new("shares")?;
     let node = Tollgate::builder().edge("").sections(&sections(&issuer)?).start().await?;
     let edge = node.edge_addr()?;
@@ -79,14 +78,17 @@ async fn a_flood_of_hosts_costs_paying_clients_nothing() -> anyhow::Result<()> {
     for spent in 1..=PLAN + 1 {
         for token in &tokens {
             let token = token.as_ref().ok().context("no token")?;
-            flood(edge, hosts..hosts + MEANWHILE).await?;
-            hosts += MEANWHILE;
+            flood(edge, hosts..hosts + FLOOD_STEP).await?;
+            hosts += FLOOD_STEP;
             let bearer = format!("Bearer {token}");
-            let answer = http::get(edge, "/paid", &[("authorization", &bearer)]).await?;
+            let response = http::get(edge, "/paid", &[("authorization", &bearer)]).await?;
             let left = PLAN.saturating_sub(spent).to_string();
             let status = if spent <= PLAN { 200 } else { 429 };
-            ensure!(answer.status == status, "{spent}: {answer:?}");
-            ensure!(answer.header("x-ratelimit-remaining") == Some(&*left), "{spent}: {answer:?}");
+            ensure!(response.status == status, "{spent}: {response:?}");
+            ensure!(
+                response.header("x-ratelimit-remaining") == Some(&*left),
+                "{spent}: {response:?}"
+            );
         }
     }
     Ok(())

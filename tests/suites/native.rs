@@ -1,5 +1,5 @@
-//! The native API: each verb over gRPC and JSON, exactness whatever way is taken, resending, and the
-//! end of streams.
+//! The native API: each verb over gRPC and JSON, exactness across transports, idempotent retries,
+//! and the end of streams.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const ALL: &str = "permissions: [refund, reset, inline_limits]";
 const CHECK: &str = "/tollgate.v1.Decisions/Check";
 
 /// For one answer of a stream.
-const ANSWER_BOUND: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Client = DecisionsClient<Channel>;
 
@@ -52,9 +52,10 @@ fn named(user: &str) -> Value {
 }
 
 async fn post(tollgate: &Tollgate, path: &str, body: &Value) -> anyhow::Result<(u16, Value)> {
-    let answer = http::post(tollgate.http_addr(), path, &[], body.to_string()).await?;
-    let body = serde_json::from_slice(&answer.body).with_context(|| answer.text().to_string())?;
-    Ok((answer.status.as_u16(), body))
+    let response = http::post(tollgate.http_addr(), path, &[], body.to_string()).await?;
+    let body =
+        serde_json::from_slice(&response.body).with_context(|| response.text().to_string())?;
+    Ok((response.status.as_u16(), body))
 }
 
 async fn remaining(client: &mut Client, user: &str) -> anyhow::Result<u32> {
@@ -87,7 +88,7 @@ async fn every_verb_over_grpc() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_denial_says_whether_a_wait_helps() -> anyhow::Result<()> {
+async fn denial_reports_whether_retry_helps() -> anyhow::Result<()> {
     let (tollgate, mut client) = start().await?;
     client.check(check("u", 60)).await?;
     for (hits, exceeds_limit) in [(41, false), (101, true)] {
@@ -101,8 +102,8 @@ async fn a_denial_says_whether_a_wait_helps() -> anyhow::Result<()> {
         ensure!(denied.header("retry-after").is_none() == exceeds_limit, "{denied:?}");
         let left = denied.header("ratelimit").unwrap_or_default();
         ensure!(left.starts_with("\"hundred\";r=40;t="), "{denied:?}");
-        let answer: Value = serde_json::from_slice(&denied.body)?;
-        ensure!(answer["exceeds_limit"] == exceeds_limit, "{answer}");
+        let response: Value = serde_json::from_slice(&denied.body)?;
+        ensure!(response["exceeds_limit"] == exceeds_limit, "{response}");
     }
     Ok(())
 }
@@ -111,13 +112,13 @@ async fn a_denial_says_whether_a_wait_helps() -> anyhow::Result<()> {
 async fn every_verb_over_json() -> anyhow::Result<()> {
     let (tollgate, _) = start().await?;
     let body = json!({ "subject": named("u"), "hits": 20 });
-    let (status, answer) = post(&tollgate, "/v1/check", &body).await?;
-    ensure!(status == 200 && answer["verdict"] == "allowed", "{answer}");
-    ensure!(answer["statuses"][0]["limit"]["name"] == "hundred", "{answer}");
+    let (status, response) = post(&tollgate, "/v1/check", &body).await?;
+    ensure!(status == 200 && response["verdict"] == "allowed", "{response}");
+    ensure!(response["statuses"][0]["limit"]["name"] == "hundred", "{response}");
     let body = json!({ "subject": named("u"), "hits": 80, "hold_for_seconds": 30.5 });
-    let (status, answer) = post(&tollgate, "/v1/reserve", &body).await?;
-    ensure!(status == 200 && answer["ends_after_seconds"] == 30.5, "{answer}");
-    let id = answer["reservation"].clone();
+    let (status, response) = post(&tollgate, "/v1/reserve", &body).await?;
+    ensure!(status == 200 && response["ends_after_seconds"] == 30.5, "{response}");
+    let id = response["reservation"].clone();
     let denied = json!({ "subject": named("u") }).to_string();
     let denied = http::post(tollgate.http_addr(), "/v1/check", &[], denied).await?;
     ensure!(denied.status.as_u16() == 429, "{denied:?}");
@@ -125,31 +126,31 @@ async fn every_verb_over_json() -> anyhow::Result<()> {
     let left = denied.header("ratelimit").unwrap_or_default();
     ensure!(left.starts_with("\"hundred\";r=0;t="), "{denied:?}");
     let body = json!({ "reservation": id, "hits": 37 });
-    let (_, answer) = post(&tollgate, "/v1/commit", &body).await?;
-    ensure!(answer["charged"] == 37, "{answer}");
-    let (status, answer) = post(&tollgate, "/v1/cancel", &json!({ "reservation": id })).await?;
-    ensure!(status == 404 && answer["error"] == "unknown_reservation", "{answer}");
-    let (_, answer) =
+    let (_, response) = post(&tollgate, "/v1/commit", &body).await?;
+    ensure!(response["charged"] == 37, "{response}");
+    let (status, response) = post(&tollgate, "/v1/cancel", &json!({ "reservation": id })).await?;
+    ensure!(status == 404 && response["error"] == "unknown_reservation", "{response}");
+    let (_, response) =
         post(&tollgate, "/v1/refund", &json!({ "subject": named("u"), "hits": 7 })).await?;
-    ensure!(answer["statuses"][0]["remaining"] == 50, "{answer}");
+    ensure!(response["statuses"][0]["remaining"] == 50, "{response}");
     let batch = json!({ "checks": [{ "subject": named("u") }, { "subject": {} }] });
-    let (status, answer) = post(&tollgate, "/v1/check/batch", &batch).await?;
-    ensure!(status == 400 && answer["field"] == "checks[1].subject", "{answer}");
+    let (status, response) = post(&tollgate, "/v1/check/batch", &batch).await?;
+    ensure!(status == 400 && response["field"] == "checks[1].subject", "{response}");
     let missing = json!({ "limit": { "name": "nobody" } });
     let batch = json!({ "checks": [{ "subject": named("u") }, { "subject": missing }] });
-    let (status, answer) = post(&tollgate, "/v1/check/batch", &batch).await?;
-    ensure!(status == 200, "{answer}");
-    ensure!(answer["results"][0]["response"]["verdict"] == "allowed", "{answer}");
-    ensure!(answer["results"][1]["error"]["error"] == "unknown_limit", "{answer}");
-    let (_, answer) = post(&tollgate, "/v1/reset", &json!({ "subject": named("u") })).await?;
-    ensure!(answer["counters"] == 1, "{answer}");
-    let (_, answer) = post(&tollgate, "/v1/peek", &json!({ "subject": named("u") })).await?;
-    ensure!(answer["verdict"] == "allowed", "{answer}");
+    let (status, response) = post(&tollgate, "/v1/check/batch", &batch).await?;
+    ensure!(status == 200, "{response}");
+    ensure!(response["results"][0]["response"]["verdict"] == "allowed", "{response}");
+    ensure!(response["results"][1]["error"]["error"] == "unknown_limit", "{response}");
+    let (_, response) = post(&tollgate, "/v1/reset", &json!({ "subject": named("u") })).await?;
+    ensure!(response["counters"] == 1, "{response}");
+    let (_, response) = post(&tollgate, "/v1/peek", &json!({ "subject": named("u") })).await?;
+    ensure!(response["verdict"] == "allowed", "{response}");
     Ok(())
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_named() -> anyhow::Result<()> {
+async fn errors_name_the_invalid_field() -> anyhow::Result<()> {
     let (tollgate, mut client) = start().await?;
     let key = "k".repeat(129);
     for (body, field) in [
@@ -160,14 +161,14 @@ async fn what_is_wrong_is_named() -> anyhow::Result<()> {
         (json!({ "subject": { "limit": { "name": "hundred" } } }), "subject.limit.values"),
         (json!({}), "subject"),
     ] {
-        let (status, answer) = post(&tollgate, "/v1/check", &body).await?;
-        ensure!(status == 400 && answer["field"] == field, "{body}: {answer}");
-        ensure!(answer["error"] == "bad_request", "{answer}");
+        let (status, response) = post(&tollgate, "/v1/check", &body).await?;
+        ensure!(status == 400 && response["field"] == field, "{body}: {response}");
+        ensure!(response["error"] == "bad_request", "{response}");
     }
     for text in ["[]", "{\"subject\":{},\"subject\":{}}", &"[".repeat(10_000), "", "{\"hits\":NaN}"]
     {
-        let answer = http::post(tollgate.http_addr(), "/v1/check", &[], text.to_owned()).await?;
-        ensure!(answer.status.as_u16() == 400, "{text:.40}: {answer:?}");
+        let response = http::post(tollgate.http_addr(), "/v1/check", &[], text.to_owned()).await?;
+        ensure!(response.status.as_u16() == 400, "{text:.40}: {response:?}");
     }
     let wrong = client.check(CheckRequest::default()).await.unwrap_err();
     ensure!(wrong.code() == Code::InvalidArgument && !wrong.details().is_empty(), "{wrong:?}");
@@ -175,7 +176,7 @@ async fn what_is_wrong_is_named() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn no_way_of_asking_gets_more_than_the_limit() -> anyhow::Result<()> {
+async fn all_transports_share_one_limit() -> anyhow::Result<()> {
     let (tollgate, client) = start().await?;
     let tollgate = Arc::new(tollgate);
     let channel = tollgate.rls().await?;
@@ -192,8 +193,8 @@ async fn no_way_of_asking_gets_more_than_the_limit() -> anyhow::Result<()> {
                             == Verdict::Allowed
                     }
                     1 => {
-                        let asked = request("tollgate", &[("limit", "hundred"), ("user", "u")]);
-                        admitted(&rls.should_rate_limit(asked).await?.into_inner())?
+                        let message = request("tollgate", &[("limit", "hundred"), ("user", "u")]);
+                        admitted(&rls.should_rate_limit(message).await?.into_inner())?
                     }
                     _ => {
                         let body = json!({ "subject": named("u") });
@@ -213,18 +214,18 @@ async fn no_way_of_asking_gets_more_than_the_limit() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn what_is_sent_again_counts_once_and_is_answered_alike() -> anyhow::Result<()> {
+async fn idempotent_retry_counts_once() -> anyhow::Result<()> {
     let (tollgate, mut client) = start().await?;
     let keyed = CheckRequest { idempotency_key: "once".into(), ..check("u", 10) };
     let mut raw = RawGrpc::connect(tollgate.decide_addr()).await?;
     let first = raw.call(CHECK, &keyed.encode_to_vec()).await?;
     ensure!(first.code == Code::Ok, "{first:?}");
-    let mut together = JoinSet::new();
+    let mut concurrent = JoinSet::new();
     for _ in 0..8 {
         let (mut client, keyed) = (client.clone(), keyed.clone());
-        together.spawn(async move { client.check(keyed).await });
+        concurrent.spawn(async move { client.check(keyed).await });
     }
-    while let Some(again) = together.join_next().await {
+    while let Some(again) = concurrent.join_next().await {
         let again = again??.into_inner().encode_to_vec();
         ensure!(again == first.body[5..], "{again:?}");
     }
@@ -239,7 +240,7 @@ async fn what_is_sent_again_counts_once_and_is_answered_alike() -> anyhow::Resul
 }
 
 #[tokio::test]
-async fn a_call_whose_deadline_is_over_changes_nothing() -> anyhow::Result<()> {
+async fn expired_deadline_changes_nothing() -> anyhow::Result<()> {
     let (tollgate, mut client) = start().await?;
     let mut raw = RawGrpc::connect(tollgate.decide_addr()).await?;
     let mut late = raw.open_with(CHECK, &[("grpc-timeout", "1n")])?;
@@ -254,29 +255,29 @@ async fn a_call_whose_deadline_is_over_changes_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_stream_is_answered_in_order_and_ends_with_the_drain() -> anyhow::Result<()> {
+async fn stream_responds_in_order_until_drain() -> anyhow::Result<()> {
     let (mut tollgate, mut client) = start().await?;
     let (sender, mut checks) = mpsc::channel(8);
-    let checks = futures(move |cx| checks.poll_recv(cx));
+    let checks = poll_stream(move |cx| checks.poll_recv(cx));
     for id in [3_u64, 1, 2] {
         sender.send(CheckStreamRequest { id, check: Some(check("u", 40)) }).await?;
     }
-    let mut answers = client.check_stream(checks).await?.into_inner();
-    let mut told = Vec::new();
+    let mut responses = client.check_stream(checks).await?.into_inner();
+    let mut ids = Vec::new();
     for _ in 0..3 {
-        let answer = tokio::time::timeout(ANSWER_BOUND, answers.message()).await??;
-        told.push(answer.context("an answer")?.id);
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, responses.message()).await??;
+        ids.push(response.context("an answer")?.id);
     }
-    ensure!(told == [3, 1, 2], "{told:?}");
+    ensure!(ids == [3, 1, 2], "{ids:?}");
     tollgate.process().signal(Signal::Terminate)?;
-    let end = tokio::time::timeout(ANSWER_BOUND, answers.message()).await?;
+    let end = tokio::time::timeout(RESPONSE_TIMEOUT, responses.message()).await?;
     ensure!(end.as_ref().is_err_and(|end| end.code() == Code::Unavailable), "{end:?}");
-    drop((sender, answers, client));
-    tollgate.ended_well().await
+    drop((sender, responses, client));
+    tollgate.wait_clean_exit().await
 }
 
 #[tokio::test]
-async fn a_reservation_outlives_its_connection_only_until_its_end() -> anyhow::Result<()> {
+async fn abandoned_reservation_eventually_expires() -> anyhow::Result<()> {
     let (tollgate, mut client) = start().await?;
     let second = Some(prost_types::Duration { seconds: 1, nanos: 0 });
     let reserve = ReserveRequest {
@@ -288,9 +289,9 @@ async fn a_reservation_outlives_its_connection_only_until_its_end() -> anyhow::R
     let mut other = DecisionsClient::new(tollgate.channel().await?);
     ensure!(!other.reserve(reserve).await?.into_inner().reservation.is_empty());
     drop(other);
-    tollgate_tests::wait::until("the held hits to come back", ANSWER_BOUND, async || {
+    tollgate_tests::wait::until("the held hits to come back", RESPONSE_TIMEOUT, async || {
         match remaining(&mut client, "u").await {
-            Ok(100) => tollgate_tests::wait::Probe::Holds(()),
+            Ok(100) => tollgate_tests::wait::Probe::Ready(()),
             other => tollgate_tests::wait::Probe::NotYet(format!("{other:?}")),
         }
     })
@@ -298,11 +299,11 @@ async fn a_reservation_outlives_its_connection_only_until_its_end() -> anyhow::R
 }
 
 #[tokio::test]
-async fn rls_and_native_calls_share_a_connection() -> anyhow::Result<()> {
+async fn rls_and_native_share_connection() -> anyhow::Result<()> {
     let (tollgate, _) = start().await?;
     let mut raw = RawGrpc::connect(tollgate.decide_addr()).await?;
-    let asked = request("tollgate", &[("limit", "hundred"), ("user", "u")]).encode_to_vec();
-    ensure!(raw.call(SHOULD_RATE_LIMIT, &asked).await?.code == Code::Ok);
+    let message = request("tollgate", &[("limit", "hundred"), ("user", "u")]).encode_to_vec();
+    ensure!(raw.call(SHOULD_RATE_LIMIT, &message).await?.code == Code::Ok);
     ensure!(raw.call(CHECK, &check("u", 1).encode_to_vec()).await?.code == Code::Ok);
     let unknown = raw.call("/tollgate.v1.Decisions/Nothing", b"").await?;
     ensure!(unknown.code == Code::Unimplemented, "{unknown:?}");
@@ -310,11 +311,11 @@ async fn rls_and_native_calls_share_a_connection() -> anyhow::Result<()> {
 }
 
 /// A stream of what `poll` gives.
-fn futures<T: Send + 'static>(
+fn poll_stream<T: Send + 'static>(
     poll: impl FnMut(&mut std::task::Context<'_>) -> std::task::Poll<Option<T>> + Send + Unpin + 'static,
 ) -> impl tonic::codegen::tokio_stream::Stream<Item = T> + Send + 'static {
-    struct Polled<F>(F);
-    impl<T, F> tonic::codegen::tokio_stream::Stream for Polled<F>
+    struct PollStream<F>(F);
+    impl<T, F> tonic::codegen::tokio_stream::Stream for PollStream<F>
     where
         F: FnMut(&mut std::task::Context<'_>) -> std::task::Poll<Option<T>> + Unpin,
     {
@@ -327,37 +328,39 @@ fn futures<T: Send + 'static>(
             (self.0)(cx)
         }
     }
-    Polled(poll)
+    PollStream(poll)
 }
 
 #[tokio::test]
-async fn what_takes_a_permission_asks_strangers_for_credentials() -> anyhow::Result<()> {
+async fn privileged_verbs_require_credentials() -> anyhow::Result<()> {
     let tollgate = Tollgate::builder().sections(LIMITS).start().await?;
-    let made =
+    let created =
         tollgate.run_json(&["admin", "token", "create", "--name", "t", "--role", "viewer"])?;
-    let viewer = format!("Bearer {}", made["token"].as_str().context("no token")?);
+    let viewer = format!("Bearer {}", created["token"].as_str().context("no token")?);
     let inline = json!({ "inline": { "name": "i", "limit": 1, "window_seconds": 60 } });
     for (path, subject) in
         [("/v1/refund", named("u")), ("/v1/reset", named("u")), ("/v1/check", inline)]
     {
         let body = json!({ "subject": subject }).to_string();
         let address = tollgate.http_addr();
-        let answer = http::post(address, path, &[], body.clone()).await?;
-        ensure!(answer.status.as_u16() == 401, "{path}: {answer:?}");
-        ensure!(answer.header("www-authenticate") == Some("Bearer"), "{path}: {answer:?}");
-        let known = [("authorization", &*viewer)];
-        let answer = http::post(address, path, &known, body).await?;
-        ensure!(answer.status.as_u16() == 403, "{path}: {answer:?}");
-        ensure!(answer.header("www-authenticate").is_none(), "{path}: {answer:?}");
+        let response = http::post(address, path, &[], body.clone()).await?;
+        ensure!(response.status.as_u16() == 401, "{path}: {response:?}");
+        ensure!(response.header("www-authenticate") == Some("Bearer"), "{path}: {response:?}");
+        let authenticated = [("authorization", &*viewer)];
+        let response = http::post(address, path, &authenticated, body).await?;
+        ensure!(response.status.as_u16() == 403, "{path}: {response:?}");
+        ensure!(response.header("www-authenticate").is_none(), "{path}: {response:?}");
     }
     let mut client = DecisionsClient::new(tollgate.channel().await?);
     let reset = ResetRequest { subject: subject("u") };
-    let nobody = client.reset(reset.clone()).await.unwrap_err();
-    ensure!(nobody.code() == Code::Unauthenticated, "{nobody:?}");
-    ensure!(nobody.metadata().get("www-authenticate").is_some_and(|asked| asked == "Bearer"));
-    let mut known = tonic::Request::new(reset);
-    known.metadata_mut().insert("authorization", viewer.parse()?);
-    let known = client.reset(known).await.unwrap_err();
-    ensure!(known.code() == Code::PermissionDenied, "{known:?}");
+    let anonymous = client.reset(reset.clone()).await.unwrap_err();
+    ensure!(anonymous.code() == Code::Unauthenticated, "{anonymous:?}");
+    ensure!(
+        anonymous.metadata().get("www-authenticate").is_some_and(|challenge| challenge == "Bearer")
+    );
+    let mut authenticated = tonic::Request::new(reset);
+    authenticated.metadata_mut().insert("authorization", viewer.parse()?);
+    let authenticated = client.reset(authenticated).await.unwrap_err();
+    ensure!(authenticated.code() == Code::PermissionDenied, "{authenticated:?}");
     Ok(())
 }

@@ -9,10 +9,10 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tollgate_tests::binary;
-use tollgate_tests::http::{self, Answer};
-use tollgate_tests::launched::{self, Addresses};
+use tollgate_tests::http::{self, HttpResponse};
 use tollgate_tests::process::{Process, Signal};
-use tollgate_tests::tollgate::STOP_BOUND;
+use tollgate_tests::startup::{self, Addresses};
+use tollgate_tests::tollgate::STOP_TIMEOUT;
 
 const LIMITS: &str = "
 domain: shop
@@ -40,19 +40,19 @@ async fn limits_are_listed_and_shown() -> anyhow::Result<()> {
 
     let table = node.ok(&["limits", "list"])?;
     ensure!(table.starts_with("PATH ") && table.lines().count() == 4, "{table}");
-    let shown = node.ok(&["limits", "show", "shop.user"])?;
-    ensure!(shown.contains("3 per 365d") && shown.contains("per-user"), "{shown}");
+    let displayed = node.ok(&["limits", "show", "shop.user"])?;
+    ensure!(displayed.contains("3 per 365d") && displayed.contains("per-user"), "{displayed}");
     let missing = node.run(&["limits", "show", "shop.nothing"])?;
     ensure!(missing.code == Some(1) && missing.stderr.contains("tollgate limits list"));
     Ok(())
 }
 
 #[tokio::test]
-async fn a_counter_is_found_shown_and_reset() -> anyhow::Result<()> {
+async fn counter_is_found_shown_and_reset() -> anyhow::Result<()> {
     let mut node = Node::start().await?;
     for (user, hits) in [("alice", 4), ("bob", 1)] {
         for _ in 0..hits {
-            node.ask(&[("user", user)]).await?;
+            node.hit(&[("user", user)]).await?;
         }
     }
     let found = node.json(&["counters", "find", "user=ali"])?;
@@ -68,19 +68,19 @@ async fn a_counter_is_found_shown_and_reset() -> anyhow::Result<()> {
     ensure!(table.starts_with("KEY ") && table.lines().count() == 3, "{table}");
 
     let key = row["key"].as_str().context("no key")?;
-    let shown = node.json(&["counters", "show", key])?;
-    ensure!(shown["key"] == key && shown["hits"] == 4, "{shown}");
+    let displayed = node.json(&["counters", "show", key])?;
+    ensure!(displayed["key"] == key && displayed["hits"] == 4, "{displayed}");
     ensure!(node.run(&["counters", "reset", key])?.code == Some(2));
     let dry = node.ok(&["counters", "reset", key, "--dry-run"])?;
     ensure!(dry.contains("would forget") && dry.contains("shop user=alice"), "{dry}");
     ensure!(dry.ends_with("  before  4\n  after   0\n"), "{dry}");
     let dry = node.json(&["counters", "reset", key, "--dry-run"])?;
     ensure!(dry["dry_run"] == true && dry["reset"]["hits"] == 4, "{dry}");
-    ensure!(node.ask(&[("user", "alice")]).await?.status == 429, "a dry run forgot");
+    ensure!(node.hit(&[("user", "alice")]).await?.status == 429, "a dry run forgot");
     let reset = node.ok(&["counters", "reset", key, "--yes"])?;
     ensure!(reset.contains("forgotten") && reset.contains("shop user=alice"), "{reset}");
     ensure!(reset.ends_with("  before  5\n  after   0\n"), "{reset}");
-    ensure!(node.ask(&[("user", "alice")]).await?.status == 200, "a reset forgot nothing");
+    ensure!(node.hit(&[("user", "alice")]).await?.status == 200, "a reset forgot nothing");
     let unknown = node.run(&["counters", "show", &"0".repeat(32)])?;
     ensure!(unknown.code == Some(1) && unknown.stderr.contains("counters find"), "{unknown:?}");
 
@@ -98,10 +98,10 @@ async fn a_counter_is_found_shown_and_reset() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_search_goes_on_where_its_page_ended() -> anyhow::Result<()> {
+async fn counter_search_is_paginated() -> anyhow::Result<()> {
     let node = Node::start().await?;
     for user in 0..7 {
-        node.ask(&[("user", &format!("u{user}"))]).await?;
+        node.hit(&[("user", &format!("u{user}"))]).await?;
     }
     let mut found = Vec::new();
     let mut after = String::new();
@@ -121,23 +121,23 @@ async fn a_search_goes_on_where_its_page_ended() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn explain_says_what_the_next_decision_does_and_spends_nothing() -> anyhow::Result<()> {
+async fn explain_predicts_without_spending() -> anyhow::Result<()> {
     let node = Node::start().await?;
     ensure!(node.run(&["explain"])?.code == Some(2), "nothing was counted, and it is explained");
     let arguments = ["explain", "--domain", "shop", "--entry", "user=alice"];
     for number in 0..5 {
         node.json(&arguments)?; // were it to spend, the next one would say so
-        let said = node.json(&arguments)?;
-        let descriptor = &said["descriptors"][0];
-        ensure!(descriptor["counters"][0]["hits"] == number, "{said}");
-        ensure!(descriptor["way"][0]["rule"] == "user", "{said}");
-        let answer = node.ask(&[("user", "alice")]).await?;
-        let did: Value = serde_json::from_slice(&answer.body)?;
-        ensure!(said["overall"] == did["overallCode"], "{said} but {did}");
-        let status = &did["statuses"][0];
-        ensure!(descriptor["code"] == status["code"], "{said} but {did}");
+        let explained = node.json(&arguments)?;
+        let descriptor = &explained["descriptors"][0];
+        ensure!(descriptor["counters"][0]["hits"] == number, "{explained}");
+        ensure!(descriptor["way"][0]["rule"] == "user", "{explained}");
+        let response = node.hit(&[("user", "alice")]).await?;
+        let decided: Value = serde_json::from_slice(&response.body)?;
+        ensure!(explained["overall"] == decided["overallCode"], "{explained} but {decided}");
+        let status = &decided["statuses"][0];
+        ensure!(descriptor["code"] == status["code"], "{explained} but {decided}");
         let left = status["limitRemaining"].as_u64().unwrap_or(0);
-        ensure!(descriptor["remaining"] == left, "{said} but {did}");
+        ensure!(descriptor["remaining"] == left, "{explained} but {decided}");
     }
     let nearest = node.json(&["explain"])?;
     ensure!(nearest["descriptors"][0]["entries"][0]["value"] == "alice", "{nearest}");
@@ -157,16 +157,16 @@ async fn explain_says_what_the_next_decision_does_and_spends_nothing() -> anyhow
 }
 
 #[tokio::test]
-async fn the_socket_is_its_owners_and_tcp_gives_out_nothing() -> anyhow::Result<()> {
+async fn socket_is_private_and_tcp_refuses() -> anyhow::Result<()> {
     let mut node = Node::start().await?;
     let mode = fs::metadata(node.socket())?.permissions().mode() & 0o7777;
     ensure!(mode == 0o600, "mode {mode:o}");
     for path in ["/v1", "/v1/limits", "/v1/counters", "/v1/no/such/path"] {
         for method in ["GET", "POST", "DELETE", "PATCH"] {
             let method = method.parse()?;
-            let answer = http::send(node.admin, method, path, &[], Default::default()).await?;
-            ensure!(answer.status == 401, "{path}: {answer:?}");
-            let body: Value = serde_json::from_slice(&answer.body)?;
+            let response = http::send(node.admin, method, path, &[], Default::default()).await?;
+            ensure!(response.status == 401, "{path}: {response:?}");
+            let body: Value = serde_json::from_slice(&response.body)?;
             ensure!(body["error"] == "unauthenticated", "{body}");
             ensure!(body["message"].as_str().is_some_and(|text| text.contains("socket")));
         }
@@ -179,7 +179,7 @@ async fn the_socket_is_its_owners_and_tcp_gives_out_nothing() -> anyhow::Result<
 }
 
 #[tokio::test]
-async fn a_second_node_goes_on_without_the_first_ones_socket() -> anyhow::Result<()> {
+async fn second_node_tolerates_occupied_socket() -> anyhow::Result<()> {
     let mut first = Node::start().await?;
     let second = Node::start_at(first.socket()).await?;
     let events = second.log();
@@ -187,7 +187,7 @@ async fn a_second_node_goes_on_without_the_first_ones_socket() -> anyhow::Result
     let warned = warned.context("no warning")?;
     let error = warned["error"].as_str().unwrap_or_default();
     ensure!(error.contains(&first.socket().display().to_string()), "{warned}");
-    ensure!(second.ask(&[("user", "a")]).await?.status == 200);
+    ensure!(second.hit(&[("user", "a")]).await?.status == 200);
     let status = first.json(&["status"])?;
     ensure!(status["pid"] == first.process.pid(), "{status}");
 
@@ -201,9 +201,9 @@ async fn a_second_node_goes_on_without_the_first_ones_socket() -> anyhow::Result
 }
 
 #[tokio::test]
-async fn figures_and_limits_are_read_without_credentials() -> anyhow::Result<()> {
+async fn stats_and_limits_need_no_credentials() -> anyhow::Result<()> {
     let node = Node::start().await?;
-    node.ask(&[("user", "alice")]).await?;
+    node.hit(&[("user", "alice")]).await?;
     let rlconfig = http::get(node.admin, "/rlconfig", &[]).await?;
     let expected = "\
 shop.user: unit=YEAR requests_per_unit=3, shadow_mode: false, quota_mode: false
@@ -228,7 +228,7 @@ shop.team: unit=UNKNOWN requests_per_unit=0, shadow_mode: false, quota_mode: fal
 }
 
 #[tokio::test]
-async fn a_wrong_call_is_told_from_a_failure() -> anyhow::Result<()> {
+async fn usage_errors_exit_with_code_two() -> anyhow::Result<()> {
     let node = Node::start().await?;
     for wrong in [
         &["counters", "show", "xyz"][..],
@@ -239,10 +239,10 @@ async fn a_wrong_call_is_told_from_a_failure() -> anyhow::Result<()> {
         &["admin", "token", "create", "--name", "a b", "--role", "viewer"],
         &["status", "-o", "xml"],
     ] {
-        let ran = node.run(wrong)?;
-        ensure!(ran.code == Some(2) && ran.stdout.is_empty(), "{wrong:?}: {ran:?}");
-        let last = ran.stderr.lines().last().unwrap_or_default();
-        ensure!(last.starts_with("next: tollgate "), "{wrong:?}: {ran:?}");
+        let result = node.run(wrong)?;
+        ensure!(result.code == Some(2) && result.stdout.is_empty(), "{wrong:?}: {result:?}");
+        let last = result.stderr.lines().last().unwrap_or_default();
+        ensure!(last.starts_with("next: tollgate "), "{wrong:?}: {result:?}");
     }
     Ok(())
 }
@@ -258,12 +258,12 @@ struct Node {
     http: SocketAddr,
     admin: SocketAddr,
     socket: PathBuf,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
-/// What a command said, and how it ended.
+/// A command's output and exit code.
 #[derive(Debug)]
-struct Ran {
+struct RunOutput {
     code: Option<i32>,
     stdout: String,
     stderr: String,
@@ -271,31 +271,31 @@ struct Ran {
 
 impl Node {
     async fn start() -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let socket = folder.path().join("admin.sock");
-        Self::launch(folder, socket).await
+        let dir = tempfile::tempdir()?;
+        let socket = dir.path().join("admin.sock");
+        Self::launch(dir, socket).await
     }
 
-    /// A node that is told to use another one's socket.
+    /// A node configured with another node's socket.
     async fn start_at(socket: &Path) -> anyhow::Result<Self> {
         Self::launch(tempfile::tempdir()?, socket.to_owned()).await
     }
 
-    async fn launch(folder: TempDir, socket: PathBuf) -> anyhow::Result<Self> {
-        fs::create_dir(folder.path().join("limits"))?;
-        fs::write(folder.path().join("limits/shop.yaml"), LIMITS)?;
+    async fn launch(dir: TempDir, socket: PathBuf) -> anyhow::Result<Self> {
+        fs::create_dir(dir.path().join("limits"))?;
+        fs::write(dir.path().join("limits/shop.yaml"), LIMITS)?;
         let any = r#"{address: "127.0.0.1:0"}"#;
         let config = format!(
             "node: {{workers: 1, drain_notice: 0s}}\nlisteners: {{decide: {any}, http: {any}, admin: {any}}}\n\
              ratelimit_files: [limits]\ntelemetry: {{log_format: json}}\n"
         );
-        let file = folder.path().join("tollgate.yaml");
+        let file = dir.path().join("tollgate.yaml");
         fs::write(&file, config)?;
         let mut command = binary::command()?;
         command.arg("serve").arg("-c").arg(&file).env("TOLLGATE_ADMIN_SOCKET", &socket);
         let mut process = Process::start("tollgate", &mut command)?;
-        let Addresses { http, admin, .. } = launched::ready(&mut process).await?;
-        Ok(Self { process, http, admin, socket, _folder: folder })
+        let Addresses { http, admin, .. } = startup::ready(&mut process).await?;
+        Ok(Self { process, http, admin, socket, _dir: dir })
     }
 
     fn socket(&self) -> &Path {
@@ -303,18 +303,18 @@ impl Node {
     }
 
     fn log(&self) -> Vec<Value> {
-        launched::all_events(&self.process)
+        startup::all_events(&self.process)
     }
 
     async fn stop(&mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::Terminate)?;
-        let exit = self.process.wait_exit(STOP_BOUND).await?;
-        ensure!(exit.code() == Some(0), "{exit}\n{}", self.process.story());
+        let exit = self.process.wait_exit(STOP_TIMEOUT).await?;
+        ensure!(exit.code() == Some(0), "{exit}\n{}", self.process.log_tail());
         Ok(())
     }
 
     /// One hit for one descriptor.
-    async fn ask(&self, entries: &[(&str, &str)]) -> anyhow::Result<Answer> {
+    async fn hit(&self, entries: &[(&str, &str)]) -> anyhow::Result<HttpResponse> {
         let entry = |(key, value): &(&str, &str)| json!({"key": key, "value": value});
         let entries: Vec<_> = entries.iter().map(entry).collect();
         let body = json!({"domain": "shop", "descriptors": [{"entries": entries}]});
@@ -322,19 +322,19 @@ impl Node {
     }
 
     /// Runs the command line against this node.
-    fn run(&self, arguments: &[&str]) -> anyhow::Result<Ran> {
+    fn run(&self, arguments: &[&str]) -> anyhow::Result<RunOutput> {
         let mut command = binary::command()?;
         let output = command.args(arguments).env("TOLLGATE_ADMIN_SOCKET", &self.socket).output()?;
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-        Ok(Ran { code: output.status.code(), stdout, stderr })
+        Ok(RunOutput { code: output.status.code(), stdout, stderr })
     }
 
     /// The same, for what must succeed.
     fn ok(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let ran = self.run(arguments)?;
-        ensure!(ran.code == Some(0) && ran.stderr.is_empty(), "{arguments:?}: {ran:?}");
-        Ok(ran.stdout)
+        let result = self.run(arguments)?;
+        ensure!(result.code == Some(0) && result.stderr.is_empty(), "{arguments:?}: {result:?}");
+        Ok(result.stdout)
     }
 
     fn json(&self, arguments: &[&str]) -> anyhow::Result<Value> {

@@ -3,7 +3,7 @@
 //!
 //! The files are not ours, so they are read from a checkout: `TOLLGATE_RATELIMIT_EXAMPLES` names
 //! its folder `examples`. Without it these tests skip by name; what they rest on is tested with
-//! files of our own in `semantics`.
+//! files of our own in `ratelimit_semantics`.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -15,19 +15,19 @@ use anyhow::ensure;
 use tempfile::TempDir;
 use tollgate_tests::binary;
 use tollgate_tests::envoy::{self, Envoy};
-use tollgate_tests::launched::{self, loopback};
 use tollgate_tests::process::Process;
 use tollgate_tests::skip::skip;
+use tollgate_tests::startup::{self, loopback};
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 use tollgate_tests::upstream::{self, Upstream};
 use tollgate_tests::wait::{self, Probe};
 
-const FOLDER_VARIABLE: &str = "TOLLGATE_RATELIMIT_EXAMPLES";
+const DIR_VARIABLE: &str = "TOLLGATE_RATELIMIT_EXAMPLES";
 
-const BOUND: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What a test needs of a minute, so that no window turns in it.
-const ROOM: u64 = 20;
+/// Seconds that a test needs before the minute window rolls over.
+const HEADROOM_SECONDS: u64 = 20;
 
 /// The variables of docker-compose-example.yml and of the integration tests' own compose file; the
 /// folder is where the example is mounted.
@@ -52,21 +52,21 @@ struct Example {
 
 impl Example {
     async fn start(name: &str) -> anyhow::Result<Option<Self>> {
-        let Some(folder) = std::env::var_os(FOLDER_VARIABLE).map(PathBuf::from) else {
-            skip(name, &format!("no {FOLDER_VARIABLE}"));
+        let Some(dir) = std::env::var_os(DIR_VARIABLE).map(PathBuf::from) else {
+            skip(name, &format!("no {DIR_VARIABLE}"));
             return Ok(None);
         };
         let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(None) };
         let data = tempfile::tempdir()?;
-        symlink(folder.join("ratelimit"), data.path().join("ratelimit"))?;
+        symlink(dir.join("ratelimit"), data.path().join("ratelimit"))?;
         let (tollgate, decide) = start_tollgate(data.path()).await?;
         let upstream = Upstream::start().await?;
-        let proxy = fs::read_to_string(folder.join("envoy/proxy.yaml"))?;
+        let proxy = fs::read_to_string(dir.join("envoy/proxy.yaml"))?;
         let proxy = with_addresses(&proxy, decide, upstream.address());
         // As docker-compose-example.yml starts it: the cluster's name is a value in a descriptor.
         let arguments = ["--service-node", "proxy", "--service-cluster", "proxy"];
         let envoy = Envoy::start_text(&binary, &proxy, &arguments).await?;
-        room_in_the_minute().await?;
+        wait_for_headroom().await?;
         Ok(Some(Self { envoy, upstream, _tollgate: tollgate, _data: data }))
     }
 }
@@ -77,7 +77,7 @@ async fn start_tollgate(data: &Path) -> anyhow::Result<(Process, SocketAddr)> {
     command.env("RUNTIME_ROOT", data).env("LOG_FORMAT", "json").envs(VARIABLES);
     loopback(&mut command);
     let mut process = Process::start("tollgate", command.arg("serve"))?;
-    let decide = launched::ready(&mut process).await?.decide;
+    let decide = startup::ready(&mut process).await?.decide;
     Ok((process, decide))
 }
 
@@ -108,11 +108,11 @@ fn with_addresses(proxy: &str, decide: SocketAddr, upstream: SocketAddr) -> Stri
 
 /// The example's windows are minutes that begin with the clock's.
 #[expect(clippy::disallowed_methods, reason = "the windows of a real process turn with the clock")]
-async fn room_in_the_minute() -> anyhow::Result<()> {
-    wait::until("room in the minute", Duration::from_secs(ROOM + 5), async || {
+async fn wait_for_headroom() -> anyhow::Result<()> {
+    wait::until("room in the minute", Duration::from_secs(HEADROOM_SECONDS + 5), async || {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         match 60 - now.as_secs() % 60 {
-            left if left > ROOM => Probe::Holds(()),
+            left if left > HEADROOM_SECONDS => Probe::Ready(()),
             left => Probe::NotYet(format!("{left} s")),
         }
     })
@@ -120,8 +120,8 @@ async fn room_in_the_minute() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn the_example_limits_what_its_integration_tests_say() -> anyhow::Result<()> {
-    let name = "reference_example::the_example_limits_what_its_integration_tests_say";
+async fn example_passes_its_integration_tests() -> anyhow::Result<()> {
+    let name = "reference_example::example_passes_its_integration_tests";
     let Some(example) = Example::start(name).await? else { return Ok(()) };
     // The route that names clusters: 1 a minute for proxy → mock.
     example.envoy.expect("/test", &[], &[200, 429]).await?;
@@ -138,8 +138,8 @@ async fn the_example_limits_what_its_integration_tests_say() -> anyhow::Result<(
 }
 
 #[tokio::test]
-async fn limits_of_the_example_replace_each_other() -> anyhow::Result<()> {
-    let name = "reference_example::limits_of_the_example_replace_each_other";
+async fn example_limits_replace_each_other() -> anyhow::Result<()> {
+    let name = "reference_example::example_limits_replace_each_other";
     let Some(example) = Example::start(name).await? else { return Ok(()) };
     let banned = [("foo", "bkthomps"), ("bar", "banned")];
     example.envoy.expect("/twoheader", &banned, &[429]).await?;
@@ -158,33 +158,33 @@ async fn limits_of_the_example_replace_each_other() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn quota_of_the_example_is_spent_by_requests_and_by_answers() -> anyhow::Result<()> {
-    let name = "reference_example::quota_of_the_example_is_spent_by_requests_and_by_answers";
+async fn example_quota_is_shared() -> anyhow::Result<()> {
+    let name = "reference_example::example_quota_is_shared";
     let Some(example) = Example::start(name).await? else { return Ok(()) };
     // Two services share it: 1 and 2 a minute, and the request passes while one has some left.
     example.envoy.expect("/quota", &[], &[200, 200, 429]).await?;
-    let arrived = example.upstream.arrived();
+    let arrived = example.upstream.received();
     ensure!(arrived == 2, "{arrived} requests reached the upstream");
-    let answer = example.envoy.get("/", &[]).await?;
-    ensure!(answer.status == 404 && !answer.text().contains(upstream::BODY), "{answer:?}");
+    let response = example.envoy.get("/", &[]).await?;
+    ensure!(response.status == 404 && !response.text().contains(upstream::BODY), "{response:?}");
     Ok(())
 }
 
 #[tokio::test]
-async fn answers_of_the_example_are_charged_when_they_end() -> anyhow::Result<()> {
-    let name = "reference_example::answers_of_the_example_are_charged_when_they_end";
+async fn example_charges_after_the_response() -> anyhow::Result<()> {
+    let name = "reference_example::example_charges_after_the_response";
     let Some(example) = Example::start(name).await? else { return Ok(()) };
-    // A hit of nought asks, and the end of the answer charges 1 of 2. The reference's own test lets
+    // The request peeks, and the end of the response charges 1 of 2. The reference's own test lets
     // a third pass: the request that finds exactly nothing left is not over yet.
     let mut statuses = Vec::new();
     for charged in 1_u64..=4 {
-        let answer = example.envoy.get("/tokenquota", &[]).await?;
-        statuses.push(answer.status.as_u16());
+        let response = example.envoy.get("/tokenquota", &[]).await?;
+        statuses.push(response.status.as_u16());
         let counter = "cluster.ratelimit.upstream_rq_total";
-        // Envoy charges after it has answered: wait until it has asked both times.
-        let asked = if answer.status == 200 { 2 * charged } else { break };
-        wait::until("the charge", BOUND, async || match example.envoy.counter(counter).await {
-            Ok(count) if count >= asked => Probe::Holds(()),
+        // Envoy charges after responding, so wait for both calls.
+        let calls = if response.status == 200 { 2 * charged } else { break };
+        wait::until("the charge", TIMEOUT, async || match example.envoy.counter(counter).await {
+            Ok(count) if count >= calls => Probe::Ready(()),
             Ok(count) => Probe::NotYet(format!("{count} calls")),
             Err(error) => Probe::Never(format!("{error:#}")),
         })

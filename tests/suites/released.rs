@@ -1,12 +1,12 @@
-//! What users of earlier versions rely on holds for this build, and nodes of both are one cluster.
+//! Compatibility with released versions, including mixed-version clusters.
 //!
-//! `cargo xtask released` runs these tests: they need the folder of earlier versions, and one of them compiles a
-//! program.
+//! `cargo xtask released` runs these tests: they need the folder of earlier versions, and one of
+//! them compiles a program.
 
-mod answers;
+mod compatibility;
 mod edges;
-mod interfaces;
-mod promises;
+mod openapi;
 mod records;
+mod responses;
 mod schema;
 mod upgrade;

@@ -1,8 +1,7 @@
-//! Reload: an edit of the files decides soon after, whole or not at all, and no caller notices.
+//! Hot reload: file edits apply promptly and atomically, without failing calls.
 //!
-//! What is waited for is what the node says of itself in `/metrics`; the bound lies below the half
-//! minute after which the node looks at its files by itself, so that it is the event of the file
-//! system, or the signal, that is seen to work.
+//! Tests wait on `/metrics`. The timeout is below the 30 s poll interval, so they prove that the
+//! file system event or the signal worked.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -23,9 +22,9 @@ use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::fronted::DOMAIN;
+use crate::envoy_fixture::DOMAIN;
 
-const RELOAD_BOUND: Duration = Duration::from_secs(15);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Rewrites of the file under traffic.
 const REWRITES: usize = 10;
@@ -36,10 +35,10 @@ const CALLERS: usize = 4;
 const CALLS_MAX: usize = 100_000;
 
 /// Answers that all callers together must have had from one rewrite to the next.
-const ANSWERS_A_REWRITE: usize = 20;
+const RESPONSES_PER_REWRITE: usize = 20;
 
 /// How long Envoy waits for a decision here: a slow machine must not look like a failed call.
-const DECISION_BOUND: Duration = Duration::from_secs(5);
+const DECISION_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn limits(domain: &str, number: u32) -> String {
     format!(
@@ -57,7 +56,7 @@ async fn start() -> anyhow::Result<Tollgate> {
 }
 
 #[tokio::test]
-async fn an_edit_decides_from_the_next_hit_on_and_counts_are_kept() -> anyhow::Result<()> {
+async fn edit_applies_and_keeps_counts() -> anyhow::Result<()> {
     let mut tollgate = start().await?;
     for _ in 0..3 {
         hit(&tollgate, "a").await?;
@@ -67,7 +66,7 @@ async fn an_edit_decides_from_the_next_hit_on_and_counts_are_kept() -> anyhow::R
     expect_loads(&tollgate, 2, 0).await?;
     expect_limit(&hit(&tollgate, "a").await?, 50, 46)?;
     // In place, as a shell's redirection writes it.
-    fs::write(tollgate.limits_folder().join("a.yaml"), limits("a", 40))?;
+    fs::write(tollgate.limits_dir().join("a.yaml"), limits("a", 40))?;
     expect_loads(&tollgate, 3, 0).await?;
     expect_limit(&hit(&tollgate, "a").await?, 40, 35)?;
     let loaded = tollgate.wait_events("config_loaded", 3).await?;
@@ -78,7 +77,7 @@ async fn an_edit_decides_from_the_next_hit_on_and_counts_are_kept() -> anyhow::R
 }
 
 #[tokio::test]
-async fn a_bad_edit_is_told_and_the_old_limits_decide_until_a_good_one() -> anyhow::Result<()> {
+async fn invalid_edit_keeps_old_limits() -> anyhow::Result<()> {
     let tollgate = start().await?;
     tollgate.replace_limits("a.yaml", "domain: a\ndescriptors: [{value: no key}]")?;
     expect_loads(&tollgate, 1, 1).await?;
@@ -90,12 +89,15 @@ async fn a_bad_edit_is_told_and_the_old_limits_decide_until_a_good_one() -> anyh
     ensure!(rejected["issues"] == 1, "{rejected}");
     let first = rejected["first"].as_str().unwrap_or_default();
     ensure!(first.contains("a.yaml:2:15") && first.contains("empty key"), "{first}");
-    let shown = tollgate.admin_get("/rlconfig").await?;
-    ensure!(shown.text().starts_with("# ") && shown.text().contains("empty key"), "{shown:?}");
-    ensure!(shown.text().contains("requests_per_unit=100"), "{shown:?}");
+    let displayed = tollgate.admin_get("/rlconfig").await?;
+    ensure!(
+        displayed.text().starts_with("# ") && displayed.text().contains("empty key"),
+        "{displayed:?}"
+    );
+    ensure!(displayed.text().contains("requests_per_unit=100"), "{displayed:?}");
     let status = binary::command()?
         .arg("status")
-        .env(ADMIN_SOCKET_VARIABLE, tollgate.folder().join("admin.sock"))
+        .env(ADMIN_SOCKET_VARIABLE, tollgate.dir().join("admin.sock"))
         .output()?;
     let status = String::from_utf8_lossy(&status.stdout);
     ensure!(status.contains("REFUSED") && status.contains("a.yaml:2:15"), "{status}");
@@ -107,28 +109,28 @@ async fn a_bad_edit_is_told_and_the_old_limits_decide_until_a_good_one() -> anyh
 }
 
 #[tokio::test]
-async fn a_file_that_comes_or_goes_counts() -> anyhow::Result<()> {
+async fn added_and_removed_files_apply() -> anyhow::Result<()> {
     let tollgate = start().await?;
     ensure!(limit(&hit(&tollgate, "b").await?).is_none(), "domain b is there already");
     tollgate.replace_limits("b.yaml", &limits("b", 7))?;
     expect_loads(&tollgate, 2, 0).await?;
     expect_limit(&hit(&tollgate, "b").await?, 7, 6)?;
-    fs::remove_file(tollgate.limits_folder().join("b.yaml"))?;
+    fs::remove_file(tollgate.limits_dir().join("b.yaml"))?;
     expect_loads(&tollgate, 3, 0).await?;
     ensure!(limit(&hit(&tollgate, "b").await?).is_none(), "domain b is still there");
     expect_limit(&hit(&tollgate, "a").await?, 100, 99)
 }
 
 #[tokio::test]
-async fn the_swap_of_a_kubernetes_mount_is_followed() -> anyhow::Result<()> {
+async fn kubernetes_mount_swap_is_followed() -> anyhow::Result<()> {
     let tollgate = start().await?;
-    let folder = tollgate.limits_folder();
-    mount(&folder, "..2026_01", 10)?;
-    symlink("..data/k.yaml", folder.join("k.yaml"))?;
+    let dir = tollgate.limits_dir();
+    mount(&dir, "..2026_01", 10)?;
+    symlink("..data/k.yaml", dir.join("k.yaml"))?;
     expect_loads(&tollgate, 2, 0).await?;
     expect_limit(&hit(&tollgate, "k").await?, 10, 9)?;
     for (loads, (version, number)) in (3..).zip([("..2026_02", 20), ("..2026_03", 30)]) {
-        mount(&folder, version, number)?;
+        mount(&dir, version, number)?;
         expect_loads(&tollgate, loads, 0).await?;
         expect_limit(&hit(&tollgate, "k").await?, number, number + 1 - loads)?;
     }
@@ -136,13 +138,13 @@ async fn the_swap_of_a_kubernetes_mount_is_followed() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_folder_in_the_place_of_the_old_one_is_followed() -> anyhow::Result<()> {
+async fn replaced_directory_is_followed() -> anyhow::Result<()> {
     let tollgate = start().await?;
-    let (folder, beside) = (tollgate.limits_folder(), tollgate.folder().join("beside"));
+    let (dir, beside) = (tollgate.limits_dir(), tollgate.dir().join("beside"));
     fs::create_dir(&beside)?;
     fs::write(beside.join("b.yaml"), limits("b", 800_000))?;
-    fs::rename(&folder, tollgate.folder().join("old"))?;
-    fs::rename(&beside, &folder)?;
+    fs::rename(&dir, tollgate.dir().join("old"))?;
+    fs::rename(&beside, &dir)?;
     expect_limit_soon(&tollgate, "b", 800_000).await?;
     // The new folder is watched now, not the old one.
     tollgate.replace_limits("b.yaml", &limits("b", 900_000))?;
@@ -150,11 +152,11 @@ async fn a_folder_in_the_place_of_the_old_one_is_followed() -> anyhow::Result<()
 }
 
 #[tokio::test]
-async fn the_configuration_itself_is_watched_and_says_what_needs_a_restart() -> anyhow::Result<()> {
+async fn config_reload_reports_restart_keys() -> anyhow::Result<()> {
     let tollgate = start().await?;
     let text = fs::read_to_string(tollgate.config_file())?;
     ensure!(text.contains("workers: 2"), "{text}");
-    let more = tollgate.folder().join("more");
+    let more = tollgate.dir().join("more");
     fs::create_dir(&more)?;
     fs::write(more.join("b.yaml"), limits("b", 8))?;
     let edited = text.replace("workers: 2", "workers: 1").replace("[\"limits\"]", "[limits, more]");
@@ -172,13 +174,13 @@ async fn the_configuration_itself_is_watched_and_says_what_needs_a_restart() -> 
 }
 
 #[tokio::test]
-async fn a_hangup_reloads_what_no_event_tells_of() -> anyhow::Result<()> {
+async fn sighup_reloads_unwatched_changes() -> anyhow::Result<()> {
     let mut tollgate = start().await?;
-    // Behind a link that leads out of the watched folders, an edit is unseen until the next look.
+    // Behind a link that leads out of the watched folders, an edit is unseen until the next poll.
     let outside = tempfile::tempdir()?;
     let target = outside.path().join("target.yaml");
     fs::write(&target, limits("h", 10))?;
-    symlink(&target, tollgate.limits_folder().join("h.yaml"))?;
+    symlink(&target, tollgate.limits_dir().join("h.yaml"))?;
     expect_loads(&tollgate, 2, 0).await?;
     fs::write(&target, limits("h", 20))?;
     tollgate.process().signal(Signal::Hangup)?;
@@ -187,8 +189,8 @@ async fn a_hangup_reloads_what_no_event_tells_of() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn no_call_fails_while_limits_are_replaced_under_traffic() -> anyhow::Result<()> {
-    let name = "reload::no_call_fails_while_limits_are_replaced_under_traffic";
+async fn reloads_under_traffic_fail_no_calls() -> anyhow::Result<()> {
+    let name = "reload::reloads_under_traffic_fail_no_calls";
     let Some(binary) = envoy::binary_or_skip(name)? else {
         return Ok(());
     };
@@ -200,37 +202,37 @@ async fn no_call_fails_while_limits_are_replaced_under_traffic() -> anyhow::Resu
         .failure_mode_deny()
         .route(Route::new("/tight").descriptor(&[generic_key("tight")]))
         .route(Route::new("/").descriptor(&[generic_key("wide")]));
-    let bootstrap = Bootstrap { timeout: DECISION_BOUND, ..bootstrap };
+    let bootstrap = Bootstrap { timeout: DECISION_TIMEOUT, ..bootstrap };
     let envoy = Arc::new(Envoy::start(&binary, &bootstrap).await?);
-    let traffic = Traffic { envoy, over: Arc::default(), answers: Arc::default() };
+    let traffic = Traffic { envoy, over: Arc::default(), responses: Arc::default() };
     let mut callers = JoinSet::new();
     for _ in 0..CALLERS {
         callers.spawn(traffic.clone().run());
     }
     let rewritten = rewrite(&tollgate, file, &traffic).await;
     traffic.over.store(true, Ordering::SeqCst);
-    let mut seen = Seen::default();
+    let mut counts = Counts::default();
     for caller in callers.join_all().await {
-        seen = seen.plus(caller?);
+        counts = counts.plus(caller?);
     }
     rewritten?;
     // The tight limit was never given back by a reload.
-    ensure!(seen.tight_admitted == 3, "{} admitted by the limit of 3", seen.tight_admitted);
-    ensure!(seen.denied > 0 && seen.admitted > 0, "{seen:?}");
+    ensure!(counts.tight_admitted == 3, "{} admitted by the limit of 3", counts.tight_admitted);
+    ensure!(counts.denied > 0 && counts.admitted > 0, "{counts:?}");
     expect_loads(&tollgate, 1 + REWRITES as u32, 0).await
 }
 
 async fn rewrite(tollgate: &Tollgate, file: &str, traffic: &Traffic) -> anyhow::Result<()> {
     for rewrite in 1..=REWRITES as u32 {
-        let before = traffic.answers.load(Ordering::SeqCst);
+        let before = traffic.responses.load(Ordering::SeqCst);
         tollgate.replace_limits(file, &limits(DOMAIN, 1_000_000 + rewrite))?;
         expect_loads(tollgate, 1 + rewrite, 0).await?;
-        wait::until("answers beside the reload", RELOAD_BOUND, async || {
-            let answers = traffic.answers.load(Ordering::SeqCst) - before;
-            if answers < ANSWERS_A_REWRITE {
-                Probe::NotYet(format!("{answers}"))
+        wait::until("answers beside the reload", RELOAD_TIMEOUT, async || {
+            let responses = traffic.responses.load(Ordering::SeqCst) - before;
+            if responses < RESPONSES_PER_REWRITE {
+                Probe::NotYet(format!("{responses}"))
             } else {
-                Probe::Holds(())
+                Probe::Ready(())
             }
         })
         .await?;
@@ -243,40 +245,40 @@ async fn rewrite(tollgate: &Tollgate, file: &str, traffic: &Traffic) -> anyhow::
 struct Traffic {
     envoy: Arc<Envoy>,
     over: Arc<AtomicBool>,
-    answers: Arc<AtomicUsize>,
+    responses: Arc<AtomicUsize>,
 }
 
 /// What a caller got.
 #[derive(Clone, Copy, Debug, Default)]
-struct Seen {
+struct Counts {
     admitted: usize,
     denied: usize,
     tight_admitted: usize,
 }
 
 impl Traffic {
-    async fn run(self) -> anyhow::Result<Seen> {
-        let mut seen = Seen::default();
+    async fn run(self) -> anyhow::Result<Counts> {
+        let mut counts = Counts::default();
         for call in 0..CALLS_MAX {
             if self.over.load(Ordering::SeqCst) {
-                return Ok(seen);
+                return Ok(counts);
             }
             let is_tight = call % 2 == 0;
             let path = if is_tight { "/tight" } else { "/" };
-            let answer = self.envoy.get(path, &[]).await?;
-            match answer.status.as_u16() {
-                200 if is_tight => seen.tight_admitted += 1,
-                200 => seen.admitted += 1,
-                429 if is_tight => seen.denied += 1,
-                other => anyhow::bail!("{path} was answered {other}: {answer:?}"),
+            let response = self.envoy.get(path, &[]).await?;
+            match response.status.as_u16() {
+                200 if is_tight => counts.tight_admitted += 1,
+                200 => counts.admitted += 1,
+                429 if is_tight => counts.denied += 1,
+                other => anyhow::bail!("{path} was answered {other}: {response:?}"),
             }
-            self.answers.fetch_add(1, Ordering::SeqCst);
+            self.responses.fetch_add(1, Ordering::SeqCst);
         }
         anyhow::bail!("{CALLS_MAX} calls were not enough")
     }
 }
 
-impl Seen {
+impl Counts {
     fn plus(self, other: Self) -> Self {
         Self {
             admitted: self.admitted + other.admitted,
@@ -287,58 +289,58 @@ impl Seen {
 }
 
 /// Puts a version of a mounted file there and swaps `..data`, as the kubelet does.
-fn mount(folder: &Path, version: &str, number: u32) -> anyhow::Result<()> {
-    fs::create_dir(folder.join(version))?;
-    fs::write(folder.join(version).join("k.yaml"), limits("k", number))?;
-    symlink(version, folder.join("..data_tmp"))?;
-    fs::rename(folder.join("..data_tmp"), folder.join("..data"))?;
+fn mount(dir: &Path, version: &str, number: u32) -> anyhow::Result<()> {
+    fs::create_dir(dir.join(version))?;
+    fs::write(dir.join(version).join("k.yaml"), limits("k", number))?;
+    symlink(version, dir.join("..data_tmp"))?;
+    fs::rename(dir.join("..data_tmp"), dir.join("..data"))?;
     Ok(())
 }
 
 async fn hit(tollgate: &Tollgate, domain: &str) -> anyhow::Result<RateLimitResponse> {
     let mut client = tollgate.rls().await?;
-    let asked = request(domain, &[("generic_key", "any")]);
-    let answer = client.should_rate_limit(asked).await?.into_inner();
-    ensure!(admitted(&answer)?, "denied below the limit: {answer:?}");
-    Ok(answer)
+    let message = request(domain, &[("generic_key", "any")]);
+    let response = client.should_rate_limit(message).await?.into_inner();
+    ensure!(admitted(&response)?, "denied below the limit: {response:?}");
+    Ok(response)
 }
 
-fn limit(answer: &RateLimitResponse) -> Option<u32> {
-    let status = answer.statuses.first()?;
+fn limit(response: &RateLimitResponse) -> Option<u32> {
+    let status = response.statuses.first()?;
     status.current_limit.as_ref().map(|limit| limit.requests_per_unit)
 }
 
-fn expect_limit(answer: &RateLimitResponse, number: u32, remaining: u32) -> anyhow::Result<()> {
-    let status = answer.statuses.first().context("no status")?;
+fn expect_limit(response: &RateLimitResponse, number: u32, remaining: u32) -> anyhow::Result<()> {
+    let status = response.statuses.first().context("no status")?;
     ensure!(
-        limit(answer) == Some(number) && status.limit_remaining == remaining,
-        "not {remaining} of {number}: {answer:?}"
+        limit(response) == Some(number) && status.limit_remaining == remaining,
+        "not {remaining} of {number}: {response:?}"
     );
     Ok(())
 }
 
-/// Hits until the limit has this number; for where it cannot be told how often is reloaded.
+/// Sends hits until the limit has this value; for when the number of reloads is unpredictable.
 async fn expect_limit_soon(tollgate: &Tollgate, domain: &str, number: u32) -> anyhow::Result<()> {
-    wait::until("the new limit", RELOAD_BOUND, async || match hit(tollgate, domain).await {
-        Ok(answer) if limit(&answer) == Some(number) => Probe::Holds(()),
-        Ok(answer) => Probe::NotYet(format!("{answer:?}")),
+    wait::until("the new limit", RELOAD_TIMEOUT, async || match hit(tollgate, domain).await {
+        Ok(response) if limit(&response) == Some(number) => Probe::Ready(()),
+        Ok(response) => Probe::NotYet(format!("{response:?}")),
         Err(error) => Probe::Never(format!("{error:#}")),
     })
     .await
 }
 
-/// Waits until this many contents were taken over, and this many refused, and no more.
+/// Waits for exactly these counts of successful and failed loads.
 async fn expect_loads(tollgate: &Tollgate, ok: u32, failed: u32) -> anyhow::Result<()> {
     let expected = [ok, failed].map(|count| count.to_string());
     let names = ["ok", "failed"]
         .map(|result| format!("tollgate_config_loads_total{{result=\"{result}\"}}"));
-    wait::until("loads of the configuration", RELOAD_BOUND, async || {
+    wait::until("loads of the configuration", RELOAD_TIMEOUT, async || {
         let metrics = match tollgate.admin_get("/metrics").await {
-            Ok(answer) => answer.text().into_owned(),
+            Ok(response) => response.text().into_owned(),
             Err(error) => return Probe::Never(format!("{error:#}")),
         };
         let found = names.each_ref().map(|name| metric(&metrics, name).unwrap_or_default());
-        if found == expected { Probe::Holds(()) } else { Probe::NotYet(format!("{found:?}")) }
+        if found == expected { Probe::Ready(()) } else { Probe::NotYet(format!("{found:?}")) }
     })
     .await
 }

@@ -1,4 +1,4 @@
-//! Reservations of callers whom nobody knows: bounded by their address, and released by operators.
+//! Anonymous reservations: bounded per address and released by operators.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -24,10 +24,10 @@ const ONE: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// From what one node of a cluster did until all know it.
-const KNOWN_BOUND: Duration = Duration::from_secs(30);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Asks the native API from an address of this machine.
-async fn ask(
+/// Calls the native API from an address of this machine.
+async fn post_from(
     from: Ipv4Addr,
     at: SocketAddr,
     path: &str,
@@ -38,29 +38,30 @@ async fn ask(
     let token = token.map(|token| format!("Bearer {token}"));
     let headers: Vec<_> = token.iter().map(|token| ("authorization", token.as_str())).collect();
     let body = body.to_string().into();
-    let answer = http::send_over(stream, at, Method::POST, path, &headers, body).await?;
-    Ok((answer.status.as_u16(), serde_json::from_slice(&answer.body)?))
+    let response = http::send_over(stream, at, Method::POST, path, &headers, body).await?;
+    Ok((response.status.as_u16(), serde_json::from_slice(&response.body)?))
 }
 
-fn of(user: &str, hits: u64) -> Value {
+fn hits_body(user: &str, hits: u64) -> Value {
     let subject = json!({ "limit": { "name": "hundred", "values": { "user": user } } });
     json!({ "subject": subject, "hits": hits })
 }
 
 /// Whether there is anything left for a user.
 async fn passes(at: SocketAddr, user: &str) -> anyhow::Result<bool> {
-    let (status, answer) = ask(OTHER, at, "/v1/check", None, of(user, 1)).await?;
-    ensure!(matches!(status, 200 | 429), "{answer}");
+    let (status, response) = post_from(OTHER, at, "/v1/check", None, hits_body(user, 1)).await?;
+    ensure!(matches!(status, 200 | 429), "{response}");
     Ok(status == 200)
 }
 
-/// One address at its bound, where `token` is somebody's.
+/// Expects the per-address bound to apply, except with the valid `token`.
 async fn expect_bounded(at: SocketAddr, token: &str) -> anyhow::Result<()> {
-    let reserve = async |from, token| ask(from, at, "/v1/reserve", token, of("ann", 1)).await;
+    let reserve =
+        async |from, token| post_from(from, at, "/v1/reserve", token, hits_body("ann", 1)).await;
     let (_, first) = reserve(ONE, None).await?;
     for _ in 1..10 {
-        let (status, answer) = reserve(ONE, None).await?;
-        ensure!(status == 200, "{answer}");
+        let (status, response) = reserve(ONE, None).await?;
+        ensure!(status == 200, "{response}");
     }
     let (status, refused) = reserve(ONE, None).await?;
     ensure!(status == 429 && refused["error"] == "address_full", "{status} {refused}");
@@ -68,54 +69,54 @@ async fn expect_bounded(at: SocketAddr, token: &str) -> anyhow::Result<()> {
     ensure!(message.contains("ledger.anonymous_reservations_percent"), "{refused}");
     ensure!(reserve(ONE, Some("wrong")).await?.0 == 429, "a wrong token is nobody's");
     for (from, token) in [(OTHER, None), (ONE, Some(token))] {
-        let (status, answer) = reserve(from, token).await?;
-        ensure!(status == 200, "{from} {answer}");
+        let (status, response) = reserve(from, token).await?;
+        ensure!(status == 200, "{from} {response}");
     }
     let cancel = json!({ "reservation": first["reservation"] });
-    ensure!(ask(ONE, at, "/v1/cancel", None, cancel).await?.0 == 200);
+    ensure!(post_from(ONE, at, "/v1/cancel", None, cancel).await?.0 == 200);
     ensure!(reserve(ONE, None).await?.0 == 200, "there is room for one again");
     Ok(())
 }
 
-/// A customer whose whole quota is held at one node, and released at another, as `operator` asks.
+/// A customer whose whole quota is held at one node, and released at another, through `operator`.
 async fn expect_released(
     [held_at, checked_at]: [SocketAddr; 2],
     operator: impl Fn(&[&str]) -> anyhow::Result<Value>,
 ) -> anyhow::Result<()> {
-    let mut all = of("bob", 100);
+    let mut all = hits_body("bob", 100);
     all["hold_for_seconds"] = 3_600.into();
-    let (status, reserved) = ask(ONE, held_at, "/v1/reserve", None, all).await?;
+    let (status, reserved) = post_from(ONE, held_at, "/v1/reserve", None, all).await?;
     ensure!(status == 200 && reserved["ends_after_seconds"] == 3_600.0, "{reserved}");
     ensure!(!passes(checked_at, "bob").await?, "all of it is held");
     let id = reserved["reservation"].as_str().context("no reservation")?;
-    let row = wait::until("the reservation to be listed", KNOWN_BOUND, async || {
+    let row = wait::until("the reservation to be listed", PROPAGATION_TIMEOUT, async || {
         match operator(&["reservations", "list", "user=bob"]) {
             Ok(found) if found["reservations"][0]["id"] == id => {
-                Probe::Holds(found["reservations"][0].clone())
+                Probe::Ready(found["reservations"][0].clone())
             }
             other => Probe::NotYet(format!("{other:?}")),
         }
     });
     let row = row.await?;
     ensure!(row["holds"][0]["hits"] == 100, "{row}");
-    let shown = operator(&["reservations", "release", id, "--dry-run"])?;
-    ensure!(shown["dry_run"] == true && shown["released"][0]["id"] == id, "{shown}");
+    let displayed = operator(&["reservations", "release", id, "--dry-run"])?;
+    ensure!(displayed["dry_run"] == true && displayed["released"][0]["id"] == id, "{displayed}");
     ensure!(!passes(checked_at, "bob").await?, "a dry run released it");
     let released = operator(&["reservations", "release", id, "--yes"])?;
     ensure!(released["released"][0]["id"] == id, "{released}");
     ensure!(passes(checked_at, "bob").await?, "it is free at once");
     let commit = json!({ "reservation": id, "hits": 100 });
-    ensure!(ask(ONE, held_at, "/v1/commit", None, commit).await?.0 == 404);
+    ensure!(post_from(ONE, held_at, "/v1/commit", None, commit).await?.0 == 404);
     Ok(())
 }
 
 const TOKEN: [&str; 6] = ["admin", "token", "create", "--name", "t", "--role=viewer"];
 
 #[tokio::test]
-async fn an_address_at_its_bound_stops_nobody_else() -> anyhow::Result<()> {
+async fn full_address_blocks_nobody_else() -> anyhow::Result<()> {
     let node = Tollgate::builder().sections(SECTIONS).start().await?;
-    let made = node.run_json(&TOKEN)?;
-    expect_bounded(node.http_addr(), made["token"].as_str().context("no token")?).await?;
+    let created = node.run_json(&TOKEN)?;
+    expect_bounded(node.http_addr(), created["token"].as_str().context("no token")?).await?;
     node.wait_events("anonymous_reservation_refused", 1).await?;
     let metrics = node.admin_get("/metrics").await?;
     let refused = "tollgate_decision_errors_total{api=\"native\",reason=\"address_full\"} 2";
@@ -129,13 +130,13 @@ async fn one_command_releases_all_that_fit() -> anyhow::Result<()> {
     let limits = "limits:\n  hundred: { by: [user], limit: 2000, window: 365d }\n";
     let node = Tollgate::builder().sections(limits).start().await?;
     for _ in 0..1_001 {
-        let (status, answer) =
-            ask(ONE, node.http_addr(), "/v1/reserve", None, of("bob", 1)).await?;
-        ensure!(status == 200, "{answer}");
+        let (status, response) =
+            post_from(ONE, node.http_addr(), "/v1/reserve", None, hits_body("bob", 1)).await?;
+        ensure!(status == 200, "{response}");
     }
     let of_bob = ["reservations", "release", "--contains", "user=bob"];
-    let shown = node.run_json(&[&of_bob[..], &["--dry-run"]].concat())?;
-    ensure!(shown["more"] == true, "one call was enough");
+    let displayed = node.run_json(&[&of_bob[..], &["--dry-run"]].concat())?;
+    ensure!(displayed["more"] == true, "one call was enough");
     let released = node.run_json(&[&of_bob[..], &["--yes"]].concat())?;
     let count = released["released"].as_array().map_or(0, Vec::len);
     ensure!(count == 1_001 && released.get("more").is_none(), "{count}");
@@ -145,7 +146,7 @@ async fn one_command_releases_all_that_fit() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_released_reservation_gives_its_quota_back() -> anyhow::Result<()> {
+async fn released_reservation_frees_its_quota() -> anyhow::Result<()> {
     let node = Tollgate::builder().sections(SECTIONS).start().await?;
     let at = node.http_addr();
     expect_released([at, at], |arguments| node.run_json(arguments)).await?;
@@ -159,7 +160,7 @@ async fn a_counter_reset_names_held_reservations() -> anyhow::Result<()> {
     let node = Tollgate::builder().sections(SECTIONS).start().await?;
     let at = node.http_addr();
     ensure!(passes(at, "eve").await?);
-    let (_, reserved) = ask(ONE, at, "/v1/reserve", None, of("eve", 99)).await?;
+    let (_, reserved) = post_from(ONE, at, "/v1/reserve", None, hits_body("eve", 99)).await?;
     let found = node.run_json(&["counters", "find", "eve"])?;
     let counter = &found["counters"][0];
     ensure!(counter["held"] == 99, "{found}");
@@ -173,17 +174,17 @@ async fn a_counter_reset_names_held_reservations() -> anyhow::Result<()> {
     ensure!(passes(at, "eve").await? && !passes(at, "eve").await?);
     let reset = node.run_json(&["counters", "reset", key, "--release", "--yes"])?;
     ensure!(reset["released"][0]["id"] == reserved["reservation"], "{reset}");
-    let (status, answer) = ask(ONE, at, "/v1/reserve", None, of("eve", 100)).await?;
-    ensure!(status == 200, "all of it is free: {answer}");
+    let (status, response) = post_from(ONE, at, "/v1/reserve", None, hits_body("eve", 100)).await?;
+    ensure!(status == 200, "all of it is free: {response}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_bounds_addresses_and_releases_anywhere() -> anyhow::Result<()> {
+async fn cluster_bounds_addresses_and_releases_anywhere() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let [a, b, c] = cluster.nodes() else { anyhow::bail!("three nodes") };
-    let made = a.run_json(&TOKEN)?;
-    let token = made["token"].as_str().context("no token")?;
+    let created = a.run_json(&TOKEN)?;
+    let token = created["token"].as_str().context("no token")?;
     expect_bounded(a.addresses().http, token).await?;
     expect_released([b.addresses().http, c.addresses().http], |arguments| c.run_json(arguments))
         .await

@@ -1,5 +1,5 @@
-//! The document of what is served over HTTP (`docs/openapi.yaml`) beside a real node: schemathesis
-//! makes requests that fit it and ones that do not, and looks at every answer.
+//! Tests `docs/openapi.yaml` against a real node: schemathesis sends conforming and non-conforming
+//! requests and checks every response.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use tollgate_tests::python;
 use tollgate_tests::tollgate::Tollgate;
 
 /// For one run; it takes a few seconds.
-const RUN_BOUND: Duration = Duration::from_secs(120);
+const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Requests for each operation in its random phase. Its other phase tries each bound of a schema.
 const EXAMPLES: &str = "10";
@@ -29,7 +29,7 @@ const LIMITS: &str =
 /// are made and deleted over an API, which here only tokens are, and those are left alone.
 const EXCLUDED: &str = "positive_data_acceptance,use_after_free,ensure_resource_availability,object_level_authorization";
 
-/// What is right here and nowhere else.
+/// Per-operation exceptions.
 const SETTINGS: &str = r#"
 [generation]
 database = "none"
@@ -61,8 +61,8 @@ struct Run<'a> {
 impl Run<'_> {
     /// Fails with all that was found.
     async fn pass(&self) -> anyhow::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let settings = folder.path().join("schemathesis.toml");
+        let dir = tempfile::tempdir()?;
+        let settings = dir.path().join("schemathesis.toml");
         fs::write(&settings, SETTINGS)?;
         let mut command = interpreter(self.python);
         command.arg("-m").arg("schemathesis.cli").arg("--config-file").arg(&settings);
@@ -74,17 +74,17 @@ impl Run<'_> {
         if let Some(token) = self.token {
             command.args(["--header", &format!("Authorization: Bearer {token}")]);
         }
-        command.current_dir(folder.path());
-        let output = tokio::time::timeout(RUN_BOUND, command.output()).await;
+        command.current_dir(dir.path());
+        let output = tokio::time::timeout(RUN_TIMEOUT, command.output()).await;
         let output = output.context("schemathesis was not done in time")??;
-        let said = String::from_utf8_lossy(&output.stdout);
+        let printed = String::from_utf8_lossy(&output.stdout);
         let errors = String::from_utf8_lossy(&output.stderr);
-        let known = if self.token.is_some() { "a token" } else { "no token" };
-        ensure!(output.status.success(), "{} with {known}: {said}{errors}", self.tag);
+        let auth = if self.token.is_some() { "a token" } else { "no token" };
+        ensure!(output.status.success(), "{} with {auth}: {printed}{errors}", self.tag);
         // Nothing selected would be a success, too.
-        let tested = said.lines().find_map(|line| line.trim().strip_prefix("Tested: "));
+        let tested = printed.lines().find_map(|line| line.trim().strip_prefix("Tested: "));
         let tested: u32 = tested.context("it tested nothing")?.parse()?;
-        ensure!(tested >= 10, "only {tested} operations: {said}");
+        ensure!(tested >= 10, "only {tested} operations: {printed}");
         Ok(())
     }
 }
@@ -105,28 +105,32 @@ fn interpreter(program: &Path) -> Command {
 /// A new token.
 fn token(node: &Tollgate, arguments: &[&str]) -> anyhow::Result<String> {
     let create = ["admin", "token", "create", "--name", "t"];
-    let made = node.run_json(&[&create[..], arguments].concat())?;
-    made["token"].as_str().map(str::to_owned).context("no token")
+    let created = node.run_json(&[&create[..], arguments].concat())?;
+    created["token"].as_str().map(str::to_owned).context("no token")
 }
 
 #[tokio::test]
-async fn both_listeners_serve_the_document_to_everybody() -> anyhow::Result<()> {
+async fn both_listeners_serve_openapi_publicly() -> anyhow::Result<()> {
     let node = Tollgate::builder().start().await?;
     let document = fs::read_to_string(document()?)?;
     for address in [node.http_addr(), node.admin_addr()] {
-        let answer = http::get(address, "/openapi.yaml", &[]).await?;
-        ensure!(answer.status == 200 && answer.text() == document, "{address}: {}", answer.status);
-        let kind = answer.headers.get("content-type").context("no type")?;
+        let response = http::get(address, "/openapi.yaml", &[]).await?;
+        ensure!(
+            response.status == 200 && response.text() == document,
+            "{address}: {}",
+            response.status
+        );
+        let kind = response.headers.get("content-type").context("no type")?;
         ensure!(kind == "text/yaml; charset=utf-8", "{kind:?}");
-        let answer = http::post(address, "/openapi.yaml", &[], "").await?;
-        ensure!(answer.status == 405, "{answer:?}");
+        let response = http::post(address, "/openapi.yaml", &[], "").await?;
+        ensure!(response.status == 405, "{response:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn the_http_listener_is_what_its_document_says() -> anyhow::Result<()> {
-    let name = "schemathesis::the_http_listener_is_what_its_document_says";
+async fn http_listener_conforms_to_openapi() -> anyhow::Result<()> {
+    let name = "schemathesis::http_listener_conforms_to_openapi";
     let Some(python) = python::or_skip(name, "schemathesis") else { return Ok(()) };
     let node = Tollgate::builder().sections(LIMITS).start().await?;
     let permissions = ["inline_limits", "refund", "reset"].map(|one| ["--permission", one]);
@@ -142,8 +146,8 @@ async fn the_http_listener_is_what_its_document_says() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn the_admin_listener_is_what_its_document_says() -> anyhow::Result<()> {
-    let name = "schemathesis::the_admin_listener_is_what_its_document_says";
+async fn admin_listener_conforms_to_openapi() -> anyhow::Result<()> {
+    let name = "schemathesis::admin_listener_conforms_to_openapi";
     let Some(python) = python::or_skip(name, "schemathesis") else { return Ok(()) };
     let node = Tollgate::builder().sections(LIMITS).start().await?;
     // Counters to be found.

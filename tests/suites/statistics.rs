@@ -1,4 +1,4 @@
-//! What a node tells of its work: to a scraper, to statsd peers, and through Envoy's access log.
+//! The stats that a node exports: to a scraper, to statsd peers, and through Envoy's access log.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 use tonic::transport::server::TcpIncoming;
 
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const LIMITS: &str = "
 domain: edge
@@ -39,13 +39,18 @@ fn node() -> Builder {
     Tollgate::builder().limits("edge.yaml", LIMITS)
 }
 
-/// Asks one hit after another and expects these answers.
-async fn ask(node: &Tollgate, key: &str, value: &str, admits: &[bool]) -> anyhow::Result<()> {
+/// Sends hits in sequence and expects these verdicts.
+async fn expect_hits(
+    node: &Tollgate,
+    key: &str,
+    value: &str,
+    admits: &[bool],
+) -> anyhow::Result<()> {
     let entry = (key, value);
     let mut client = node.rls().await?;
     for expected in admits {
-        let answer = client.should_rate_limit(request("edge", &[entry])).await?.into_inner();
-        ensure!(admitted(&answer)? == *expected, "{entry:?}: {answer:?}");
+        let response = client.should_rate_limit(request("edge", &[entry])).await?.into_inner();
+        ensure!(admitted(&response)? == *expected, "{entry:?}: {response:?}");
     }
     Ok(())
 }
@@ -69,8 +74,7 @@ fn add_up(text: &str) -> BTreeMap<String, u64> {
 }
 
 #[tokio::test]
-async fn a_scraper_sees_what_passed_through_a_real_envoy_under_the_reference_s_names()
--> anyhow::Result<()> {
+async fn envoy_traffic_appears_under_reference_names() -> anyhow::Result<()> {
     let name = "statistics::a_scraper_sees_what_passed_through_a_real_envoy";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
     let page = "ratelimit_prometheus: {address: '127.0.0.1:0', path: /stats/prometheus}";
@@ -86,11 +90,11 @@ async fn a_scraper_sees_what_passed_through_a_real_envoy_under_the_reference_s_n
     let bootstrap = bootstrap.route(Route::new("/").descriptor(&[generic_key("three")]));
     let envoy = Envoy::start(&binary, &bootstrap).await?;
     for status in [200, 200, 200, 429, 429] {
-        let answer = envoy.get("/", &[]).await?;
-        ensure!(answer.status == status, "{answer:?}");
+        let response = envoy.get("/", &[]).await?;
+        ensure!(response.status == status, "{response:?}");
     }
-    let answer = http::get(page_address(&node)?, "/stats/prometheus", &[]).await?;
-    let text = answer.text();
+    let response = http::get(page_address(&node)?, "/stats/prometheus", &[]).await?;
+    let text = response.text();
     let labels = "{domain=\"edge\",key1=\"generic_key_three\"}";
     for (metric, count) in
         [("total_hits", 5), ("within_limit", 3), ("near_limit", 1), ("over_limit", 2)]
@@ -118,15 +122,15 @@ async fn a_scraper_sees_what_passed_through_a_real_envoy_under_the_reference_s_n
     ensure!(stats.text().lines().any(|found| found == line), "{}", stats.text());
     // Which limit fired, in Envoy's own words.
     let expected = ["200 -", "200 -", "200 -", "429 guard", "429 guard"];
-    wait::until("the access log", BOUND, async || match envoy.access_log() {
-        lines if lines == expected => Probe::Holds(()),
+    wait::until("the access log", TIMEOUT, async || match envoy.access_log() {
+        lines if lines == expected => Probe::Ready(()),
         lines => Probe::NotYet(format!("{lines:?}")),
     })
     .await
 }
 
 #[tokio::test]
-async fn a_statsd_peer_receives_every_hit_once() -> anyhow::Result<()> {
+async fn statsd_receives_every_hit_once() -> anyhow::Result<()> {
     let peer = TcpListener::bind("127.0.0.1:0").await?;
     let port = peer.local_addr()?.port();
     let statsd = format!(
@@ -141,12 +145,12 @@ async fn a_statsd_peer_receives_every_hit_once() -> anyhow::Result<()> {
         stream.read_to_string(&mut text).await?;
         anyhow::Ok(text)
     });
-    ask(&node, "generic_key", "three", &[true, true, true, false]).await?;
-    ask(&node, "ip", "10.0.0.1", &[true]).await?;
-    ask(&node, "user", "a:b|c\n10.0.0.1", &[true, true]).await?;
-    // Its end flushes what is left, and closes.
+    expect_hits(&node, "generic_key", "three", &[true, true, true, false]).await?;
+    expect_hits(&node, "ip", "10.0.0.1", &[true]).await?;
+    expect_hits(&node, "user", "a:b|c\n10.0.0.1", &[true, true]).await?;
+    // Shutdown flushes the rest and closes.
     node.stop().await?;
-    let read = tokio::time::timeout(BOUND, reading.join_next()).await?;
+    let read = tokio::time::timeout(TIMEOUT, reading.join_next()).await?;
     let text = read.context("no reader")???;
     let sums = add_up(&text);
     let prefix = "ratelimit.service.rate_limit.edge";
@@ -182,16 +186,16 @@ async fn a_dogstatsd_peer_receives_tags() -> anyhow::Result<()> {
          ratelimit.service.rate_limit.$3, tags: {{domain: $1, descriptor: $2}}}}]}}"
     );
     let mut node = node().telemetry(&statsd).start().await?;
-    ask(&node, "generic_key", "three", &[true, true, true, false, false]).await?;
+    expect_hits(&node, "generic_key", "three", &[true, true, true, false, false]).await?;
     node.stop().await?;
-    let wanted = "|c|#env:prod,descriptor:generic_key_three,domain:edge";
+    let expected = "|c|#env:prod,descriptor:generic_key_three,domain:edge";
     let (mut total, mut over) = (0, 0);
     let receiving = async {
         while (total, over) != (5, 2) {
             let mut datagram = [0; 2_048];
             let bytes = peer.recv(&mut datagram).await?;
             for line in std::str::from_utf8(&datagram[..bytes])?.lines() {
-                let Some(counter) = line.strip_suffix(wanted) else { continue };
+                let Some(counter) = line.strip_suffix(expected) else { continue };
                 let (name, value) = counter.split_once(':').context("no value")?;
                 match name {
                     "ratelimit.service.rate_limit.total_hits" => total += value.parse::<u64>()?,
@@ -203,12 +207,11 @@ async fn a_dogstatsd_peer_receives_tags() -> anyhow::Result<()> {
         }
         anyhow::Ok(())
     };
-    tokio::time::timeout(BOUND, receiving).await.context("too few hits")?
+    tokio::time::timeout(TIMEOUT, receiving).await.context("too few hits")?
 }
 
 #[tokio::test]
-async fn a_statsd_peer_that_never_reads_holds_up_neither_decisions_nor_the_end()
--> anyhow::Result<()> {
+async fn stalled_statsd_peer_blocks_nothing() -> anyhow::Result<()> {
     let peer = TcpListener::bind("127.0.0.1:0").await?;
     let port = peer.local_addr()?.port();
     let statsd = format!(
@@ -218,15 +221,15 @@ async fn a_statsd_peer_that_never_reads_holds_up_neither_decisions_nor_the_end()
     let mut client = node.rls().await?;
     for user in 0..3_000 {
         let user = format!("{user:0>900}");
-        let asked = request("edge", &[("user", &user)]);
-        ensure!(admitted(&client.should_rate_limit(asked).await?.into_inner())?);
+        let message = request("edge", &[("user", &user)]);
+        ensure!(admitted(&client.should_rate_limit(message).await?.into_inner())?);
     }
-    let (_unread, _) = tokio::time::timeout(BOUND, peer.accept()).await??;
+    let (_unread, _) = tokio::time::timeout(TIMEOUT, peer.accept()).await??;
     node.stop().await
 }
 
 #[tokio::test]
-async fn ten_thousand_values_are_two_thousand_names_and_no_hit_is_lost() -> anyhow::Result<()> {
+async fn cardinality_cap_loses_no_hits() -> anyhow::Result<()> {
     let node = node().start().await?;
     let mut clients = JoinSet::new();
     for client in 0..4 {
@@ -242,8 +245,8 @@ async fn ten_thousand_values_are_two_thousand_names_and_no_hit_is_lost() -> anyh
     while let Some(ended) = clients.join_next().await {
         ended??;
     }
-    let answer = node.admin_get("/metrics").await?;
-    let text = answer.text();
+    let response = node.admin_get("/metrics").await?;
+    let text = response.text();
     let within = |line: &&str| {
         line.starts_with("tollgate_limit_hits_total{") && line.contains("outcome=\"within\"")
     };
@@ -256,7 +259,7 @@ async fn ten_thousand_values_are_two_thousand_names_and_no_hit_is_lost() -> anyh
 }
 
 #[tokio::test]
-async fn an_answer_after_the_caller_s_deadline_is_counted() -> anyhow::Result<()> {
+async fn late_responses_are_counted() -> anyhow::Result<()> {
     let node = node().start().await?;
     let mut client = RawGrpc::connect(node.decide_addr()).await?;
     let message = framed(&request("edge", &[("ip", "a")]).encode_to_vec());
@@ -271,19 +274,19 @@ async fn an_answer_after_the_caller_s_deadline_is_counted() -> anyhow::Result<()
     let unsent = client.open_with(SHOULD_RATE_LIMIT, &[])?;
     drop(unsent);
     drop(client);
-    wait::until("the counts", BOUND, async || match node.admin_get("/metrics").await {
-        Ok(answer) => {
-            let text = answer.text();
+    wait::until("the counts", TIMEOUT, async || match node.admin_get("/metrics").await {
+        Ok(response) => {
+            let text = response.text();
             let late = text.contains("\ntollgate_late_answers_total{api=\"rls\"} 2\n");
             let timed = text.contains("\ntollgate_answer_seconds_count{api=\"rls\"} 4\n");
-            if late && timed { Probe::Holds(()) } else { Probe::NotYet(text.into_owned()) }
+            if late && timed { Probe::Ready(()) } else { Probe::NotYet(text.into_owned()) }
         }
         Err(error) => Probe::Never(format!("{error:#}")),
     })
     .await
 }
 
-/// A rate-limit service that admits everything and keeps what callers say of their deadline.
+/// A rate-limit service that admits everything and records callers' deadlines.
 struct Recorder(tokio::sync::mpsc::UnboundedSender<Option<String>>);
 
 #[tonic::async_trait]
@@ -302,12 +305,12 @@ impl RateLimitService for Recorder {
 }
 
 #[tokio::test]
-async fn envoy_sends_its_filter_s_timeout_as_the_deadline() -> anyhow::Result<()> {
-    let name = "statistics::envoy_sends_its_filter_s_timeout_as_the_deadline";
+async fn envoy_sends_filter_timeout_as_deadline() -> anyhow::Result<()> {
+    let name = "statistics::envoy_sends_filter_timeout_as_deadline";
     let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
-    let (sender, mut heard) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
     let service = RateLimitServiceServer::new(Recorder(sender));
     let mut serving = JoinSet::new();
     serving.spawn(async move {
@@ -322,7 +325,7 @@ async fn envoy_sends_its_filter_s_timeout_as_the_deadline() -> anyhow::Result<()
     let bootstrap = bootstrap.route(Route::new("/").descriptor(&[generic_key("three")]));
     let envoy = Envoy::start(&binary, &bootstrap).await?;
     envoy.get("/", &[]).await?;
-    let timeout = tokio::time::timeout(BOUND, heard.recv()).await?.context("nothing asked")?;
+    let timeout = tokio::time::timeout(TIMEOUT, received.recv()).await?.context("nothing asked")?;
     ensure!(timeout.as_deref() == Some("730m"), "{timeout:?}");
     Ok(())
 }

@@ -1,28 +1,27 @@
-//! Limits from an xDS server: what a node does with every kind of server that there is.
+//! Limits from an xDS server: a node's behaviour with every kind of server.
 //!
-//! The waits of the protocol are tested with the server's state machine, in no time; here it is
-//! seen that a process follows it.
+//! Protocol timing is unit-tested on the state machine; these tests check that a real process
+//! follows it.
 
 use anyhow::{Context as _, ensure};
 use prost::Message as _;
 use tollgate_proto::xds::RateLimitConfig;
-use tollgate_tests::ads::{Ads, Any, RATE_LIMIT_CONFIG};
+use tollgate_tests::ads::{Any, FakeAds, RATE_LIMIT_CONFIG};
 use tollgate_tests::http;
-use tollgate_tests::launched::events;
 use tollgate_tests::process::Signal;
+use tollgate_tests::startup::events;
 use tollgate_tests::wait::{self, Probe};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::xds_node::{BOUND, XdsNode, domain, requests};
+use crate::xds_node::{TIMEOUT, XdsNode, domain, wait_requests};
 
 const FORCED: (&str, &str) = ("FORCE_START_WITHOUT_INITIAL_CONFIG", "true");
 
 #[tokio::test]
-async fn a_content_is_acknowledged_after_it_decides_and_the_next_is_followed() -> anyhow::Result<()>
-{
-    let ads = Ads::start("1", vec![domain("d", 5, true)], None)?;
+async fn updates_are_applied_before_the_ack() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], None)?;
     let variables = [
         FORCED,
         ("CONFIG_GRPC_XDS_NODE_ID", "envoy-ratelimit"),
@@ -30,10 +29,10 @@ async fn a_content_is_acknowledged_after_it_decides_and_the_next_is_followed() -
         ("CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS", "authorization:Bearer hunter2"),
     ];
     let node = XdsNode::start(&ads, &variables).await?;
-    let seen = requests(&ads, 2).await?;
-    // Acknowledged: so it decides already.
+    let received = wait_requests(&ads, 2).await?;
+    // The ACK means that the limits are already active.
     ensure!(node.limit("d").await? == Some(5));
-    let [first, second] = &seen[..] else { anyhow::bail!("{seen:?}") };
+    let [first, second] = &received[..] else { anyhow::bail!("{received:?}") };
     let (one, two) = (&first.request, &second.request);
     ensure!(one.version_info.is_empty() && one.response_nonce.is_empty(), "{one:?}");
     ensure!(one.resource_names.is_empty(), "{one:?}");
@@ -44,9 +43,9 @@ async fn a_content_is_acknowledged_after_it_decides_and_the_next_is_followed() -
     ensure!(first.metadata.get("authorization").is_some_and(|value| value == "Bearer hunter2"));
     ensure!(two.version_info == "1" && two.response_nonce == "0-1", "{two:?}");
     ensure!(two.error_detail.is_none(), "{two:?}");
-    ensure!(!node.process.story().contains("hunter2"), "a secret in the log");
+    ensure!(!node.process.log_tail().contains("hunter2"), "a secret in the log");
 
-    ads.offer("2", vec![domain("d", 6, true), domain("e", 7, true)]);
+    ads.set_snapshot("2", vec![domain("d", 6, true), domain("e", 7, true)]);
     node.expect("d", 6).await?;
     node.expect("e", 7).await?;
     let status = http::get(node.admin, "/stats", &[]).await?.text().into_owned();
@@ -57,48 +56,46 @@ async fn a_content_is_acknowledged_after_it_decides_and_the_next_is_followed() -
 }
 
 #[tokio::test]
-async fn equal_content_under_another_version_and_in_another_order_rebuilds_nothing()
--> anyhow::Result<()> {
+async fn equal_content_causes_no_rebuild() -> anyhow::Result<()> {
     let both = [domain("a", 1_000, true), domain("b", 2_000, true)];
-    let ads = Ads::start("1", both.to_vec(), None)?;
+    let ads = FakeAds::start("1", both.to_vec(), None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("a", 1_000).await?;
     let swapped = vec![both[1].clone(), both[0].clone()];
-    ads.offer("2", swapped);
+    ads.set_snapshot("2", swapped);
     node.expect_metric("tollgate_xds_responses_total{result=\"unchanged\"} 1").await?;
-    let seen = requests(&ads, 3).await?;
-    ensure!(seen[2].request.version_info == "2", "{:?}", seen[2]);
-    ensure!(seen[2].request.error_detail.is_none(), "{:?}", seen[2]);
+    let received = wait_requests(&ads, 3).await?;
+    ensure!(received[2].request.version_info == "2", "{:?}", received[2]);
+    ensure!(received[2].request.error_detail.is_none(), "{:?}", received[2]);
     node.expect_metric("tollgate_config_loads_total{result=\"ok\"} 1").await?;
     ensure!(events(&node.process, "config_loaded").len() == 1);
     node.stop().await
 }
 
 #[tokio::test]
-async fn of_three_domains_one_bad_two_are_updated_and_the_third_keeps_its_last()
--> anyhow::Result<()> {
+async fn invalid_domain_keeps_its_last_config() -> anyhow::Result<()> {
     let all = |number, is_good| {
         vec![domain("a", number, true), domain("ns/b", number, is_good), domain("c", number, true)]
     };
-    let ads = Ads::start("1", all(100, true), None)?;
+    let ads = FakeAds::start("1", all(100, true), None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("ns/b", 100).await?;
-    ads.offer("2", all(200, false));
+    ads.set_snapshot("2", all(200, false));
     node.expect("a", 200).await?;
     node.expect("c", 200).await?;
     ensure!(node.limit("ns/b").await? == Some(100));
-    let seen = requests(&ads, 3).await?;
-    let refusal = seen[2].request.error_detail.as_ref().context("accepted")?;
+    let received = wait_requests(&ads, 3).await?;
+    let refusal = received[2].request.error_detail.as_ref().context("accepted")?;
     ensure!(refusal.code == 3, "{refusal:?}");
-    let said = "ns/b: descriptors[1].key: descriptor has empty key";
-    ensure!(refusal.message == said, "{refusal:?}");
-    ensure!(seen[2].request.version_info == "1", "{:?}", seen[2]);
+    let expected = "ns/b: descriptors[1].key: descriptor has empty key";
+    ensure!(refusal.message == expected, "{refusal:?}");
+    ensure!(received[2].request.version_info == "1", "{:?}", received[2]);
     node.expect_metric("tollgate_xds_domain_refused{domain=\"ns/b\"} 1").await?;
     node.expect_metric("tollgate_config_last_reload_success 0").await?;
-    let told = events(&node.process, "xds_domain_rejected");
-    ensure!(told.len() == 1 && told[0]["domain"] == "ns/b", "{told:?}");
-    ensure!(http::get(node.admin, "/rlconfig", &[]).await?.text().contains(said));
-    ads.offer("3", all(300, true));
+    let logged = events(&node.process, "xds_domain_rejected");
+    ensure!(logged.len() == 1 && logged[0]["domain"] == "ns/b", "{logged:?}");
+    ensure!(http::get(node.admin, "/rlconfig", &[]).await?.text().contains(expected));
+    ads.set_snapshot("3", all(300, true));
     node.expect("ns/b", 300).await?;
     node.expect_metric("tollgate_xds_domain_refused{domain=\"ns/b\"} 0").await?;
     node.expect_metric("tollgate_config_last_reload_success 1").await?;
@@ -106,49 +103,47 @@ async fn of_three_domains_one_bad_two_are_updated_and_the_third_keeps_its_last()
 }
 
 #[tokio::test]
-async fn the_server_holds_refusals_until_mended() -> anyhow::Result<()> {
-    let ads = Ads::start("1", vec![domain("d", 5, false)], None)?;
+async fn server_holds_nack_until_fixed() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![domain("d", 5, false)], None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
-    // The first request, the refusal by the book, and the one that the server holds.
-    let seen = requests(&ads, 3).await?;
+    // The initial request, the standard NACK, and the NACK that the server holds.
+    let received = wait_requests(&ads, 3).await?;
     for (at, version) in [(1, ""), (2, "1")] {
-        let request = &seen[at].request;
+        let request = &received[at].request;
         ensure!(request.error_detail.is_some() && request.version_info == version, "{request:?}");
         ensure!(request.response_nonce == format!("0-{at}"), "{request:?}");
     }
     ensure!(events(&node.process, "config_rejected").len() == 1);
-    // A domain that was never right is not answered, an unknown one is neither before the first
-    // content that is right.
-    let refused = node.ask("d", &[("k", "v")]).await?.err().context("an answer")?;
+    // Until the first valid configuration, calls fail for invalid and unknown domains alike.
+    let refused = node.check("d", &[("k", "v")]).await?.err().context("an answer")?;
     ensure!(refused.message() == "no rate limit configuration loaded", "{refused:?}");
-    ads.offer("2", vec![domain("d", 6, true)]);
+    ads.set_snapshot("2", vec![domain("d", 6, true)]);
     node.expect("d", 6).await?;
-    // The server sent the mended content because it held a request: it was not asked again.
-    let seen = requests(&ads, 4).await?;
-    ensure!(seen.len() == 4 && seen[3].request.response_nonce == "0-3", "{seen:?}");
-    ensure!(seen[3].request.error_detail.is_none(), "{:?}", seen[3]);
+    // The server sent the fix in response to the held request; no new one was needed.
+    let received = wait_requests(&ads, 4).await?;
+    ensure!(received.len() == 4 && received[3].request.response_nonce == "0-3", "{received:?}");
+    ensure!(received[3].request.error_detail.is_none(), "{:?}", received[3]);
     node.stop().await
 }
 
 #[tokio::test]
-async fn a_restarted_server_with_the_same_version_and_other_content_is_followed()
--> anyhow::Result<()> {
-    let mut ads = Ads::start("1", vec![domain("d", 5, true)], None)?;
+async fn restarted_server_may_reuse_a_version() -> anyhow::Result<()> {
+    let mut ads = FakeAds::start("1", vec![domain("d", 5, true)], None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("d", 5).await?;
     ads.stop();
     node.expect_metric("tollgate_xds_connected 0").await?;
-    let told = http::get(node.admin, "/rlconfig", &[]).await?;
+    let page = http::get(node.admin, "/rlconfig", &[]).await?;
     let lost = format!("# xds {}: not connected since ", ads.address());
-    ensure!(told.text().starts_with(&lost), "{}", told.text());
-    // What it had goes on.
+    ensure!(page.text().starts_with(&lost), "{}", page.text());
+    // The last configuration stays active.
     ensure!(node.limit("d").await? == Some(5));
-    let ads = Ads::start_at(ads.address(), "1", vec![domain("d", 8, true)], None)?;
+    let ads = FakeAds::start_at(ads.address(), "1", vec![domain("d", 8, true)], None)?;
     node.expect("d", 8).await?;
-    let told = http::get(node.admin, "/rlconfig", &[]).await?;
-    ensure!(told.text().starts_with("d."), "{}", told.text());
-    let seen = ads.seen();
-    ensure!(seen[0].request.version_info.is_empty(), "{:?}", seen[0]);
+    let page = http::get(node.admin, "/rlconfig", &[]).await?;
+    ensure!(page.text().starts_with("d."), "{}", page.text());
+    let received = ads.recorded();
+    ensure!(received[0].request.version_info.is_empty(), "{:?}", received[0]);
     let lost = events(&node.process, "xds_disconnected");
     let first_wait = lost[0]["retry_in_ms"].as_u64().context("no wait")?;
     ensure!(first_wait <= 100, "{lost:?}");
@@ -156,17 +151,17 @@ async fn a_restarted_server_with_the_same_version_and_other_content_is_followed(
 }
 
 #[tokio::test]
-async fn streams_that_the_server_ends_are_opened_again_without_a_loop() -> anyhow::Result<()> {
-    let ads = Ads::start("1", vec![domain("d", 5, true)], None)?;
+async fn closed_streams_reopen_with_backoff() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("d", 5).await?;
     for stream in 1..4 {
-        requests(&ads, 2 * stream).await?;
+        wait_requests(&ads, 2 * stream).await?;
         ads.end_streams();
         let what = "the next stream";
-        wait::until(what, BOUND, async || match ads.seen().last() {
-            Some(seen) if seen.stream == stream => Probe::Holds(()),
-            seen => Probe::NotYet(format!("{seen:?}")),
+        wait::until(what, TIMEOUT, async || match ads.recorded().last() {
+            Some(received) if received.stream == stream => Probe::Ready(()),
+            received => Probe::NotYet(format!("{received:?}")),
         })
         .await?;
     }
@@ -182,17 +177,17 @@ async fn streams_that_the_server_ends_are_opened_again_without_a_loop() -> anyho
 }
 
 #[tokio::test]
-async fn no_domains_at_all_is_a_content_and_calls_pass() -> anyhow::Result<()> {
-    let ads = Ads::start("1", vec![], None)?;
+async fn empty_config_allows_all_calls() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![], None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
-    requests(&ads, 2).await?;
+    wait_requests(&ads, 2).await?;
     ensure!(node.limit("d").await?.is_none());
     ensure!(http::get(node.admin, "/readyz", &[]).await?.status == 200);
-    ads.offer("2", vec![domain("d", 5, true)]);
+    ads.set_snapshot("2", vec![domain("d", 5, true)]);
     node.expect("d", 5).await?;
-    ads.offer("3", vec![]);
-    wait::until("no limit", BOUND, async || match node.limit("d").await {
-        Ok(None) => Probe::Holds(()),
+    ads.set_snapshot("3", vec![]);
+    wait::until("no limit", TIMEOUT, async || match node.limit("d").await {
+        Ok(None) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await?;
@@ -200,11 +195,11 @@ async fn no_domains_at_all_is_a_content_and_calls_pass() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_silent_server_leaves_the_node_alive_and_without_an_answer() -> anyhow::Result<()> {
-    let ads = Ads::start("", vec![], None)?;
+async fn silent_server_leaves_node_unready() -> anyhow::Result<()> {
+    let ads = FakeAds::start("", vec![], None)?;
     let forced = XdsNode::start(&ads, &[FORCED]).await?;
     let waiting = XdsNode::start(&ads, &[]).await?;
-    requests(&ads, 2).await?;
+    wait_requests(&ads, 2).await?;
     for (node, status, serving) in
         [(&forced, 200, ServingStatus::Serving), (&waiting, 500, ServingStatus::NotServing)]
     {
@@ -212,14 +207,14 @@ async fn a_silent_server_leaves_the_node_alive_and_without_an_answer() -> anyhow
         ensure!(health(node).await? == serving);
         ensure!(http::get(node.admin, "/livez", &[]).await?.status == 200);
         ensure!(http::get(node.admin, "/readyz", &[]).await?.status == 503);
-        let refused = node.ask("d", &[("k", "v")]).await?.err().context("an answer")?;
+        let refused = node.check("d", &[("k", "v")]).await?.err().context("an answer")?;
         ensure!(refused.code() == tonic::Code::Unknown, "{refused:?}");
         ensure!(refused.message() == "no rate limit configuration loaded", "{refused:?}");
     }
-    ads.offer("1", vec![domain("d", 5, true)]);
+    ads.set_snapshot("1", vec![domain("d", 5, true)]);
     waiting.expect("d", 5).await?;
-    wait::until("health", BOUND, async || match health(&waiting).await {
-        Ok(ServingStatus::Serving) => Probe::Holds(()),
+    wait::until("health", TIMEOUT, async || match health(&waiting).await {
+        Ok(ServingStatus::Serving) => Probe::Ready(()),
         other => Probe::NotYet(format!("{other:?}")),
     })
     .await?;
@@ -229,19 +224,22 @@ async fn a_silent_server_leaves_the_node_alive_and_without_an_answer() -> anyhow
 }
 
 #[tokio::test]
-async fn a_hangup_begins_a_new_stream() -> anyhow::Result<()> {
-    let ads = Ads::start("1", vec![domain("d", 5, true)], None)?;
+async fn sighup_opens_a_new_stream() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], None)?;
     let mut node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("d", 5).await?;
     node.process.signal(Signal::Hangup)?;
-    let seen = requests(&ads, 4).await?;
-    ensure!(seen[2].stream == 1 && seen[2].request.version_info.is_empty(), "{:?}", seen[2]);
+    let received = wait_requests(&ads, 4).await?;
+    ensure!(
+        received[2].stream == 1 && received[2].request.version_info.is_empty(),
+        "{:?}",
+        received[2]
+    );
     node.stop().await
 }
 
 #[tokio::test]
-async fn resources_of_one_domain_make_one_tree_only_if_the_operator_says_so() -> anyhow::Result<()>
-{
+async fn domain_merging_is_opt_in() -> anyhow::Result<()> {
     let merged = ("MERGE_DOMAIN_CONFIG", "true");
     let two = |first, second| {
         use crate::xds_node::{chain, resource};
@@ -250,29 +248,29 @@ async fn resources_of_one_domain_make_one_tree_only_if_the_operator_says_so() ->
             resource("d", vec![chain(&["other"], second)]),
         ]
     };
-    let ads = Ads::start("1", two(5, 6), None)?;
+    let ads = FakeAds::start("1", two(5, 6), None)?;
     let node = XdsNode::start(&ads, &[FORCED, merged]).await?;
     node.expect("d", 5).await?;
     node.stop().await?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect_metric("tollgate_xds_domain_refused{domain=\"d\"} 1").await?;
-    let told = events(&node.process, "xds_domain_rejected");
-    ensure!(told[0]["first"] == "d: domain: duplicate domain 'd' in config file", "{told:?}");
+    let logged = events(&node.process, "xds_domain_rejected");
+    ensure!(logged[0]["first"] == "d: domain: duplicate domain 'd' in config file", "{logged:?}");
     node.stop().await
 }
 
 #[tokio::test]
-async fn a_response_beyond_the_bound_is_not_read_and_makes_no_loop() -> anyhow::Result<()> {
-    let ads = Ads::start("1", vec![domain("d", 5, true)], None)?;
+async fn oversized_response_is_rejected_without_looping() -> anyhow::Result<()> {
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], None)?;
     let bound = ("XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES", "32");
     let node = XdsNode::start(&ads, &[FORCED, bound]).await?;
-    let lost = wait::until("three tries", BOUND, async || {
+    let lost = wait::until("three tries", TIMEOUT, async || {
         let lost = events(&node.process, "xds_disconnected");
-        if lost.len() > 2 { Probe::Holds(lost) } else { Probe::NotYet(format!("{lost:?}")) }
+        if lost.len() > 2 { Probe::Ready(lost) } else { Probe::NotYet(format!("{lost:?}")) }
     })
     .await?;
-    let why = lost[0]["error"].as_str().context("no reason")?;
-    ensure!(why.starts_with("OutOfRange: "), "{why}");
+    let reason = lost[0]["error"].as_str().context("no reason")?;
+    ensure!(reason.starts_with("OutOfRange: "), "{reason}");
     ensure!(http::get(node.admin, "/readyz", &[]).await?.status == 503);
     node.stop().await
 }
@@ -280,23 +278,23 @@ async fn a_response_beyond_the_bound_is_not_read_and_makes_no_loop() -> anyhow::
 async fn health(node: &XdsNode) -> anyhow::Result<ServingStatus> {
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", node.decide))?;
     let mut client = HealthClient::new(endpoint.connect().await?);
-    let asked = HealthCheckRequest { service: "ratelimit".into() };
-    Ok(client.check(asked).await?.into_inner().status())
+    let request = HealthCheckRequest { service: "ratelimit".into() };
+    Ok(client.check(request).await?.into_inner().status())
 }
 
 #[tokio::test]
-async fn names_that_a_server_chooses_fill_neither_the_log_nor_the_metrics() -> anyhow::Result<()> {
+async fn huge_names_keep_output_bounded() -> anyhow::Result<()> {
     // Bytes of a line, and of a page; the name has more than both.
     const LINE_MAX: usize = 8 << 10;
     const PAGE_MAX: usize = 256 << 10;
-    let endless = "x".repeat(1 << 20);
-    let unreadable = Any { type_url: RATE_LIMIT_CONFIG.into(), value: named_garbage(&endless) };
-    let all = vec![domain("d", 5_000, true), domain(&endless, 5, false), unreadable];
-    let ads = Ads::start("1", all, None)?;
+    let huge_name = "x".repeat(1 << 20);
+    let unreadable = Any { type_url: RATE_LIMIT_CONFIG.into(), value: named_garbage(&huge_name) };
+    let all = vec![domain("d", 5_000, true), domain(&huge_name, 5, false), unreadable];
+    let ads = FakeAds::start("1", all, None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;
     node.expect("d", 5_000).await?;
-    let seen = requests(&ads, 2).await?;
-    ensure!(seen[1].request.error_detail.is_some(), "accepted");
+    let received = wait_requests(&ads, 2).await?;
+    ensure!(received[1].request.error_detail.is_some(), "accepted");
     for page in ["/metrics", "/rlconfig", "/stats"] {
         let length = http::get(node.admin, page, &[]).await?.text().len();
         ensure!(length < PAGE_MAX, "{page} has {length} bytes");
@@ -309,9 +307,9 @@ async fn names_that_a_server_chooses_fill_neither_the_log_nor_the_metrics() -> a
 }
 
 #[tokio::test]
-async fn names_that_a_server_chooses_break_no_line() -> anyhow::Result<()> {
+async fn resource_names_cannot_inject_lines() -> anyhow::Result<()> {
     let (bad, good) = ("q\"} 1\nevil 2\r\u{1b}[2J", "ok\nevil: 1\nevil:1|c\n");
-    let ads = Ads::start("1", vec![domain(good, 5_000, true), domain(bad, 5, false)], None)?;
+    let ads = FakeAds::start("1", vec![domain(good, 5_000, true), domain(bad, 5, false)], None)?;
     let node = XdsNode::start(&ads, &[FORCED, ("EXTRA_TAGS", "a:b")]).await?;
     node.expect(good, 5_000).await?;
     for page in ["/metrics", "/rlconfig", "/stats"] {
@@ -321,12 +319,12 @@ async fn names_that_a_server_chooses_break_no_line() -> anyhow::Result<()> {
         ensure!(broken.is_none(), "{page} has a line of the server's: {text}");
     }
     // Each line of the log is an object of its own.
-    let told = events(&node.process, "xds_domain_rejected");
-    ensure!(told.len() == 1 && told[0]["domain"] == bad, "{told:?}");
+    let logged = events(&node.process, "xds_domain_rejected");
+    ensure!(logged.len() == 1 && logged[0]["domain"] == bad, "{logged:?}");
     node.stop().await
 }
 
-/// A resource of this name that ends early.
+/// A truncated resource with this name.
 fn named_garbage(name: &str) -> Vec<u8> {
     let config = RateLimitConfig { name: name.to_owned(), ..Default::default() };
     [config.encode_to_vec(), vec![0x1a, 9]].concat()

@@ -1,5 +1,4 @@
-//! A node that is started by the environment and gets its limits from an xDS server, and short ways
-//! to write resources.
+//! Fixture: a node configured by environment variables with limits from xDS, and resource builders.
 
 use std::ffi::OsStr;
 use std::net::SocketAddr;
@@ -11,19 +10,19 @@ use anyhow::{Context as _, ensure};
 use prost::Message as _;
 use tempfile::TempDir;
 use tollgate_proto::xds::{RateLimitConfig, RateLimitDescriptor, RateLimitPolicy, RateLimitUnit};
-use tollgate_tests::ads::{Ads, Any, RATE_LIMIT_CONFIG, Seen};
+use tollgate_tests::ads::{Any, FakeAds, RATE_LIMIT_CONFIG, RecordedRequest};
 use tollgate_tests::binary;
 use tollgate_tests::http;
-use tollgate_tests::launched::{self, Addresses, loopback};
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::rls::{
     RateLimitRequest, RateLimitResponse, RateLimitServiceClient, admitted, hits, request,
 };
-use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_BOUND};
+use tollgate_tests::startup::{self, Addresses, loopback};
+use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_TIMEOUT};
 use tollgate_tests::wait::{self, Probe};
 use tonic::transport::Endpoint;
 
-pub(crate) const BOUND: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A limit of this many in a year, on the last of `keys`; a key is `key` or `key=value`.
 pub(crate) fn chain(keys: &[&str], number: u32) -> RateLimitDescriptor {
@@ -49,9 +48,9 @@ pub(crate) fn resource(domain: &str, descriptors: Vec<RateLimitDescriptor>) -> A
 }
 
 /// Domain with the one rule `k`, good or not.
-pub(crate) fn domain(name: &str, number: u32, is_good: bool) -> Any {
+pub(crate) fn domain(name: &str, number: u32, is_valid: bool) -> Any {
     let mut descriptors = vec![chain(&["k"], number)];
-    if !is_good {
+    if !is_valid {
         descriptors.push(chain(&[""], number));
     }
     resource(name, descriptors)
@@ -63,37 +62,37 @@ pub(crate) struct XdsNode {
     pub(crate) decide: SocketAddr,
     pub(crate) http: SocketAddr,
     pub(crate) admin: SocketAddr,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl XdsNode {
-    /// Starts one that follows `ads`, with variables beside those for that.
-    pub(crate) async fn start(ads: &Ads, variables: &[(&str, &str)]) -> anyhow::Result<Self> {
+    /// Starts a node that follows `ads`, with additional variables.
+    pub(crate) async fn start(ads: &FakeAds, variables: &[(&str, &str)]) -> anyhow::Result<Self> {
         let url = ads.address().to_string();
         let mut all = vec![("CONFIG_GRPC_XDS_SERVER_URL", &*url)];
         all.extend(variables);
-        Self::start_anywhere(&all).await
+        Self::start_with_env(&all).await
     }
 
     /// Starts one that follows whatever the variables say.
-    pub(crate) async fn start_anywhere(variables: &[(&str, &str)]) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
+    pub(crate) async fn start_with_env(variables: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let dir = tempfile::tempdir()?;
         let mut command = binary::command()?;
         command.arg("serve").env("CONFIG_TYPE", "GRPC_XDS_SOTW").env("LOG_FORMAT", "json");
-        command.env(ADMIN_SOCKET_VARIABLE, folder.path().join("admin.sock"));
+        command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
         loopback(&mut command);
         command.envs(variables.iter().copied());
-        Self::ready(command, folder).await
+        Self::ready(command, dir).await
     }
 
     /// Runs `command` until the node is ready.
-    pub(crate) async fn ready(mut command: Command, folder: TempDir) -> anyhow::Result<Self> {
+    pub(crate) async fn ready(mut command: Command, dir: TempDir) -> anyhow::Result<Self> {
         let mut process = Process::start("tollgate", &mut command)?;
-        let Addresses { decide, http, admin } = launched::ready(&mut process).await?;
-        Ok(Self { process, decide, http, admin, _folder: folder })
+        let Addresses { decide, http, admin } = startup::ready(&mut process).await?;
+        Ok(Self { process, decide, http, admin, _dir: dir })
     }
 
-    pub(crate) async fn ask(
+    pub(crate) async fn check(
         &self,
         domain: &str,
         entries: &[(&str, &str)],
@@ -103,40 +102,40 @@ impl XdsNode {
 
     async fn call(
         &self,
-        asked: RateLimitRequest,
+        request: RateLimitRequest,
     ) -> anyhow::Result<Result<RateLimitResponse, tonic::Status>> {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.decide))?;
         let mut client = RateLimitServiceClient::new(endpoint.connect().await?);
-        Ok(client.should_rate_limit(asked).await.map(tonic::Response::into_inner))
+        Ok(client.should_rate_limit(request).await.map(tonic::Response::into_inner))
     }
 
-    /// The number of the limit that `k` meets in this domain now; none if it meets none. A peek:
-    /// who waits for a change asks often, and must not spend what the limit allows.
+    /// The limit that `k` currently matches in this domain, if any. It peeks, so that polling
+    /// spends nothing.
     pub(crate) async fn limit(&self, domain: &str) -> anyhow::Result<Option<u32>> {
         let mut peek = request(domain, &[("k", "v")]);
         peek.descriptors.first_mut().context("no descriptor")?.hits_addend = Some(hits(0));
-        let answer = self.call(peek).await??;
-        ensure!(admitted(&answer)?, "{answer:?}");
-        number_in(&answer)
+        let response = self.call(peek).await??;
+        ensure!(admitted(&response)?, "{response:?}");
+        limit_in(&response)
     }
 
-    /// Waits until `k` meets a limit of this number, and spends nothing of it.
+    /// Waits until `k` matches a limit of this number, and spends nothing of it.
     pub(crate) async fn expect(&self, domain: &str, number: u32) -> anyhow::Result<()> {
         let what = format!("limit {number} in {domain}");
-        let seen = wait::until(&what, BOUND, async || match self.limit(domain).await {
-            Ok(limit) if limit == Some(number) => Probe::Holds(()),
+        let received = wait::until(&what, TIMEOUT, async || match self.limit(domain).await {
+            Ok(limit) if limit == Some(number) => Probe::Ready(()),
             other => Probe::NotYet(format!("{other:?}")),
         });
-        seen.await.with_context(|| self.process.story())
+        received.await.with_context(|| self.process.log_tail())
     }
 
     /// Waits for a line of the metrics.
     pub(crate) async fn expect_metric(&self, line: &str) -> anyhow::Result<()> {
-        wait::until(line, BOUND, async || match http::get(self.admin, "/metrics", &[]).await {
-            Ok(answer) if answer.text().lines().any(|found| found == line) => Probe::Holds(()),
-            Ok(answer) => {
-                let shown = answer.text();
-                let ours = shown.lines().filter(|line| line.contains("xds"));
+        wait::until(line, TIMEOUT, async || match http::get(self.admin, "/metrics", &[]).await {
+            Ok(response) if response.text().lines().any(|found| found == line) => Probe::Ready(()),
+            Ok(response) => {
+                let page = response.text();
+                let ours = page.lines().filter(|line| line.contains("xds"));
                 Probe::NotYet(ours.collect::<Vec<_>>().join("; "))
             }
             Err(error) => Probe::NotYet(format!("{error:#}")),
@@ -146,23 +145,30 @@ impl XdsNode {
 
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::Terminate)?;
-        let exit = self.process.wait_exit(STOP_BOUND).await?;
+        let exit = self.process.wait_exit(STOP_TIMEOUT).await?;
         ensure!(exit.success(), "{exit}");
         Ok(())
     }
 }
 
-/// The number of the limit that was met.
-fn number_in(answer: &RateLimitResponse) -> anyhow::Result<Option<u32>> {
-    let first = answer.statuses.first().context("no status")?;
+/// The matched limit's requests per unit.
+fn limit_in(response: &RateLimitResponse) -> anyhow::Result<Option<u32>> {
+    let first = response.statuses.first().context("no status")?;
     Ok(first.current_limit.as_ref().map(|limit| limit.requests_per_unit))
 }
 
 /// Waits until the server has seen this many requests, and gives them.
-pub(crate) async fn requests(ads: &Ads, count: usize) -> anyhow::Result<Vec<Seen>> {
-    wait::until("requests", BOUND, async || {
-        let seen = ads.seen();
-        if seen.len() >= count { Probe::Holds(seen) } else { Probe::NotYet(format!("{seen:?}")) }
+pub(crate) async fn wait_requests(
+    ads: &FakeAds,
+    count: usize,
+) -> anyhow::Result<Vec<RecordedRequest>> {
+    wait::until("requests", TIMEOUT, async || {
+        let received = ads.recorded();
+        if received.len() >= count {
+            Probe::Ready(received)
+        } else {
+            Probe::NotYet(format!("{received:?}"))
+        }
     })
     .await
 }

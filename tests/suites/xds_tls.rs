@@ -12,15 +12,15 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use tempfile::TempDir;
-use tollgate_tests::ads::Ads;
-use tollgate_tests::launched::events;
+use tollgate_tests::ads::FakeAds;
+use tollgate_tests::startup::events;
 use tollgate_tests::wait::{self, Probe};
 
-use crate::xds_node::{BOUND, XdsNode, domain, text};
+use crate::xds_node::{TIMEOUT, XdsNode, domain, text};
 
-/// An authority with one certificate for the server and one for the client, in files.
+/// A CA with one certificate for the server and one for the client, in files.
 pub(crate) struct Certificates {
-    folder: TempDir,
+    dir: TempDir,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
@@ -28,29 +28,32 @@ impl Certificates {
     pub(crate) fn new() -> anyhow::Result<Self> {
         let mut params = CertificateParams::new(Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        // With the same name as what it issues, that would look as if it had issued itself.
+        // Use a distinct name, or issued certificates would look self-signed.
         params.distinguished_name.push(DnType::CommonName, "authority");
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
-        let folder = tempfile::tempdir()?;
-        let made = Self { folder, issuer };
-        fs::write(made.path("ca.crt"), made.issuer.pem())?;
+        let dir = tempfile::tempdir()?;
+        let certificates = Self { dir, issuer };
+        fs::write(certificates.path("ca.crt"), certificates.issuer.pem())?;
         let key = KeyPair::generate()?;
         let client = CertificateParams::new(vec!["*.envoy-gateway-system".to_owned()])?;
-        fs::write(made.path("tls.crt"), client.signed_by(&key, &made.issuer)?.pem())?;
-        fs::write(made.path("tls.key"), key.serialize_pem())?;
-        Ok(made)
+        fs::write(
+            certificates.path("tls.crt"),
+            client.signed_by(&key, &certificates.issuer)?.pem(),
+        )?;
+        fs::write(certificates.path("tls.key"), key.serialize_pem())?;
+        Ok(certificates)
     }
 
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
-    /// What a server of these names serves with: TLS 1.3 and nothing else, HTTP/2, and only for
-    /// clients of this authority.
+    /// A server configuration for these names: TLS 1.3 only, HTTP/2, and client certificates from
+    /// this CA.
     pub(crate) fn server(&self, names: &[&str]) -> anyhow::Result<ServerConfig> {
         let key = KeyPair::generate()?;
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -74,7 +77,7 @@ impl Certificates {
 
 /// Starts a node that speaks TLS with the files of `certificates`.
 async fn start(
-    ads: &Ads,
+    ads: &FakeAds,
     certificates: &Certificates,
     more: &[(&str, &str)],
 ) -> anyhow::Result<XdsNode> {
@@ -89,14 +92,14 @@ async fn start(
         ("FORCE_START_WITHOUT_INITIAL_CONFIG", "true"),
     ];
     variables.extend(more);
-    XdsNode::start_anywhere(&variables).await
+    XdsNode::start_with_env(&variables).await
 }
 
-/// Waits until a connection failed, and gives why.
-async fn failure(node: &XdsNode) -> anyhow::Result<String> {
-    wait::until("a failed connection", BOUND, async || {
+/// Waits for a connection failure and returns its reason.
+async fn wait_failure(node: &XdsNode) -> anyhow::Result<String> {
+    wait::until("a failed connection", TIMEOUT, async || {
         match events(&node.process, "xds_disconnected").first() {
-            Some(event) => Probe::Holds(event["error"].as_str().unwrap_or_default().to_owned()),
+            Some(event) => Probe::Ready(event["error"].as_str().unwrap_or_default().to_owned()),
             None => Probe::NotYet("none".into()),
         }
     })
@@ -104,23 +107,23 @@ async fn failure(node: &XdsNode) -> anyhow::Result<String> {
 }
 
 #[tokio::test]
-async fn a_server_that_wants_tls_1_3_and_a_certificate_is_followed() -> anyhow::Result<()> {
+async fn mutual_tls_1_3_connects() -> anyhow::Result<()> {
     let certificates = Certificates::new()?;
     let tls = certificates.server(&["localhost"])?;
-    let ads = Ads::start("1", vec![domain("d", 5, true)], Some(tls))?;
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], Some(tls))?;
     let node = start(&ads, &certificates, &[]).await?;
     node.expect("d", 5).await?;
     node.stop().await
 }
 
 #[tokio::test]
-async fn the_name_of_the_server_is_that_of_the_url_or_the_one_that_is_set() -> anyhow::Result<()> {
+async fn san_setting_overrides_the_url_host() -> anyhow::Result<()> {
     let certificates = Certificates::new()?;
     let tls = || certificates.server(&["envoy-gateway"]);
-    let ads = Ads::start("1", vec![domain("d", 5, true)], Some(tls()?))?;
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], Some(tls()?))?;
     let node = start(&ads, &certificates, &[]).await?;
-    let why = failure(&node).await?;
-    ensure!(why.contains("certificate not valid for name"), "{why}");
+    let reason = wait_failure(&node).await?;
+    ensure!(reason.contains("certificate not valid for name"), "{reason}");
     node.stop().await?;
     let san = ("CONFIG_GRPC_XDS_SERVER_TLS_SAN", "envoy-gateway");
     let node = start(&ads, &certificates, &[san]).await?;
@@ -129,16 +132,15 @@ async fn the_name_of_the_server_is_that_of_the_url_or_the_one_that_is_set() -> a
 }
 
 #[tokio::test]
-async fn a_strangers_server_is_not_believed_and_new_files_are_used_without_a_restart()
--> anyhow::Result<()> {
+async fn untrusted_server_fails_until_files_change() -> anyhow::Result<()> {
     let (ours, theirs) = (Certificates::new()?, Certificates::new()?);
     let tls = theirs.server(&["localhost"])?;
-    let ads = Ads::start("1", vec![domain("d", 5, true)], Some(tls))?;
+    let ads = FakeAds::start("1", vec![domain("d", 5, true)], Some(tls))?;
     let node = start(&ads, &ours, &[]).await?;
-    let why = failure(&node).await?;
-    ensure!(why.contains("invalid peer certificate"), "{why}");
-    ensure!(ads.seen().is_empty());
-    let refused = node.ask("d", &[("k", "v")]).await?.err().context("an answer")?;
+    let reason = wait_failure(&node).await?;
+    ensure!(reason.contains("invalid peer certificate"), "{reason}");
+    ensure!(ads.recorded().is_empty());
+    let refused = node.check("d", &[("k", "v")]).await?.err().context("an answer")?;
     ensure!(refused.message() == "no rate limit configuration loaded", "{refused:?}");
     for name in ["tls.key", "tls.crt", "ca.crt"] {
         fs::copy(theirs.path(name), ours.path(name))?;

@@ -1,4 +1,4 @@
-//! YAML as the value that it means, without Python.
+//! Parses YAML into JSON values, without Python.
 
 use anyhow::{Context as _, bail, ensure};
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};

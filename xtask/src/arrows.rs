@@ -18,7 +18,7 @@ enum Allowed {
 }
 use Allowed::{Any, Only};
 
-const SERVER_MAY: &[&str] = &[
+const SERVER_DEPS: &[&str] = &[
     "tollgate-core",
     "tollgate-proto",
     "tollgate-runtime",
@@ -29,8 +29,8 @@ const SERVER_MAY: &[&str] = &[
     "tollgate-json",
 ];
 
-/// Who may depend on whom. A row may stand before its crate does.
-const ARROWS: [(&str, Allowed); 14] = [
+/// The allowed dependencies. A row may precede its crate.
+const ALLOWED_DEPS: [(&str, Allowed); 14] = [
     ("tollgate-core", Only(&[])),
     ("tollgate-proto", Only(&["tollgate-core"])),
     ("tollgate-runtime", Only(&["tollgate-core"])),
@@ -40,14 +40,14 @@ const ARROWS: [(&str, Allowed); 14] = [
     ("tollgate-client", Only(&["tollgate-core", "tollgate-proto", "tollgate-runtime"])),
     ("tollgate-json", Only(&[])),
     ("tollgate-edge", Only(&["tollgate-core", "tollgate-json", "tollgate-runtime"])),
-    ("tollgate-server", Only(SERVER_MAY)),
+    ("tollgate-server", Only(SERVER_DEPS)),
     ("tollgate-tests", Any),
     ("tollgate-benches", Any),
     ("tollgate-fuzz", Any),
     ("xtask", Only(&[])),
 ];
 
-/// What would end the core's purity: no IO, no async, no wire, no serialised form.
+/// Crates that would bring IO, async, wire formats or serialization into the core.
 const BANNED_IN_CORE: [&str; 9] = [
     "tokio",
     "tonic",
@@ -60,35 +60,35 @@ const BANNED_IN_CORE: [&str; 9] = [
     "prost",
 ];
 
-/// Fails with a line for each arrow that is not in the table.
+/// Fails with a line for each dependency that is not in the table.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let mut findings = Vec::new();
     for package in &workspace.packages {
-        for (written, message) in wrong_arrows(package) {
+        for (written, message) in violations(package) {
             let line = written.map_or(1, |written| manifest_line(package, written));
             findings.push(Finding::new(workspace.relative(&package.manifest), line, message));
         }
     }
     match report(&mut findings) {
         0 => Ok(()),
-        wrong => bail!("{wrong} wrong between crates; xtask/src/arrows.rs holds the table"),
+        count => bail!("{count} wrong between crates; xtask/src/arrows.rs holds the table"),
     }
 }
 
-/// What is wrong with a package, each with the dependency it is about.
-fn wrong_arrows(package: &Package) -> Vec<(Option<&str>, String)> {
+/// A package's violations, each with the dependency concerned.
+fn violations(package: &Package) -> Vec<(Option<&str>, String)> {
     let name = &package.name;
-    let Some((_, allowed)) = ARROWS.iter().find(|(member, _)| member == name) else {
+    let Some((_, allowed)) = ALLOWED_DEPS.iter().find(|(member, _)| member == name) else {
         let message = format!("`{name}` has no row in the table of arrows; give it one");
         return vec![(None, message)];
     };
-    let judged = package.dependencies.iter().filter_map(|dependency| {
-        Some((Some(dependency.written.as_str()), wrong(name, allowed, dependency)?))
+    let checked = package.dependencies.iter().filter_map(|dependency| {
+        Some((Some(dependency.written.as_str()), check_dependency(name, allowed, dependency)?))
     });
-    judged.collect()
+    checked.collect()
 }
 
-fn wrong(name: &str, allowed: &Allowed, dependency: &Dependency) -> Option<String> {
+fn check_dependency(name: &str, allowed: &Allowed, dependency: &Dependency) -> Option<String> {
     let Dependency { name: on, kind, is_local, .. } = dependency;
     if *is_local {
         return match allowed {
@@ -116,7 +116,7 @@ fn manifest_line(package: &Package, written: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{ARROWS, Allowed, wrong_arrows};
+    use super::{ALLOWED_DEPS, Allowed, violations};
     use crate::workspace::{Dependency, Package};
 
     fn package(name: &str, on: &str, is_local: bool) -> Package {
@@ -131,29 +131,29 @@ mod tests {
     }
 
     #[test]
-    fn accepts_the_arrows_of_the_table_only() {
-        assert!(wrong_arrows(&package("tollgate-server", "tollgate-core", true)).is_empty());
-        assert!(wrong_arrows(&package("tollgate-tests", "tollgate-server", true)).is_empty());
-        assert_eq!(wrong_arrows(&package("tollgate-edge", "tollgate-raft", true)).len(), 1);
-        assert_eq!(wrong_arrows(&package("tollgate-core", "tollgate-proto", true)).len(), 1);
-        assert_eq!(wrong_arrows(&package("xtask", "tollgate-core", true)).len(), 1);
+    fn only_listed_dependencies_are_accepted() {
+        assert!(violations(&package("tollgate-server", "tollgate-core", true)).is_empty());
+        assert!(violations(&package("tollgate-tests", "tollgate-server", true)).is_empty());
+        assert_eq!(violations(&package("tollgate-edge", "tollgate-raft", true)).len(), 1);
+        assert_eq!(violations(&package("tollgate-core", "tollgate-proto", true)).len(), 1);
+        assert_eq!(violations(&package("xtask", "tollgate-core", true)).len(), 1);
     }
 
     #[test]
-    fn the_core_stays_pure_even_in_its_tests() {
-        assert_eq!(wrong_arrows(&package("tollgate-core", "tokio", false)).len(), 1);
-        assert!(wrong_arrows(&package("tollgate-core", "hashbrown", false)).is_empty());
-        assert!(wrong_arrows(&package("tollgate-proto", "prost", false)).is_empty());
+    fn core_bans_cover_dev_dependencies() {
+        assert_eq!(violations(&package("tollgate-core", "tokio", false)).len(), 1);
+        assert!(violations(&package("tollgate-core", "hashbrown", false)).is_empty());
+        assert!(violations(&package("tollgate-proto", "prost", false)).is_empty());
     }
 
     #[test]
     fn a_member_without_a_row_fails() {
-        assert_eq!(wrong_arrows(&package("tollgate-extra", "anyhow", false)).len(), 1);
+        assert_eq!(violations(&package("tollgate-extra", "anyhow", false)).len(), 1);
     }
 
     #[test]
     fn the_table_has_no_cycle() {
-        let mut left: Vec<_> = ARROWS.iter().collect();
+        let mut left: Vec<_> = ALLOWED_DEPS.iter().collect();
         let mut done: Vec<&str> = Vec::new();
         while let Some(at) = left.iter().position(|(_, allowed)| match allowed {
             Allowed::Only(list) => list.iter().all(|on| done.contains(on)),

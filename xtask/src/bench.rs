@@ -33,7 +33,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
         let names = DRIVERS.join(", ");
         return Ok(usage(&format!("there is no driver `{name}`, only {names}")));
     }
-    if let Some(problem) = unpaired(name, args) {
+    if let Some(problem) = pairing_error(name, args) {
         return Ok(usage(&problem));
     }
     // Built alone, so that it has the features of an installed binary and not those of the drivers.
@@ -44,7 +44,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
     if name == "edge" {
         driver.env("TOLLGATE_ENVOY", setup::envoy(workspace)?);
-        // They are measured where they are; their place is known to the driver.
+        // Measured if installed; the driver knows their location.
         let _ = setup::proxies(workspace);
         if let Some(haproxy) = setup::haproxy(workspace)? {
             driver.env("TOLLGATE_HAPROXY", haproxy);
@@ -54,8 +54,8 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Why this driver cannot compare what it is told to: said before minutes are spent on building.
-fn unpaired(name: &str, args: &[String]) -> Option<String> {
+/// Why the requested comparison is impossible; checked before the slow build.
+fn pairing_error(name: &str, args: &[String]) -> Option<String> {
     let at = args.iter().position(|arg| arg.split('=').next() == Some(AGAINST))?;
     if !PAIRED.contains(&name) {
         let paired = PAIRED.join(" and ");
@@ -65,29 +65,29 @@ fn unpaired(name: &str, args: &[String]) -> Option<String> {
     let Some(binary) = binary.or(args.get(at + 1).map(String::as_str)) else {
         return Some(format!("{AGAINST} needs the path of a binary"));
     };
-    let is_there = Path::new(binary).is_file();
-    (!is_there).then(|| format!("{AGAINST}: there is no binary at {binary}"))
+    let exists = Path::new(binary).is_file();
+    (!exists).then(|| format!("{AGAINST}: there is no binary at {binary}"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::unpaired;
+    use super::pairing_error;
 
     #[test]
-    fn says_before_it_builds_what_cannot_be_compared() {
+    fn invalid_comparison_fails_before_building() {
         let own = std::env::current_exe().unwrap().display().to_string();
-        let of = |name: &str, args: &[&str]| {
-            unpaired(name, &args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
+        let check = |name: &str, args: &[&str]| {
+            pairing_error(name, &args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
         };
-        assert_eq!(of("cluster", &["--rounds", "3"]), None);
-        assert_eq!(of("rls", &["--rounds", "3", "--against", &own]), None);
-        assert_eq!(of("edge", &[&format!("--against={own}")]), None);
+        assert_eq!(check("cluster", &["--rounds", "3"]), None);
+        assert_eq!(check("rls", &["--rounds", "3", "--against", &own]), None);
+        assert_eq!(check("edge", &[&format!("--against={own}")]), None);
         for (name, args, why) in [
             ("cluster", &["--against", &own] as &[&str], "only rls and edge"),
             ("rls", &["--against"], "needs the path"),
             ("rls", &["--against", "no/such/binary"], "no binary at no/such/binary"),
         ] {
-            assert!(of(name, args).unwrap().contains(why), "{args:?}");
+            assert!(check(name, args).unwrap().contains(why), "{args:?}");
         }
     }
 }

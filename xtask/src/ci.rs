@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use crate::process::{self, cargo};
-use crate::skips::{self, LeftOut};
+use crate::skips::{self, Skip};
 use crate::stopwatch::Stopwatch;
 use crate::workspace::Workspace;
 use crate::{arrows, released, sim as simulation, test, tidy};
@@ -19,7 +19,7 @@ use crate::{arrows, released, sim as simulation, test, tidy};
 struct Stage {
     name: &'static str,
     about: &'static str,
-    /// `Ok(Some(reason))` means that the stage could not be run here and was left out.
+    /// `Ok(Some(reason))` means that the stage could not be run here and was skipped.
     run: fn(&Workspace) -> Result<Option<String>>,
 }
 
@@ -45,7 +45,7 @@ const ADVISORIES_SECONDS: &str = "60";
 enum Outcome {
     Ok,
     Failed,
-    LeftOut,
+    Skipped,
     NotRun,
 }
 
@@ -59,7 +59,7 @@ struct Row {
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     skips::clear(workspace)?;
     let mut rows = Vec::new();
-    let mut left_out: Vec<_> = other_toolchain(workspace)?.into_iter().collect();
+    let mut skipped: Vec<_> = toolchain_mismatch(workspace)?.into_iter().collect();
     let mut failure = None;
     for (index, stage) in STAGES.iter().enumerate() {
         if failure.is_some() {
@@ -74,11 +74,11 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
             Ok(None) => Outcome::Ok,
             Ok(Some(reason)) => {
                 eprintln!("xtask: {} is left out: {reason}", stage.name);
-                left_out.push(LeftOut { name: stage.name.into(), reason });
-                Outcome::LeftOut
+                skipped.push(Skip { name: stage.name.into(), reason });
+                Outcome::Skipped
             }
             Err(error) => {
-                // What went wrong ends the run, below the table.
+                // The error is printed last, below the table.
                 eprintln!("xtask: stage {} failed", stage.name);
                 failure = Some(error.context(format!("stage {} failed", stage.name)));
                 Outcome::Failed
@@ -86,9 +86,9 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
         };
         rows.push(Row { name: stage.name, minutes, outcome });
     }
-    left_out.extend(skips::read(workspace)?);
+    skipped.extend(skips::read(workspace)?);
     print!("{}", table(&rows));
-    skips::print(&left_out);
+    skips::print(&skipped);
     failure.map_or(Ok(()), Err)
 }
 
@@ -127,8 +127,8 @@ fn deny(_workspace: &Workspace) -> Result<Option<String>> {
     process::run(cargo().args(["deny", "check", "licenses", "bans", "sources"])).map(|()| None)
 }
 
-/// The database is a git repository on the network: where it cannot be had, that is said, and
-/// nothing is taken for checked.
+/// The database is a remote git repository. If it cannot be fetched, the stage is reported as
+/// skipped.
 fn advisories(_workspace: &Workspace) -> Result<Option<String>> {
     if process::output(Command::new("cargo-deny").arg("--version")).is_err() {
         return Ok(Some("cargo-deny is not on PATH; it compares Cargo.lock with RustSec".into()));
@@ -141,16 +141,15 @@ fn advisories(_workspace: &Workspace) -> Result<Option<String>> {
     process::run(cargo().args(["deny", "check", "--disable-fetch", "advisories"])).map(|()| None)
 }
 
-/// Says if releases are built with another compiler than this run has.
-fn other_toolchain(workspace: &Workspace) -> Result<Option<LeftOut>> {
+/// Reports a compiler other than the one that builds releases.
+fn toolchain_mismatch(workspace: &Workspace) -> Result<Option<Skip>> {
     let manifest = workspace.root.join("Cargo.toml");
     let manifest = fs::read_to_string(&manifest).context("the root's Cargo.toml")?;
     let (pinned, _) = tidy::pins::toolchain(&manifest).context("no rust-version")?;
     let own = process::output(process::rustc().arg("--version"))?;
     let is_pinned = own.split(' ').nth(1) == Some(pinned);
     let reason = format!("this run had {}", own.trim());
-    Ok((!is_pinned)
-        .then(|| LeftOut { name: format!("rustc {pinned}, as releases have it"), reason }))
+    Ok((!is_pinned).then(|| Skip { name: format!("rustc {pinned}, as releases have it"), reason }))
 }
 
 fn test(workspace: &Workspace) -> Result<Option<String>> {
@@ -172,7 +171,7 @@ fn table(rows: &[Row]) -> String {
         let outcome = match outcome {
             Outcome::Ok => "ok",
             Outcome::Failed => "FAILED",
-            Outcome::LeftOut => "left out",
+            Outcome::Skipped => "left out",
             Outcome::NotRun => "not run",
         };
         table.push_str(&format!("{name:<11}{minutes:>8}  {outcome}\n"));
@@ -187,7 +186,7 @@ mod tests {
     use super::{Outcome, Row, table};
 
     #[test]
-    fn the_table_has_a_line_for_each_stage_and_the_sum() {
+    fn table_lists_stages_and_total() {
         let rows = [
             Row { name: "fmt", minutes: Some(0.25), outcome: Outcome::Failed },
             Row { name: "test", minutes: None, outcome: Outcome::NotRun },

@@ -1,7 +1,7 @@
-//! What failed tests printed, taken from the output of `cargo test`.
+//! Extracts the output of failed tests from `cargo test`.
 //!
-//! In a run of many minutes their messages stand far above the last line, and a log that is cut in the
-//! middle loses them. So the error that ends the run repeats them.
+//! In a run of many minutes their messages stand far above the last line, and a log that is cut in
+//! the middle loses them. So the error that ends the run repeats them.
 
 /// Lines of a failed test that are repeated, at most; the last say what went wrong.
 const LINES_MAX: usize = 30;
@@ -9,8 +9,9 @@ const LINES_MAX: usize = 30;
 /// Failed tests whose lines are repeated, at most.
 const TESTS_MAX: usize = 20;
 
-/// The sections `---- NAME stdout ----` of this output, shortened and indented; empty if no test failed.
-pub(crate) fn of(output: &str) -> String {
+/// The sections `---- NAME stdout ----` of this output, shortened and indented; empty if no test
+/// failed.
+pub(crate) fn summarize(output: &str) -> String {
     let mut sections: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut is_inside = false;
     for line in output.lines() {
@@ -30,14 +31,14 @@ pub(crate) fn of(output: &str) -> String {
 
 fn section(name: &str, lines: &[&str]) -> String {
     let lines: Vec<_> = lines.iter().filter(|line| !line.trim().is_empty()).collect();
-    let shown = &lines[lines.len().saturating_sub(LINES_MAX)..];
-    let shown: String = shown.iter().map(|line| format!("\n    {line}")).collect();
-    format!("\n  {name}{shown}")
+    let tail = &lines[lines.len().saturating_sub(LINES_MAX)..];
+    let tail: String = tail.iter().map(|line| format!("\n    {line}")).collect();
+    format!("\n  {name}{tail}")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{LINES_MAX, of};
+    use super::{LINES_MAX, summarize};
 
     #[test]
     fn failed_tests_are_quoted_in_short() {
@@ -47,12 +48,12 @@ mod tests {
              ---- a::bad stdout ----\nError: no leader\n\n---- b stdout ----\n{long}\n\n\
              failures:\n    a::bad\n    b\n\ntest result: FAILED. 1 passed; 2 failed\n"
         );
-        let quoted = of(&output);
+        let quoted = summarize(&output);
         assert!(
             quoted.starts_with("\n  a::bad\n    Error: no leader\n  b\n    line 1\n"),
             "{quoted}"
         );
         assert!(quoted.ends_with(&format!("line {LINES_MAX}")), "{quoted}");
-        assert_eq!(of("test a::good ... ok\n\ntest result: ok. 1 passed\n"), "");
+        assert_eq!(summarize("test a::good ... ok\n\ntest result: ok. 1 passed\n"), "");
     }
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask fix`: mends what a machine can mend. The one verb that writes to the source tree.
+//! `cargo xtask fix`: applies automatic fixes. The one command that writes to the source tree.
 
 use anyhow::Result;
 

@@ -2,7 +2,7 @@
 //!
 //! Builds every target with cargo-fuzz on nightly (installed into the target folder at one pinned
 //! version), runs each for its minutes from what is checked in, then keeps a small corpus of what
-//! reaches the most code. An input that breaks a promise goes to fuzz/regressions, where an
+//! reaches the most code. An input that breaks an invariant goes to fuzz/regressions, where an
 //! ordinary test replays it. It does not decide what must hold: that is the package tollgate-fuzz.
 
 mod corpus;
@@ -18,7 +18,7 @@ use crate::process;
 use crate::usage;
 use crate::workspace::Workspace;
 
-/// Minutes for each target, unless told otherwise.
+/// Default minutes per target.
 const MINUTES: u64 = 10;
 /// A day: what runs longer is a service.
 const MINUTES_MAX: u64 = 1_440;
@@ -33,31 +33,31 @@ const INPUT_BYTES_MAX: usize = 8 << 10;
 /// What cargo-fuzz builds for: it passes this to cargo even where it is the machine's own.
 const TRIPLE: &str = "x86_64-unknown-linux-gnu";
 
-/// What was asked for.
+/// The parsed arguments.
 #[derive(Debug, PartialEq)]
-struct Wish {
+struct Options {
     targets: Vec<String>,
     minutes: u64,
 }
 
 /// Fuzzes the targets that `args` name, all of them if it names none.
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
-    let folder = workspace.root.join("fuzz");
-    let known = targets(&folder)?;
-    let wish = match wish(args, &known) {
-        Ok(wish) => wish,
+    let dir = workspace.root.join("fuzz");
+    let available = targets(&dir)?;
+    let options = match parse_args(args, &available) {
+        Ok(options) => options,
         Err(problem) => return Ok(usage(&problem)),
     };
     let cargo_fuzz = install::cargo_fuzz(workspace)?;
-    build(workspace, &folder, &cargo_fuzz)?;
+    build(workspace, &dir, &cargo_fuzz)?;
     let mut broken = Vec::new();
-    for target in &wish.targets {
-        let one = One { folder: &folder, target, binary: binary(workspace, target) };
+    for target in &options.targets {
+        let fuzzer = FuzzTarget { dir: &dir, target, binary: binary(workspace, target) };
         let scratch = workspace.target.join("fuzz-corpus").join(target);
-        if one.fuzz(&scratch, wish.minutes).is_err() {
+        if fuzzer.fuzz(&scratch, options.minutes).is_err() {
             broken.push(target.as_str());
         }
-        corpus::keep(&one, &scratch)?;
+        corpus::minimize(&fuzzer, &scratch)?;
     }
     if !broken.is_empty() {
         let names = broken.join(", ");
@@ -67,23 +67,23 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
 }
 
 /// One target that has been built.
-struct One<'a> {
+struct FuzzTarget<'a> {
     /// The package's folder.
-    folder: &'a Path,
+    dir: &'a Path,
     target: &'a str,
     binary: PathBuf,
 }
 
-impl One<'_> {
+impl FuzzTarget<'_> {
     /// A folder of this target's inputs.
     fn inputs(&self, kind: &str) -> PathBuf {
-        self.folder.join(kind).join(self.target)
+        self.dir.join(kind).join(self.target)
     }
 
     /// The folders of what is checked in, those that exist.
     fn checked_in(&self) -> Vec<PathBuf> {
         let all = ["seeds", "corpus", "regressions"].map(|kind| self.inputs(kind));
-        all.into_iter().filter(|folder| folder.is_dir()).collect()
+        all.into_iter().filter(|dir| dir.is_dir()).collect()
     }
 
     /// libFuzzer with its bounds.
@@ -99,16 +99,15 @@ impl One<'_> {
     /// Runs for so many minutes; new inputs go to `scratch`, those that break to the regressions.
     fn fuzz(&self, scratch: &Path, minutes: u64) -> Result<()> {
         let regressions = self.inputs("regressions");
-        for folder in [scratch, &regressions] {
-            fs::create_dir_all(folder)
-                .with_context(|| format!("cannot make {}", folder.display()))?;
+        for dir in [scratch, &regressions] {
+            fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
         }
         let mut command = self.command();
         command
             .arg(format!("-max_total_time={}", minutes * 60))
             .arg("-print_final_stats=1")
             .arg(format!("-artifact_prefix={}/", regressions.display()));
-        let dictionary = self.folder.join("dictionaries").join(format!("{}.dict", self.target));
+        let dictionary = self.dir.join("dictionaries").join(format!("{}.dict", self.target));
         if dictionary.is_file() {
             command.arg(format!("-dict={}", dictionary.display()));
         }
@@ -116,11 +115,11 @@ impl One<'_> {
     }
 }
 
-fn build(workspace: &Workspace, folder: &Path, cargo_fuzz: &Path) -> Result<()> {
+fn build(workspace: &Workspace, dir: &Path, cargo_fuzz: &Path) -> Result<()> {
     let mut build = install::on_nightly(cargo_fuzz);
     build
         .args(["fuzz", "build", "--fuzz-dir"])
-        .arg(folder.join("run"))
+        .arg(dir.join("run"))
         .arg("--target-dir")
         .arg(workspace.target.join("fuzz"))
         // cargo-fuzz's own flags replace those of .cargo/config.toml.
@@ -133,55 +132,55 @@ fn binary(workspace: &Workspace, target: &str) -> PathBuf {
 }
 
 /// The targets there are: the binaries of fuzz/run.
-fn targets(folder: &Path) -> Result<Vec<String>> {
-    let run = Workspace::around(&folder.join("run").join("Cargo.toml"))?;
+fn targets(dir: &Path) -> Result<Vec<String>> {
+    let run = Workspace::from_manifest(&dir.join("run").join("Cargo.toml"))?;
     let all = run.packages.into_iter().flat_map(|package| package.targets);
     Ok(all.map(|target| target.name).collect())
 }
 
-fn wish(args: &[String], known: &[String]) -> Result<Wish, String> {
-    let mut wish = Wish { targets: Vec::new(), minutes: MINUTES };
+fn parse_args(args: &[String], available: &[String]) -> Result<Options, String> {
+    let mut options = Options { targets: Vec::new(), minutes: MINUTES };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         if arg == "--minutes" {
             let minutes = args.next().and_then(|number| number.parse().ok());
-            wish.minutes = minutes
+            options.minutes = minutes
                 .filter(|minutes| (1..=MINUTES_MAX).contains(minutes))
                 .ok_or_else(|| format!("`--minutes` wants a number from 1 to {MINUTES_MAX}"))?;
-        } else if known.contains(arg) {
-            wish.targets.push(arg.clone());
+        } else if available.contains(arg) {
+            options.targets.push(arg.clone());
         } else {
-            return Err(format!("there is no fuzz target `{arg}`, only {}", known.join(", ")));
+            return Err(format!("there is no fuzz target `{arg}`, only {}", available.join(", ")));
         }
     }
-    if wish.targets.is_empty() {
-        wish.targets = known.to_vec();
+    if options.targets.is_empty() {
+        options.targets = available.to_vec();
     }
-    Ok(wish)
+    Ok(options)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{MINUTES, Wish, wish};
+    use super::{MINUTES, Options, parse_args};
 
-    fn wished(line: &str) -> Result<Wish, String> {
+    fn parse(line: &str) -> Result<Options, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        wish(&args, &["rls".to_owned(), "json".to_owned()])
+        parse_args(&args, &["rls".to_owned(), "json".to_owned()])
     }
 
     #[test]
     fn all_targets_unless_some_are_named() {
-        let all = Wish { targets: vec!["rls".into(), "json".into()], minutes: MINUTES };
-        assert_eq!(wished(""), Ok(all));
-        let one = Wish { targets: vec!["json".into()], minutes: 3 };
-        assert_eq!(wished("--minutes 3 json"), Ok(one));
+        let all = Options { targets: vec!["rls".into(), "json".into()], minutes: MINUTES };
+        assert_eq!(parse(""), Ok(all));
+        let fuzzer = Options { targets: vec!["json".into()], minutes: 3 };
+        assert_eq!(parse("--minutes 3 json"), Ok(fuzzer));
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
-        assert_eq!(wished("xml").unwrap_err(), "there is no fuzz target `xml`, only rls, json");
-        for wrong in ["--minutes", "--minutes 0", "--minutes x", "--minutes 1441"] {
-            assert!(wished(wrong).unwrap_err().contains("from 1 to 1440"), "{wrong}");
+    fn invalid_arguments_are_reported() {
+        assert_eq!(parse("xml").unwrap_err(), "there is no fuzz target `xml`, only rls, json");
+        for invalid in ["--minutes", "--minutes 0", "--minutes x", "--minutes 1441"] {
+            assert!(parse(invalid).unwrap_err().contains("from 1 to 1440"), "{invalid}");
         }
     }
 }

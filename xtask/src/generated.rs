@@ -1,4 +1,4 @@
-//! Files in the tree that a command of ours writes: what makes each, and whether it is stale.
+//! Generated files in the tree: the command for each, and a staleness check.
 //!
 //! A generated file is committed so that a reader finds it; the check keeps it honest.
 
@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::process::{self, cargo, shown};
+use crate::process::{self, cargo, command_line};
 use crate::test;
 use crate::tidy::Finding;
 use crate::workspace::Workspace;
 
 struct Generated {
-    /// What `tollgate` is asked for.
+    /// The `tollgate` subcommand.
     command: &'static str,
     /// Where the text is committed, from the root.
     path: &'static str,
@@ -39,15 +39,14 @@ pub(crate) fn check(workspace: &Workspace) -> Vec<Finding> {
 /// Writes every generated file that differs.
 pub(crate) fn write(workspace: &Workspace) -> Result<()> {
     for entry in &GENERATED {
-        let text =
-            made(workspace, entry).with_context(|| format!("{} was not written", entry.path))?;
+        let text = generate(workspace, entry)
+            .with_context(|| format!("{} was not written", entry.path))?;
         let path = workspace.root.join(entry.path);
         if fs::read_to_string(&path).is_ok_and(|committed| committed == text) {
             continue;
         }
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)
-                .with_context(|| format!("cannot make {}", folder.display()))?;
+        if let Some(dir) = path.parent() {
+            fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
         }
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         eprintln!("xtask: wrote {}", entry.path);
@@ -56,8 +55,8 @@ pub(crate) fn write(workspace: &Workspace) -> Result<()> {
 }
 
 fn stale(workspace: &Workspace, entry: &Generated) -> Option<Finding> {
-    let made = match made(workspace, entry) {
-        Ok(made) => made,
+    let fresh = match generate(workspace, entry) {
+        Ok(fresh) => fresh,
         Err(error) => {
             return Some(Finding::new(entry.path, 1, format!("cannot be generated: {error:#}")));
         }
@@ -65,31 +64,31 @@ fn stale(workspace: &Workspace, entry: &Generated) -> Option<Finding> {
     let Ok(committed) = fs::read_to_string(workspace.root.join(entry.path)) else {
         return Some(Finding::new(entry.path, 1, "is missing; run cargo xtask fix".into()));
     };
-    let line = first_difference(&committed, &made)?;
+    let line = first_difference(&committed, &fresh)?;
     let message = "differs from what its command prints now; run cargo xtask fix";
     Some(Finding::new(entry.path, line, message.into()))
 }
 
-fn made(workspace: &Workspace, entry: &Generated) -> Result<String> {
+fn generate(workspace: &Workspace, entry: &Generated) -> Result<String> {
     test::build()?;
     let mut command = Command::new(test::binary(workspace, "debug", "tollgate"));
     command.arg(entry.command);
-    let shown = shown(&command);
-    eprintln!("xtask:   $ {shown}");
+    let display = command_line(&command);
+    eprintln!("xtask:   $ {display}");
     // What the compiler has to say is for the reader's eyes, not for a one-line finding.
     let text = process::output(command.stderr(Stdio::inherit()))?;
     if text.trim().is_empty() {
-        bail!("`{shown}` printed nothing");
+        bail!("`{display}` printed nothing");
     }
     Ok(text)
 }
 
 /// The first line, from 1, that is not the same in both; `None` for equal texts.
-fn first_difference(committed: &str, made: &str) -> Option<usize> {
-    if committed == made {
+fn first_difference(committed: &str, fresh: &str) -> Option<usize> {
+    if committed == fresh {
         return None;
     }
-    let same = committed.split('\n').zip(made.split('\n')).take_while(|(a, b)| a == b).count();
+    let same = committed.split('\n').zip(fresh.split('\n')).take_while(|(a, b)| a == b).count();
     Some(same + 1)
 }
 

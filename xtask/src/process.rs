@@ -1,6 +1,6 @@
-//! Running other programs: says on stderr what is run, and fails with the same words.
+//! Runs other programs, echoing each command on stderr and in errors.
 //!
-//! Children inherit stdin, stdout and stderr unless their output is asked for.
+//! Children inherit stdin, stdout and stderr unless their output is captured.
 
 use std::ffi::OsStr;
 use std::io::{Read as _, Write as _};
@@ -9,7 +9,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use anyhow::{Context as _, Result, bail};
 
 /// Bytes of output that are passed on at a time.
-const PIECE_BYTES: usize = 16 << 10;
+const BUFFER_BYTES: usize = 16 << 10;
 
 /// The cargo that runs us, so that nested calls use the same toolchain.
 pub(crate) fn cargo() -> Command {
@@ -23,40 +23,40 @@ pub(crate) fn rustc() -> Command {
 
 /// Runs to the end; an exit status other than 0 is an error.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
-    let shown = shown(command);
-    eprintln!("xtask:   $ {shown}");
-    let status = command.status().with_context(|| format!("cannot start `{shown}`"))?;
-    succeeded(status, &shown)
+    let display = command_line(command);
+    eprintln!("xtask:   $ {display}");
+    let status = command.status().with_context(|| format!("cannot start `{display}`"))?;
+    check_status(status, &display)
 }
 
 /// The same, and returns what went to stdout beside the outcome.
 ///
 /// # Errors
 /// When it cannot be started, or its output cannot be passed on.
-pub(crate) fn run_copied(command: &mut Command) -> Result<(Result<()>, String)> {
-    let shown = shown(command);
-    eprintln!("xtask:   $ {shown}");
+pub(crate) fn run_tee(command: &mut Command) -> Result<(Result<()>, String)> {
+    let display = command_line(command);
+    eprintln!("xtask:   $ {display}");
     let start = command.stdout(Stdio::piped()).spawn();
-    let mut child = start.with_context(|| format!("cannot start `{shown}`"))?;
-    let (mut copy, mut piece) = (Vec::new(), [0; PIECE_BYTES]);
+    let mut child = start.with_context(|| format!("cannot start `{display}`"))?;
+    let (mut copy, mut buffer) = (Vec::new(), [0; BUFFER_BYTES]);
     if let Some(mut printed) = child.stdout.take() {
         loop {
-            let read = printed.read(&mut piece)?;
+            let read = printed.read(&mut buffer)?;
             if read == 0 {
                 break;
             }
-            std::io::stdout().write_all(&piece[..read])?;
+            std::io::stdout().write_all(&buffer[..read])?;
             std::io::stdout().flush()?;
-            copy.extend_from_slice(&piece[..read]);
+            copy.extend_from_slice(&buffer[..read]);
         }
     }
-    let outcome = succeeded(child.wait()?, &shown);
+    let outcome = check_status(child.wait()?, &display);
     Ok((outcome, String::from_utf8_lossy(&copy).into_owned()))
 }
 
-fn succeeded(status: ExitStatus, shown: &str) -> Result<()> {
+fn check_status(status: ExitStatus, display: &str) -> Result<()> {
     if !status.success() {
-        bail!("`{shown}` failed ({status})");
+        bail!("`{display}` failed ({status})");
     }
     Ok(())
 }
@@ -64,19 +64,21 @@ fn succeeded(status: ExitStatus, shown: &str) -> Result<()> {
 /// Runs quietly to the end and returns stdout. What goes to stderr is part of the error, unless the
 /// caller has sent it elsewhere.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
-    let shown = shown(command);
-    let output =
-        command.stdin(Stdio::null()).output().with_context(|| format!("cannot start `{shown}`"))?;
+    let display = command_line(command);
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("cannot start `{display}`"))?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let why = format!("`{shown}` failed ({}): {}", output.status, stderr.trim());
+        let why = format!("`{display}` failed ({}): {}", output.status, stderr.trim());
         bail!("{}", why.trim_end_matches([':', ' ']));
     }
-    String::from_utf8(output.stdout).with_context(|| format!("`{shown}` did not print UTF-8"))
+    String::from_utf8(output.stdout).with_context(|| format!("`{display}` did not print UTF-8"))
 }
 
 /// The command as one would type it: variables set for it, program, arguments.
-pub(crate) fn shown(command: &Command) -> String {
+pub(crate) fn command_line(command: &Command) -> String {
     let program = std::path::Path::new(command.get_program());
     let name = program.file_name().unwrap_or(program.as_os_str());
     let set = command
@@ -96,14 +98,14 @@ fn quoted(word: &OsStr) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{output, shown};
+    use super::{command_line, output};
     use std::process::Command;
 
     #[test]
-    fn shows_a_command_as_one_would_type_it() {
+    fn command_line_is_quoted() {
         let mut command = Command::new("bin/tool");
         command.env("FLAGS", "-D warnings").args(["--all", "a b"]);
-        assert_eq!(shown(&command), "FLAGS=\"-D warnings\" tool --all \"a b\"");
+        assert_eq!(command_line(&command), "FLAGS=\"-D warnings\" tool --all \"a b\"");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `cargo xtask released`: what users of earlier versions rely on, checked against this build.
 //!
-//! The checks are tests of the suites, so that they have their harness: `tests/suites/released/`. They need a folder
-//! of earlier versions, and a new version is a folder more there.
+//! The checks are tests of the suites, so that they have their harness: `tests/suites/released/`.
+//! They need a folder of earlier versions, and a new version is a folder more there.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,8 +14,8 @@ use crate::{process, test};
 /// Names the folder of earlier versions.
 const VARIABLE: &str = "TOLLGATE_RELEASED";
 
-/// Where it is looked for otherwise, from the root.
-const BESIDE: &str = "../shared/released";
+/// The default location, relative to the root.
+const DEFAULT_DIR: &str = "../shared/released";
 
 /// The module of the suites that has the checks.
 const TESTS: &str = "released::";
@@ -28,14 +28,15 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     }
 }
 
-/// Runs them, or says why they were left out.
+/// Runs them, or returns why they were skipped.
 pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
     let Some(versions) = versions(workspace)? else {
         return Ok(Some(format!("{VARIABLE} names no folder of earlier versions")));
     };
     test::build()?;
     let mut tests = Command::new(test::program(&["--test", "suites"], "suites")?);
-    // One after the other: a compiler beside them would take the time that a cluster under load needs.
+    // One after the other: a compiler beside them would take the time that a cluster under load
+    // needs.
     tests.args([TESTS, "--ignored", "--test-threads=1"]).env(VARIABLE, versions);
     tests.env("TOLLGATE_BIN", test::binary(workspace, "debug", "tollgate"));
     process::run(&mut tests).context("a promise to users of an earlier version is broken")?;
@@ -46,5 +47,5 @@ fn versions(workspace: &Workspace) -> Result<Option<PathBuf>> {
     if let Some(given) = std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
         return test::absolute(Path::new(&given), VARIABLE).map(Some);
     }
-    Ok(workspace.root.join(BESIDE).canonicalize().ok())
+    Ok(workspace.root.join(DEFAULT_DIR).canonicalize().ok())
 }

@@ -1,8 +1,8 @@
 //! `cargo xtask sim [--seeds N] [--from F] [--seed S]`: the cluster in simulation, seed after seed.
 //!
-//! The simulation is a test of tollgate-raft, so that it reaches inside of it; this builds it once and
-//! runs it in two processes at a time. A broken seed prints what happened and how to run it again. It
-//! does not decide what must hold: that is `raft/src/sim/invariants`.
+//! The simulation is a test of tollgate-raft, so that it reaches inside of it; this builds it once
+//! and runs it in two processes at a time. A broken seed prints what happened and how to run it
+//! again. It does not decide what must hold: that is `raft/src/sim/invariants`.
 
 use std::path::Path;
 use std::process::{Child, Command, ExitCode};
@@ -13,7 +13,7 @@ use crate::stopwatch::Stopwatch;
 use crate::workspace::Workspace;
 use crate::{test, usage};
 
-/// Seeds of a run that names no number: a minute's work.
+/// The default number of seeds: a minute's work.
 const SEEDS: u64 = 200;
 /// Seeds of `ci`: less than a minute on two cores.
 const SEEDS_CI: u64 = 80;
@@ -26,34 +26,34 @@ const PROCESSES: u64 = 2;
 /// The test that runs the seeds that its environment names.
 const TEST: &str = "sim::tests::seeds_break_nothing";
 
-/// What was asked for.
+/// The parsed arguments.
 #[derive(Debug, PartialEq)]
-struct Wish {
+struct Options {
     from: u64,
     seeds: u64,
-    /// One seed, and everything that happened in it.
-    is_alone: bool,
+    /// Runs one seed and prints all its events.
+    is_single: bool,
 }
 
 /// Runs the seeds that `args` name.
 pub(crate) fn run(_workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
-    match wish(args) {
-        Ok(wish) => seeds(&wish).map(|()| ExitCode::SUCCESS),
+    match parse_args(args) {
+        Ok(options) => run_seeds(&options).map(|()| ExitCode::SUCCESS),
         Err(problem) => Ok(usage(&problem)),
     }
 }
 
-/// Runs the seeds that every change meets.
+/// Runs the seeds for CI.
 pub(crate) fn run_ci() -> Result<()> {
-    seeds(&Wish { from: 1, seeds: SEEDS_CI, is_alone: false })
+    run_seeds(&Options { from: 1, seeds: SEEDS_CI, is_single: false })
 }
 
-fn seeds(wish: &Wish) -> Result<()> {
+fn run_seeds(options: &Options) -> Result<()> {
     let program = test::program(&["--lib"], "tollgate_raft")?;
     let watch = Stopwatch::start();
     let mut running = Vec::new();
-    for (from, seeds) in shares(wish) {
-        running.push((from, seeds, start(&program, from, seeds, wish.is_alone)?));
+    for (from, seeds) in shares(options) {
+        running.push((from, seeds, start(&program, from, seeds, options.is_single)?));
     }
     let mut broken = Vec::new();
     for (from, seeds, mut child) in running {
@@ -62,8 +62,8 @@ fn seeds(wish: &Wish) -> Result<()> {
         }
     }
     let seconds = watch.read().as_secs_f64();
-    let rate = wish.seeds as f64 / seconds.max(0.001);
-    println!("xtask: {} seeds in {seconds:.1} s, {rate:.1} a second", wish.seeds);
+    let rate = options.seeds as f64 / seconds.max(0.001);
+    println!("xtask: {} seeds in {seconds:.1} s, {rate:.1} a second", options.seeds);
     if !broken.is_empty() {
         let among = broken.join(", ");
         bail!("a seed of {among} is broken; what happened and how to run it again is above");
@@ -72,26 +72,26 @@ fn seeds(wish: &Wish) -> Result<()> {
 }
 
 /// A part of the seeds for each process: where it begins, and how many.
-fn shares(wish: &Wish) -> Vec<(u64, u64)> {
-    let each = wish.seeds.div_ceil(PROCESSES);
+fn shares(options: &Options) -> Vec<(u64, u64)> {
+    let each = options.seeds.div_ceil(PROCESSES);
     let starts = (0..PROCESSES).map(|process| process * each);
     let shares =
-        starts.map(|start| (wish.from + start, each.min(wish.seeds.saturating_sub(start))));
+        starts.map(|start| (options.from + start, each.min(options.seeds.saturating_sub(start))));
     shares.filter(|(_, seeds)| *seeds > 0).collect()
 }
 
-fn start(program: &Path, from: u64, seeds: u64, is_alone: bool) -> Result<Child> {
+fn start(program: &Path, from: u64, seeds: u64, is_single: bool) -> Result<Child> {
     let mut test = Command::new(program);
     test.args(["--quiet", TEST, "--exact", "--nocapture"]);
     test.env("TOLLGATE_SIM_FROM", from.to_string()).env("TOLLGATE_SIM_SEEDS", seeds.to_string());
-    if is_alone {
+    if is_single {
         test.env("TOLLGATE_SIM_EVENTS", "1");
     }
     test.spawn().context("the simulation does not start")
 }
 
-fn wish(args: &[String]) -> Result<Wish, String> {
-    let mut wish = Wish { from: 1, seeds: SEEDS, is_alone: false };
+fn parse_args(args: &[String]) -> Result<Options, String> {
+    let mut options = Options { from: 1, seeds: SEEDS, is_single: false };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let number = || {
@@ -99,42 +99,42 @@ fn wish(args: &[String]) -> Result<Wish, String> {
             value.parse::<u64>().map_err(|_| format!("{arg} needs a number, found `{value}`"))
         };
         match arg.as_str() {
-            "--seeds" => wish.seeds = number()?,
-            "--from" => wish.from = number()?,
-            "--seed" => wish = Wish { from: number()?, seeds: 1, is_alone: true },
+            "--seeds" => options.seeds = number()?,
+            "--from" => options.from = number()?,
+            "--seed" => options = Options { from: number()?, seeds: 1, is_single: true },
             other => return Err(format!("`sim` does not take `{other}`")),
         }
         args.next();
     }
-    if !(1..=SEEDS_MAX).contains(&wish.seeds) || wish.from > u64::MAX - wish.seeds {
+    if !(1..=SEEDS_MAX).contains(&options.seeds) || options.from > u64::MAX - options.seeds {
         return Err(format!("--seeds is a number from 1 to {SEEDS_MAX}, beginning at --from"));
     }
-    Ok(wish)
+    Ok(options)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{SEEDS, Wish, shares, wish};
+    use super::{Options, SEEDS, parse_args, shares};
 
-    fn wished(line: &str) -> Result<Wish, String> {
-        wish(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    fn parse(line: &str) -> Result<Options, String> {
+        parse_args(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
-    fn says_which_seeds() {
-        let all = |from, seeds, is_alone| Ok(Wish { from, seeds, is_alone });
-        assert_eq!(wished(""), all(1, SEEDS, false));
-        assert_eq!(wished("--seeds 10 --from 5"), all(5, 10, false));
-        assert_eq!(wished("--seed 7"), all(7, 1, true));
-        for wrong in ["--seeds", "--seeds x", "--seeds 0", "7", "--from 18446744073709551615"] {
-            assert!(wished(wrong).is_err(), "{wrong}");
+    fn arguments_select_the_seeds() {
+        let all = |from, seeds, is_single| Ok(Options { from, seeds, is_single });
+        assert_eq!(parse(""), all(1, SEEDS, false));
+        assert_eq!(parse("--seeds 10 --from 5"), all(5, 10, false));
+        assert_eq!(parse("--seed 7"), all(7, 1, true));
+        for invalid in ["--seeds", "--seeds x", "--seeds 0", "7", "--from 18446744073709551615"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
     fn every_seed_is_run_once() {
         for seeds in 1..10 {
-            let shares = shares(&Wish { from: 3, seeds, is_alone: false });
+            let shares = shares(&Options { from: 3, seeds, is_single: false });
             let all: Vec<_> = shares.iter().flat_map(|(from, count)| *from..from + count).collect();
             assert_eq!(all, (3..3 + seeds).collect::<Vec<_>>());
         }

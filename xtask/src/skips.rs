@@ -1,8 +1,8 @@
-//! What a run left out, by name and with the reason, so that a pass never hides a gap.
+//! What a run skipped, by name and with the reason, so that a pass never hides a gap.
 //!
-//! cargo hides the output of tests that pass, so a test that cannot run on this machine appends
-//! one line, `name: reason`, to the file that `TOLLGATE_SKIP_LOG` names. This file owns the log:
-//! it is emptied before a run and read after it. It judges no reason.
+//! cargo hides the output of tests that pass, so a test that cannot run on this machine appends one
+//! line, `name: reason`, to the file that `TOLLGATE_SKIP_LOG` names. This file owns the log: it is
+//! emptied before a run and read after it. Reasons are not evaluated.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::workspace::Workspace;
 
 /// Something that was not run.
 #[derive(Debug, PartialEq)]
-pub(crate) struct LeftOut {
+pub(crate) struct Skip {
     pub(crate) name: String,
     pub(crate) reason: String,
 }
@@ -26,52 +26,52 @@ pub(crate) fn log(workspace: &Workspace) -> PathBuf {
 /// An empty log, so that lines of an earlier run are not taken for this one's.
 pub(crate) fn clear(workspace: &Workspace) -> Result<()> {
     let log = log(workspace);
-    let folder = log.parent().unwrap_or(&workspace.target);
-    fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    let dir = log.parent().unwrap_or(&workspace.target);
+    fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     fs::write(&log, "").with_context(|| format!("cannot write {}", log.display()))
 }
 
 /// What the tests said they skipped, in the order of their names, each once.
-pub(crate) fn read(workspace: &Workspace) -> Result<Vec<LeftOut>> {
+pub(crate) fn read(workspace: &Workspace) -> Result<Vec<Skip>> {
     let log = log(workspace);
     let bytes = fs::read(&log).with_context(|| format!("cannot read {}", log.display()))?;
     Ok(parse(&String::from_utf8_lossy(&bytes)))
 }
 
 /// Printed even when empty: "nothing" is an answer too.
-pub(crate) fn print(left_out: &[LeftOut]) {
+pub(crate) fn print(skipped: &[Skip]) {
     println!("Left out:");
-    for LeftOut { name, reason } in left_out {
+    for Skip { name, reason } in skipped {
         println!("  {name}: {reason}");
     }
-    if left_out.is_empty() {
+    if skipped.is_empty() {
         println!("  nothing");
     }
 }
 
-fn parse(text: &str) -> Vec<LeftOut> {
+fn parse(text: &str) -> Vec<Skip> {
     let lines = text.lines().map(|line| line.strip_prefix("SKIPPED: ").unwrap_or(line).trim());
     let mut lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
     lines.sort_unstable();
     lines.dedup();
-    lines.into_iter().map(left_out).collect()
+    lines.into_iter().map(parse_line).collect()
 }
 
-fn left_out(line: &str) -> LeftOut {
+fn parse_line(line: &str) -> Skip {
     let (name, reason) = line.split_once(": ").unwrap_or((line, "no reason given"));
-    LeftOut { name: name.to_owned(), reason: reason.to_owned() }
+    Skip { name: name.to_owned(), reason: reason.to_owned() }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{LeftOut, parse};
+    use super::{Skip, parse};
 
     #[test]
-    fn reads_each_skip_once_with_its_reason() {
+    fn skips_are_parsed_and_deduplicated() {
         let text = "vectors: TOLLGATE_VECTORS: not set\nenvoy\n\nSKIPPED: vectors: TOLLGATE_VECTORS: not set\n";
         let expected = [("envoy", "no reason given"), ("vectors", "TOLLGATE_VECTORS: not set")];
         let expected = expected
-            .map(|(name, reason)| LeftOut { name: name.to_owned(), reason: reason.to_owned() });
+            .map(|(name, reason)| Skip { name: name.to_owned(), reason: reason.to_owned() });
         assert_eq!(parse(text), expected);
     }
 }

@@ -1,8 +1,8 @@
-//! `cargo xtask soak [--minutes N | --handovers N] [--durability memory|os|disk] [--seed N]`: three real
-//! nodes under load and faults, or while their groups change leaders, for long.
+//! `cargo xtask soak [--minutes N | --handovers N] [--durability memory|os|disk] [--seed N]`: three
+//! real nodes under load and faults, or while their groups change leaders, for long.
 //!
-//! The soak is a test of the suites, so that it has their harness and a short one runs with them; this
-//! builds it and says for how long. What must hold is in `tests/suites/cluster_soak.rs`.
+//! The soak is a test of the suites, so that it has their harness and a short one runs with them;
+//! this builds it and says for how long. What must hold is in `tests/suites/cluster_soak.rs`.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::process::{Command, ExitCode};
@@ -12,31 +12,31 @@ use anyhow::{Context as _, Result, bail};
 use crate::workspace::Workspace;
 use crate::{test, usage};
 
-/// Of a run that does not say how long.
+/// The default duration.
 const MINUTES: u64 = 10;
 /// A week.
 const MINUTES_MAX: u64 = 7 * 24 * 60;
 
 const DURABILITIES: [&str; 3] = ["memory", "os", "disk"];
 
-const TEST: &str = "cluster_soak::a_cluster_holds_under_load_and_the_faults_of_a_seed";
+const TEST: &str = "cluster_soak::cluster_survives_seeded_faults";
 const HANDOVERS_TEST: &str = "cluster_handover::no_call_fails_while_leaders_change";
 
-/// What was asked for.
+/// The parsed arguments.
 #[derive(Debug, PartialEq)]
-struct Wish {
+struct Options {
     minutes: u64,
     /// Rolling restarts, each with five transfers, in the place of faults.
     handovers: Option<u64>,
     durability: String,
-    /// Drawn where there is none.
+    /// Random if unset.
     seed: Option<u64>,
 }
 
 /// Runs the soak that `args` describe.
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
-    let Wish { minutes, handovers, durability, seed } = match wish(args) {
-        Ok(wish) => wish,
+    let Options { minutes, handovers, durability, seed } = match parse_args(args) {
+        Ok(options) => options,
         Err(problem) => return Ok(usage(&problem)),
     };
     let seed = seed.unwrap_or_else(|| RandomState::new().build_hasher().finish());
@@ -65,48 +65,48 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn wish(args: &[String]) -> Result<Wish, String> {
+fn parse_args(args: &[String]) -> Result<Options, String> {
     let durability = DURABILITIES[0].to_owned();
-    let mut wish = Wish { minutes: MINUTES, handovers: None, durability, seed: None };
+    let mut options = Options { minutes: MINUTES, handovers: None, durability, seed: None };
     for pair in args.chunks(2) {
         let [arg, value] = pair else { return Err(format!("`{}` needs a value", pair[0])) };
         let number =
             || value.parse::<u64>().map_err(|_| format!("{arg} needs a number, found `{value}`"));
         match arg.as_str() {
-            "--minutes" => wish.minutes = number()?,
-            "--handovers" => wish.handovers = Some(number()?),
-            "--seed" => wish.seed = Some(number()?),
-            "--durability" => wish.durability.clone_from(value),
+            "--minutes" => options.minutes = number()?,
+            "--handovers" => options.handovers = Some(number()?),
+            "--seed" => options.seed = Some(number()?),
+            "--durability" => options.durability.clone_from(value),
             other => return Err(format!("`soak` does not take `{other}`")),
         }
     }
-    if !(1..=MINUTES_MAX).contains(&wish.minutes) {
+    if !(1..=MINUTES_MAX).contains(&options.minutes) {
         return Err(format!("--minutes is a number from 1 to {MINUTES_MAX}"));
     }
-    if !DURABILITIES.contains(&wish.durability.as_str()) {
+    if !DURABILITIES.contains(&options.durability.as_str()) {
         return Err(format!("--durability is one of {}", DURABILITIES.join(", ")));
     }
-    Ok(wish)
+    Ok(options)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{MINUTES, Wish, wish};
+    use super::{MINUTES, Options, parse_args};
 
-    fn wished(line: &str) -> Result<Wish, String> {
-        wish(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    fn parse(line: &str) -> Result<Options, String> {
+        parse_args(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
-    fn says_how_long_and_how_sure() {
+    fn arguments_set_duration_and_durability() {
         let all = |minutes, handovers, durability: &str, seed| {
-            Ok(Wish { minutes, handovers, durability: durability.to_owned(), seed })
+            Ok(Options { minutes, handovers, durability: durability.to_owned(), seed })
         };
-        assert_eq!(wished(""), all(MINUTES, None, "memory", None));
-        assert_eq!(wished("--handovers 20"), all(MINUTES, Some(20), "memory", None));
-        assert_eq!(wished("--minutes 3 --durability disk --seed 9"), all(3, None, "disk", Some(9)));
-        for wrong in ["--minutes", "--minutes 0", "--seed x", "--durability none", "7 8"] {
-            assert!(wished(wrong).is_err(), "{wrong}");
+        assert_eq!(parse(""), all(MINUTES, None, "memory", None));
+        assert_eq!(parse("--handovers 20"), all(MINUTES, Some(20), "memory", None));
+        assert_eq!(parse("--minutes 3 --durability disk --seed 9"), all(3, None, "disk", Some(9)));
+        for invalid in ["--minutes", "--minutes 0", "--seed x", "--durability none", "7 8"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Wall time of a stage. The runtime's clock is out of reach: xtask depends on no other crate.
+//! Wall time of a stage. The runtime's clock is unavailable: xtask depends on no other crate.
 
 use std::time::{Duration, Instant};
 

@@ -56,12 +56,13 @@ pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
     if std::io::stdout().is_terminal() {
         return process::run(&mut tests);
     }
-    let (outcome, output) = process::run_copied(&mut tests)?;
-    outcome.map_err(|error| anyhow!("{error:#}{}", failures::of(&output)))
+    let (outcome, output) = process::run_tee(&mut tests)?;
+    outcome.map_err(|error| anyhow!("{error:#}{}", failures::summarize(&output)))
 }
 
-/// Builds these test targets of the whole workspace, so that dependencies have the features of every
-/// other test run and are not built once more, and returns the test program of the target `name`.
+/// Builds these test targets of the whole workspace, so that dependencies have the features of
+/// every other test run and are not built once more, and returns the test program of the target
+/// `name`.
 pub(crate) fn program(targets: &[&str], name: &str) -> Result<PathBuf> {
     let mut build = cargo();
     build.args(["test", "--workspace", "--locked", "--no-run", "--message-format=json"]);
@@ -70,11 +71,11 @@ pub(crate) fn program(targets: &[&str], name: &str) -> Result<PathBuf> {
     found.with_context(|| format!("cargo built no tests of {name}"))
 }
 
-/// The program that a message of cargo's tells of, if it is the tests of this target.
+/// The executable in a cargo message, if it is this target's tests.
 fn program_in(message: &str, name: &str) -> Option<PathBuf> {
     let message: Value = serde_json::from_str(message).ok()?;
-    let is_it = message["target"]["name"] == name && message["profile"]["test"] == true;
-    is_it.then(|| message["executable"].as_str().map(PathBuf::from)).flatten()
+    let is_match = message["target"]["name"] == name && message["profile"]["test"] == true;
+    is_match.then(|| message["executable"].as_str().map(PathBuf::from)).flatten()
 }
 
 /// Builds the programs of this workspace; with the examples, because then dependencies have the
@@ -101,7 +102,7 @@ pub(crate) fn absolute(path: &Path, variable: &str) -> Result<PathBuf> {
     })
 }
 
-/// `-p` and `--workspace` contradict each other, and the narrower wish is the meant one.
+/// `-p` and `--workspace` contradict each other, and the narrower one wins.
 fn picks_packages(args: &[String]) -> bool {
     let for_cargo = args.iter().take_while(|arg| *arg != "--");
     for_cargo.into_iter().any(|arg| arg.starts_with("-p") || arg.starts_with("--package"))

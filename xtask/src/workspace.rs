@@ -53,7 +53,7 @@ impl Workspace {
     }
 
     /// The workspace that a manifest belongs to: a nested one may stand apart from ours.
-    pub(crate) fn around(manifest: &Path) -> Result<Self> {
+    pub(crate) fn from_manifest(manifest: &Path) -> Result<Self> {
         Self::from_metadata(&metadata(Some(manifest))?)
     }
 

@@ -1,18 +1,18 @@
-//! An API key, as it is kept.
+//! The stored form of an API key.
 
 use std::sync::{Arc, OnceLock};
 
 use tollgate_core::time::Wall;
 
-use super::Sealed;
+use super::SecretHash;
 use crate::Identity;
-use crate::identity::Number;
+use crate::identity::QuotaOverride;
 
-/// Secrets of one key that count at once: the present one, and the one before until its owner has taken
-/// over the new one everywhere.
+/// Secrets of one key that are valid at once: the current one and, during rotation, the previous
+/// one.
 pub const SECRETS_MAX: usize = 2;
 
-/// What somebody was given to name themselves with.
+/// An API key issued to a client.
 #[derive(Clone, Debug, Default)]
 pub struct ApiKey {
     /// Its public name: ten digits of base 62.
@@ -23,53 +23,53 @@ pub struct ApiKey {
     pub client: Box<str>,
     /// The user, if it belongs to one.
     pub user: Option<Box<str>>,
-    /// What decides how much the client may.
+    /// The tier that selects the client's quotas.
     pub tier: Option<Box<str>>,
-    /// What it may be asked for by policies.
+    /// Roles that policies can test.
     pub roles: Vec<Box<str>>,
-    /// What it was given for.
+    /// The key's scopes.
     pub scopes: Vec<Box<str>>,
-    /// Numbers of limits that are its own.
-    pub numbers: Vec<Number>,
-    /// Whether it counts.
+    /// Per-key quota overrides.
+    pub overrides: Vec<QuotaOverride>,
+    /// The key's status.
     pub status: KeyStatus,
     /// The newest first, at most [`SECRETS_MAX`].
     pub secrets: Vec<KeySecret>,
     /// When it was made.
     pub created: Wall,
-    /// From then on it does not count; none: never.
+    /// Expiry time; `None` means never.
     pub expires: Option<Wall>,
 }
 
-/// A key that can be found, and who shows it: that is made once for all of its requests.
+/// A loaded key with its identity, built once and shared by its requests.
 #[derive(Debug)]
-pub struct KnownKey {
+pub struct CachedKey {
     pub(super) key: ApiKey,
     identity: OnceLock<Arc<Identity>>,
 }
 
-/// Whether a key counts.
+/// Whether a key is usable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KeyStatus {
-    /// It does.
+    /// Usable.
     #[default]
     Active,
-    /// Not now: it may count again.
+    /// Temporarily disabled.
     Suspended,
-    /// Never again.
+    /// Permanently disabled.
     Revoked,
 }
 
-/// What is kept of one text of a key.
+/// One stored secret of a key.
 #[derive(Clone, Copy, Debug)]
 pub struct KeySecret {
-    /// Of the secret, or of the whole text if it was made elsewhere.
-    pub sealed: Sealed,
-    /// It was made elsewhere, and is found by what is kept of it.
+    /// Hash of the secret, or of the whole text if imported.
+    pub hash: SecretHash,
+    /// Imported, and therefore looked up by hash.
     pub is_imported: bool,
-    /// When it came.
+    /// When it was added.
     pub created: Wall,
-    /// From then on it does not count; none: as long as the key does.
+    /// Expiry time; `None` means as long as the key.
     pub until: Option<Wall>,
 }
 
@@ -77,8 +77,8 @@ impl KeyStatus {
     /// All of them.
     pub const ALL: [Self; 3] = [Self::Active, Self::Suspended, Self::Revoked];
 
-    /// Its word, in the API and in logs.
-    pub const fn word(self) -> &'static str {
+    /// Its name, in the API and in logs.
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Active => "active",
             Self::Suspended => "suspended",
@@ -87,13 +87,13 @@ impl KeyStatus {
     }
 }
 
-impl KnownKey {
-    /// One whose identity nobody has asked for yet.
+impl CachedKey {
+    /// Wraps a key; its identity is built lazily.
     pub fn new(key: ApiKey) -> Self {
         Self { key, identity: OnceLock::new() }
     }
 
-    /// Who shows it to this provider.
+    /// The key's identity under this provider.
     pub(super) fn identity(&self, provider: &Arc<str>) -> Arc<Identity> {
         let first = self.identity.get_or_init(|| Arc::new(self.key.identity(provider)));
         if first.provider == *provider {
@@ -105,19 +105,19 @@ impl KnownKey {
 }
 
 impl KeySecret {
-    /// Whether it counts at this moment.
-    pub fn counts(&self, now: Wall) -> bool {
+    /// Whether the secret is valid at `now`.
+    pub fn is_valid_at(&self, now: Wall) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 }
 
 impl ApiKey {
-    /// Whether its time is over.
+    /// Whether the key has expired.
     pub fn has_expired(&self, now: Wall) -> bool {
         self.expires.is_some_and(|expires| expires <= now)
     }
 
-    /// Who shows it.
+    /// Builds the key's identity.
     fn identity(&self, provider: &Arc<str>) -> Identity {
         Identity {
             provider: Arc::clone(provider),
@@ -126,7 +126,7 @@ impl ApiKey {
             tier: self.tier.clone(),
             roles: self.roles.clone(),
             scopes: self.scopes.clone(),
-            numbers: self.numbers.clone(),
+            overrides: self.overrides.clone(),
             ..Identity::default()
         }
     }

@@ -1,4 +1,4 @@
-//! API keys: texts that somebody was given, and shows with each request.
+//! API key authentication.
 //!
 //! ```text
 //! the text       made here (`minted.rs`): its ID finds the key, its secret is compared
@@ -7,8 +7,8 @@
 //! Identity       the client, its tier, and the numbers of its own
 //! ```
 //!
-//! An unknown ID, a wrong secret, and a key that was taken back and is shown with a wrong secret are told
-//! the same, after the same time: what it takes to read a key that is there is waited for where there is none.
+//! An unknown ID, a wrong secret, and a revoked key with a wrong secret get the same response after
+//! the same time: a miss is padded to cover the cost of reading a key.
 
 mod key;
 mod pepper;
@@ -20,171 +20,174 @@ use std::time::Duration;
 
 use tollgate_core::time::{Monotonic, Wall};
 
-pub use self::key::{ApiKey, KeySecret, KeyStatus, KnownKey, SECRETS_MAX};
-pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, Sealed};
-use crate::minted::Minted;
-use crate::{Invalid, Tried, Unavailable};
+pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX};
+pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
+use crate::minted::MintedToken;
+use crate::{AuthnResult, CredentialError, Unavailable};
 
 /// Bytes of a key's text, at most. Those that are made here are shorter.
 pub const TEXT_BYTES_MAX: usize = 1_024;
 
-/// How long it takes to say that a text is nobody's, whatever was looked at for it: that takes less.
-const REFUSED_AFTER: Duration = Duration::from_micros(5);
+/// The fixed duration of a refusal; longer than any lookup.
+const REFUSAL_TIME: Duration = Duration::from_micros(5);
 
-/// Looks at the clock until then, at most: one that stands still holds up nobody.
-const LOOKS_MAX: u32 = 1_000;
+/// Bounds the clock reads while padding, so a stopped clock cannot block.
+const SPINS_MAX: u32 = 1_000;
 
-/// The keys that there are. Asked for every request that shows one: it answers from memory.
-pub trait KnownKeys: Send + Sync {
-    /// The time by which everything here goes.
+/// The API key store. Queried for every request with a key, so it serves from memory.
+pub trait ApiKeyStore: Send + Sync {
+    /// The store's current time.
     fn now(&self) -> Monotonic;
 
     /// The key of an ID.
-    fn find(&self, id: &str) -> Option<Arc<KnownKey>>;
+    fn find(&self, id: &str) -> Option<Arc<CachedKey>>;
 
-    /// Told each time that somebody has shown a key which had to be read for it: they may come again.
-    fn remember(&self, _id: &str) {}
+    /// Called when a presented key had to be loaded, since it may be used again.
+    fn cache(&self, _id: &str) {}
 
-    /// The key of which this is kept, if it was made elsewhere.
-    fn find_imported(&self, sealed: &Sealed) -> Option<Arc<KnownKey>>;
+    /// Finds an imported key by its hash.
+    fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>>;
 
-    /// Whether any was made elsewhere.
+    /// Whether any key was imported.
     fn has_imported(&self) -> bool;
 
-    /// How long ago it surely knew of every change; nothing, if it never did.
+    /// Time since the store was last known to be current; `None` if it never was.
     fn age(&self, now: Monotonic) -> Option<Duration>;
 
-    /// Whether that is longer ago than it may be; nothing: however long it is.
-    fn is_older_than(&self, most: Option<Duration>, now: Monotonic) -> bool {
-        most.is_some_and(|most| self.age(now).is_none_or(|age| age > most))
+    /// Whether the age exceeds the bound; `None` means unbounded.
+    fn is_older_than(&self, age_max: Option<Duration>, now: Monotonic) -> bool {
+        age_max.is_some_and(|age_max| self.age(now).is_none_or(|age| age > age_max))
     }
 }
 
-/// What the configuration says of keys.
+/// API key configuration.
 #[derive(Clone, Debug)]
 pub struct ApiKeySettings {
     /// The provider's name.
     pub provider: Arc<str>,
-    /// What secrets are kept under.
+    /// The peppers for hashing secrets.
     pub peppers: Arc<Peppers>,
-    /// How old what is known may be; nothing: whatever it is.
+    /// Maximum staleness of the store; `None` means unbounded.
     pub staleness_max: Option<Duration>,
-    /// Whether the owner of a key that was taken back is told that it is wrong, and not that it may not.
+    /// Whether a revoked key is reported as invalid instead of forbidden.
     pub is_revoked_unknown: bool,
 }
 
-/// Knows clients by their keys.
+/// Authenticates clients by API key.
 pub struct ApiKeys {
     settings: ApiKeySettings,
-    known: Arc<dyn KnownKeys>,
+    store: Arc<dyn ApiKeyStore>,
 }
 
-/// What is said of a text.
+/// The result of a key lookup.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Looked {
-    /// What it comes to.
-    pub tried: Tried,
-    /// Nobody here has made it, nor taken it over: it may be for somebody else.
+pub struct KeyLookup {
+    /// The authentication result.
+    pub result: AuthnResult,
+    /// Neither minted nor imported here; it may be for another provider.
     pub is_foreign: bool,
 }
 
 impl ApiKeys {
-    /// Knows the keys that `known` knows.
-    pub fn new(settings: ApiKeySettings, known: Arc<dyn KnownKeys>) -> Self {
-        Self { settings, known }
+    /// Creates an authenticator backed by this store.
+    pub fn new(settings: ApiKeySettings, store: Arc<dyn ApiKeyStore>) -> Self {
+        Self { settings, store }
     }
 
-    /// Whose text this is.
-    pub fn identify(&self, text: &str, now: Wall) -> Looked {
-        let refused = |reason| Tried::Invalid(Invalid::Key(reason));
-        let own = |tried| Looked { tried, is_foreign: false };
+    /// Authenticates a presented key.
+    pub fn identify(&self, text: &str, now: Wall) -> KeyLookup {
+        let refused = |reason| AuthnResult::Invalid(CredentialError::Key(reason));
+        let own = |result| KeyLookup { result, is_foreign: false };
         if text.len() > TEXT_BYTES_MAX {
             return own(refused("long"));
         }
-        let minted = Minted::read(text);
-        if minted.is_none() && !self.known.has_imported() {
-            return Looked { tried: refused("unknown_key"), is_foreign: true };
+        let minted = MintedToken::parse(text);
+        if minted.is_none() && !self.store.has_imported() {
+            return KeyLookup { result: refused("unknown_key"), is_foreign: true };
         }
-        let begun = self.known.now();
-        if self.known.is_older_than(self.settings.staleness_max, begun) {
-            return own(Tried::Unavailable(Unavailable("stale_keys")));
+        let started = self.store.now();
+        if self.store.is_older_than(self.settings.staleness_max, started) {
+            return own(AuthnResult::Unavailable(Unavailable("stale_keys")));
         }
-        let made_here = minted.and_then(|minted| self.of_secret(minted, now));
-        match made_here.or_else(|| self.of_text(text, now)) {
-            Some(known) => {
-                // One that is remembered is somebody else's, too.
-                if Arc::strong_count(&known) == 1 {
-                    self.known.remember(&known.key.id);
+        let local = minted.and_then(|minted| self.verify_minted(minted, now));
+        match local.or_else(|| self.verify_imported(text, now)) {
+            Some(entry) => {
+                // A cached key has a second reference.
+                if Arc::strong_count(&entry) == 1 {
+                    self.store.cache(&entry.key.id);
                 }
-                own(self.judge(&known, now))
+                own(self.check_status(&entry, now))
             }
             None => {
-                self.pass_time(begun);
-                Looked { tried: refused("unknown_key"), is_foreign: minted.is_none() }
+                self.pad_refusal(started);
+                KeyLookup { result: refused("unknown_key"), is_foreign: minted.is_none() }
             }
         }
     }
 
-    /// Returns [`REFUSED_AFTER`] from `begun` on. Too short to let others go on meanwhile.
-    fn pass_time(&self, begun: Monotonic) {
-        for _ in 0..LOOKS_MAX {
-            if self.known.now().since(begun) >= REFUSED_AFTER {
+    /// Spins until [`REFUSAL_TIME`] has elapsed, which is too short to yield.
+    fn pad_refusal(&self, started: Monotonic) {
+        for _ in 0..SPINS_MAX {
+            if self.store.now().since(started) >= REFUSAL_TIME {
                 return;
             }
             std::hint::spin_loop();
         }
     }
 
-    /// The key of an ID, if this is a secret of it that counts.
-    fn of_secret(&self, minted: Minted<'_>, now: Wall) -> Option<Arc<KnownKey>> {
-        let key = self.known.find(minted.id);
+    /// The key with this ID, if the secret is valid for it.
+    fn verify_minted(&self, minted: MintedToken<'_>, now: Wall) -> Option<Arc<CachedKey>> {
+        let key = self.store.find(minted.id);
         let secret = minted.secret.as_bytes();
-        let kept = key.iter().flat_map(|known| &known.key.secrets);
-        let kept = kept.filter(|kept| !kept.is_imported && kept.counts(now));
-        let mut under = None;
-        let mut is_right = false;
-        for kept in kept {
-            let pepper = kept.sealed.pepper;
-            let shown = match under {
-                Some((known, shown)) if known == pepper => shown,
-                _ => self.settings.peppers.seal_under(pepper, secret),
+        let stored = key.iter().flat_map(|entry| &entry.key.secrets);
+        let stored = stored.filter(|stored| !stored.is_imported && stored.is_valid_at(now));
+        let mut cached = None;
+        let mut is_valid = false;
+        for stored in stored {
+            let pepper = stored.hash.pepper;
+            let presented = match cached {
+                Some((id, presented)) if id == pepper => presented,
+                _ => self.settings.peppers.hash_with(pepper, secret),
             };
-            under = Some((pepper, shown));
-            is_right |= shown.is_some_and(|shown| shown.is(&kept.sealed));
+            cached = Some((pepper, presented));
+            is_valid |= presented.is_some_and(|presented| presented.ct_eq(&stored.hash));
         }
-        if under.is_none() {
-            // What takes its time is done for every ID, known or not.
-            is_right |= self.settings.peppers.seal(secret).is(&Sealed::NONE);
+        if cached.is_none() {
+            // Hash for unknown IDs too, to equalize timing.
+            is_valid |= self.settings.peppers.hash(secret).ct_eq(&SecretHash::NONE);
         }
-        key.filter(|_| is_right)
+        key.filter(|_| is_valid)
     }
 
-    /// The key that somebody else has made, and that was taken over.
-    fn of_text(&self, text: &str, now: Wall) -> Option<Arc<KnownKey>> {
-        if !self.known.has_imported() {
+    /// Finds the imported key with this text.
+    fn verify_imported(&self, text: &str, now: Wall) -> Option<Arc<CachedKey>> {
+        if !self.store.has_imported() {
             return None;
         }
-        let mut sealed = self.settings.peppers.seals(text.as_bytes());
-        sealed.find_map(|sealed| {
-            let known = self.known.find_imported(&sealed)?;
-            let is_it =
-                |kept: &KeySecret| kept.is_imported && kept.counts(now) && kept.sealed.is(&sealed);
-            known.key.secrets.iter().any(is_it).then_some(known)
+        let mut hash = self.settings.peppers.hashes(text.as_bytes());
+        hash.find_map(|hash| {
+            let entry = self.store.find_imported(&hash)?;
+            let is_match = |stored: &KeySecret| {
+                stored.is_imported && stored.is_valid_at(now) && stored.hash.ct_eq(&hash)
+            };
+            entry.key.secrets.iter().any(is_match).then_some(entry)
         })
     }
 
-    /// What becomes of somebody who has shown that the key is theirs.
-    fn judge(&self, known: &KnownKey, now: Wall) -> Tried {
-        let key = &known.key;
+    /// Checks status and expiry once the secret is verified.
+    fn check_status(&self, entry: &CachedKey, now: Wall) -> AuthnResult {
+        let key = &entry.key;
         let refused = match key.status {
-            KeyStatus::Revoked if self.settings.is_revoked_unknown => Invalid::Key("revoked_key"),
-            KeyStatus::Revoked => Invalid::Suspended("revoked_key"),
-            KeyStatus::Suspended => Invalid::Suspended("suspended_key"),
-            KeyStatus::Active if key.has_expired(now) => Invalid::Key("expired_key"),
+            KeyStatus::Revoked if self.settings.is_revoked_unknown => {
+                CredentialError::Key("revoked_key")
+            }
+            KeyStatus::Revoked => CredentialError::Suspended("revoked_key"),
+            KeyStatus::Suspended => CredentialError::Suspended("suspended_key"),
+            KeyStatus::Active if key.has_expired(now) => CredentialError::Key("expired_key"),
             KeyStatus::Active => {
-                return Tried::Known(known.identity(&self.settings.provider));
+                return AuthnResult::Verified(entry.identity(&self.settings.provider));
             }
         };
-        Tried::Invalid(refused)
+        AuthnResult::Invalid(refused)
     }
 }

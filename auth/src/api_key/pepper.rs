@@ -1,7 +1,7 @@
-//! What is kept of a key's text: an HMAC under a secret of the configuration, the pepper.
+//! Hashes API key secrets with an HMAC keyed by a configured secret, the pepper.
 //!
-//! Whoever has the records alone can check no guess. Secrets that are made here have 256 random bits and
-//! could do without; keys that somebody else made may be shorter, or in a dictionary.
+//! The records alone do not allow offline guessing. Minted secrets have 256 random bits and need no
+//! pepper, but imported keys may be short or in a dictionary.
 
 use std::fmt;
 
@@ -11,19 +11,19 @@ use aws_lc_rs::hmac;
 /// Bytes of a digest.
 const DIGEST_BYTES: usize = 32;
 
-/// Peppers that there may be: the present one, and those that take leave.
+/// Maximum number of peppers: the current one and those being retired.
 pub const PEPPERS_MAX: usize = 4;
 
 /// Bytes of a pepper, at least: a shorter one could be guessed with the records in hand.
 pub const PEPPER_BYTES_MIN: usize = 16;
 
-/// Names a pepper, and tells nothing of it. Zero is none.
+/// Identifies a pepper without revealing it. Zero means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PepperId(pub u32);
 
-/// What is kept of a text.
+/// The stored hash of a secret.
 #[derive(Clone, Copy)]
-pub struct Sealed {
+pub struct SecretHash {
     /// Under which pepper.
     pub pepper: PepperId,
     digest: [u8; DIGEST_BYTES],
@@ -32,15 +32,15 @@ pub struct Sealed {
 /// The peppers of a configuration.
 #[derive(Clone)]
 pub struct Peppers {
-    /// The first one is for what is made from now on; none is always the last.
+    /// The first hashes new secrets; the empty pepper is always last.
     all: Box<[(PepperId, hmac::Key)]>,
 }
 
-impl Sealed {
-    /// What no text has: to be compared with where there is no key, which takes as long.
+impl SecretHash {
+    /// A dummy hash, compared when no key exists to equalize timing.
     pub const NONE: Self = Self { pepper: PepperId(0), digest: [0; DIGEST_BYTES] };
 
-    /// What [`Sealed::digest`] gave.
+    /// Rebuilds a hash from [`SecretHash::digest`].
     pub fn new(pepper: PepperId, digest: &[u8]) -> Option<Self> {
         Some(Self { pepper, digest: digest.try_into().ok()? })
     }
@@ -50,13 +50,13 @@ impl Sealed {
         &self.digest
     }
 
-    /// Whether both are of one text. Takes as long wherever they differ.
-    pub fn is(&self, other: &Self) -> bool {
+    /// Constant-time equality.
+    pub fn ct_eq(&self, other: &Self) -> bool {
         verify_slices_are_equal(&self.digest, &other.digest).is_ok() && self.pepper == other.pepper
     }
 }
 
-impl fmt::Debug for Sealed {
+impl fmt::Debug for SecretHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Sealed(under {:?})", self.pepper)
     }
@@ -82,19 +82,19 @@ impl Peppers {
         self.all.len() > 1
     }
 
-    /// What is to be kept of a text from now on.
-    pub fn seal(&self, text: &[u8]) -> Sealed {
-        self.all.first().map_or(Sealed::NONE, |(id, key)| seal(*id, key, text))
+    /// Hashes with the current pepper.
+    pub fn hash(&self, text: &[u8]) -> SecretHash {
+        self.all.first().map_or(SecretHash::NONE, |(id, key)| hash(*id, key, text))
     }
 
-    /// What would be kept of a text under this pepper; nothing, if the configuration lacks it.
-    pub fn seal_under(&self, pepper: PepperId, text: &[u8]) -> Option<Sealed> {
-        self.all.iter().find(|(id, _)| *id == pepper).map(|(id, key)| seal(*id, key, text))
+    /// Hashes with this pepper; `None` if it is not configured.
+    pub fn hash_with(&self, pepper: PepperId, text: &[u8]) -> Option<SecretHash> {
+        self.all.iter().find(|(id, _)| *id == pepper).map(|(id, key)| hash(*id, key, text))
     }
 
-    /// What was kept of a text under any of them.
-    pub fn seals<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = Sealed> + 'a {
-        self.all.iter().map(move |(id, key)| seal(*id, key, text))
+    /// Hashes with every pepper.
+    pub fn hashes<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = SecretHash> + 'a {
+        self.all.iter().map(move |(id, key)| hash(*id, key, text))
     }
 }
 
@@ -110,10 +110,10 @@ impl fmt::Debug for Peppers {
     }
 }
 
-fn seal(pepper: PepperId, key: &hmac::Key, text: &[u8]) -> Sealed {
+fn hash(pepper: PepperId, key: &hmac::Key, text: &[u8]) -> SecretHash {
     let mut digest = [0; DIGEST_BYTES];
     digest.copy_from_slice(hmac::sign(key, text).as_ref());
-    Sealed { pepper, digest }
+    SecretHash { pepper, digest }
 }
 
 #[cfg(test)]
@@ -121,35 +121,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_known_under_the_pepper_that_it_was_kept_under() {
+    fn secret_verifies_under_its_original_pepper() {
         let (old, new) = (vec![1; 32], vec![2; 32]);
         let before = Peppers::new(std::slice::from_ref(&old));
-        let kept = before.seal(b"secret");
+        let stored = before.hash(b"secret");
         let both = Peppers::new(&[new.clone(), old]);
-        assert!(both.seal_under(kept.pepper, b"secret").unwrap().is(&kept));
-        assert!(!both.seal_under(kept.pepper, b"secreT").unwrap().is(&kept));
-        assert!(!both.seal(b"secret").is(&kept), "what is new is kept under the new one");
-        assert!(both.seals(b"secret").any(|sealed| sealed.is(&kept)));
+        assert!(both.hash_with(stored.pepper, b"secret").unwrap().ct_eq(&stored));
+        assert!(!both.hash_with(stored.pepper, b"secreT").unwrap().ct_eq(&stored));
+        assert!(!both.hash(b"secret").ct_eq(&stored), "what is new is kept under the new one");
+        assert!(both.hashes(b"secret").any(|hashed| hashed.ct_eq(&stored)));
         let after = Peppers::new(&[new]);
-        assert!(after.seal_under(kept.pepper, b"secret").is_none());
-        assert!(!after.seals(b"secret").any(|sealed| sealed.is(&kept)));
+        assert!(after.hash_with(stored.pepper, b"secret").is_none());
+        assert!(!after.hashes(b"secret").any(|hashed| hashed.ct_eq(&stored)));
     }
 
     #[test]
-    fn what_was_made_without_a_pepper_counts_with_one_too() {
-        let kept = Peppers::default().seal(b"secret");
+    fn unpeppered_hash_survives_adding_pepper() {
+        let stored = Peppers::default().hash(b"secret");
         let peppers = Peppers::new(&[vec![1; 32]]);
-        assert!(peppers.seal_under(kept.pepper, b"secret").unwrap().is(&kept));
+        assert!(peppers.hash_with(stored.pepper, b"secret").unwrap().ct_eq(&stored));
         assert!(peppers.has_any() && !Peppers::default().has_any());
     }
 
     #[test]
-    fn nothing_shows_a_pepper_or_a_digest() {
+    fn debug_redacts_pepper_and_digest() {
         // RFC 4231, test case 2.
         let peppers = Peppers::new(&[b"Jefe".to_vec()]);
-        let sealed = peppers.seal(b"what do ya want for nothing?");
-        assert_eq!(sealed.digest()[..4], [0x5b, 0xdc, 0xc1, 0x46]);
-        let shown = format!("{peppers:?} {sealed:?}");
-        assert!(!shown.contains("Jefe") && !shown.contains("91"), "{shown}");
+        let hashed = peppers.hash(b"what do ya want for nothing?");
+        assert_eq!(hashed.digest()[..4], [0x5b, 0xdc, 0xc1, 0x46]);
+        let debug = format!("{peppers:?} {hashed:?}");
+        assert!(!debug.contains("Jefe") && !debug.contains("91"), "{debug}");
     }
 }

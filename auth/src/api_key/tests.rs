@@ -1,4 +1,4 @@
-//! Keys as they are shown: right ones, wrong ones, and what nobody may learn from the answers.
+//! Tests valid and invalid API keys, and that refusals leak nothing.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -6,37 +6,37 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::{Number, minted};
+use crate::{QuotaOverride, minted};
 
-/// What a look at the clock takes, and to read a key that is there, in nanoseconds.
-const LOOK: u64 = 10;
-const READ: u64 = 1_500;
+/// Simulated cost of a clock read and of a key read, in nanoseconds.
+const CLOCK_READ_NANOS: u64 = 10;
+const KEY_READ_NANOS: u64 = 1_500;
 
 /// Keys in a map, by ID.
 #[derive(Default)]
-struct InAMap {
+struct FakeStore {
     keys: Mutex<HashMap<String, ApiKey>>,
     age: Mutex<Option<Duration>>,
     nanos: AtomicU64,
 }
 
-impl KnownKeys for InAMap {
+impl ApiKeyStore for FakeStore {
     fn now(&self) -> Monotonic {
-        Monotonic::from_nanos(self.nanos.fetch_add(LOOK, Relaxed))
+        Monotonic::from_nanos(self.nanos.fetch_add(CLOCK_READ_NANOS, Relaxed))
     }
 
-    fn find(&self, id: &str) -> Option<Arc<KnownKey>> {
+    fn find(&self, id: &str) -> Option<Arc<CachedKey>> {
         let key = self.keys.lock().get(id).cloned()?;
-        self.nanos.fetch_add(READ, Relaxed);
-        Some(Arc::new(KnownKey::new(key)))
+        self.nanos.fetch_add(KEY_READ_NANOS, Relaxed);
+        Some(Arc::new(CachedKey::new(key)))
     }
 
-    fn find_imported(&self, sealed: &Sealed) -> Option<Arc<KnownKey>> {
+    fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>> {
         let keys = self.keys.lock();
         let has = |key: &&ApiKey| {
-            key.secrets.iter().any(|secret| secret.is_imported && secret.sealed.is(sealed))
+            key.secrets.iter().any(|secret| secret.is_imported && secret.hash.ct_eq(hash))
         };
-        keys.values().find(has).cloned().map(KnownKey::new).map(Arc::new)
+        keys.values().find(has).cloned().map(CachedKey::new).map(Arc::new)
     }
 
     fn has_imported(&self) -> bool {
@@ -48,17 +48,17 @@ impl KnownKeys for InAMap {
     }
 }
 
-struct World {
-    known: Arc<InAMap>,
+struct Fixture {
+    store: Arc<FakeStore>,
     peppers: Arc<Peppers>,
     keys: ApiKeys,
 }
 
 const NOW: Wall = Wall::from_nanos(1_000_000_000_000);
 
-fn world() -> World {
-    let known = Arc::new(InAMap::default());
-    *known.age.lock() = Some(Duration::ZERO);
+fn fixture() -> Fixture {
+    let store = Arc::new(FakeStore::default());
+    *store.age.lock() = Some(Duration::ZERO);
     let peppers = Arc::new(Peppers::new(&[vec![7; 32]]));
     let settings = ApiKeySettings {
         provider: "keys".into(),
@@ -66,17 +66,17 @@ fn world() -> World {
         staleness_max: Some(Duration::from_secs(10)),
         is_revoked_unknown: false,
     };
-    let keys = ApiKeys::new(settings, Arc::clone(&known) as _);
-    World { known, peppers, keys }
+    let keys = ApiKeys::new(settings, Arc::clone(&store) as _);
+    Fixture { store, peppers, keys }
 }
 
-impl World {
-    /// Keeps a key, and gives its text.
+impl Fixture {
+    /// Stores a key and returns its text.
     fn add(&self, edit: impl FnOnce(&mut ApiKey)) -> String {
         let text = minted::mint("tg").unwrap();
-        let minted = Minted::read(&text).unwrap();
-        let sealed = self.peppers.seal(minted.secret.as_bytes());
-        let secret = KeySecret { sealed, is_imported: false, created: NOW, until: None };
+        let minted = MintedToken::parse(&text).unwrap();
+        let hash = self.peppers.hash(minted.secret.as_bytes());
+        let secret = KeySecret { hash, is_imported: false, created: NOW, until: None };
         let mut key = ApiKey {
             id: minted.id.into(),
             client: "acme".into(),
@@ -84,142 +84,142 @@ impl World {
             ..ApiKey::default()
         };
         edit(&mut key);
-        self.known.keys.lock().insert(minted.id.to_owned(), key);
+        self.store.keys.lock().insert(minted.id.to_owned(), key);
         text
     }
 
-    fn tried(&self, text: &str) -> Tried {
-        self.keys.identify(text, NOW).tried
+    fn verify(&self, text: &str) -> AuthnResult {
+        self.keys.identify(text, NOW).result
     }
 }
 
-fn refused(reason: &'static str) -> Tried {
-    Tried::Invalid(Invalid::Key(reason))
+fn refused(reason: &'static str) -> AuthnResult {
+    AuthnResult::Invalid(CredentialError::Key(reason))
 }
 
-fn suspended(reason: &'static str) -> Tried {
-    Tried::Invalid(Invalid::Suspended(reason))
+fn suspended(reason: &'static str) -> AuthnResult {
+    AuthnResult::Invalid(CredentialError::Suspended(reason))
 }
 
 /// The same text with another secret, whose check is right.
 fn with_another_secret(text: &str) -> String {
-    minted::mint_of("tg", Minted::read(text).unwrap().id).unwrap()
+    minted::mint_with_id("tg", MintedToken::parse(text).unwrap().id).unwrap()
 }
 
 #[test]
-fn whoever_shows_a_key_is_its_client() {
-    let world = world();
-    let number = Number { limit: "plan".into(), hits: 7, per: Duration::from_secs(60) };
-    let text = world.add(|key| {
+fn valid_key_identifies_its_client() {
+    let fixture = fixture();
+    let number = QuotaOverride { limit: "plan".into(), hits: 7, per: Duration::from_secs(60) };
+    let text = fixture.add(|key| {
         key.tier = Some("pro".into());
-        key.numbers = vec![number.clone()];
+        key.overrides = vec![number.clone()];
     });
-    let Tried::Known(identity) = world.tried(&text) else { panic!("it is right") };
+    let AuthnResult::Verified(identity) = fixture.verify(&text) else { panic!("it is right") };
     assert_eq!((&*identity.provider, identity.client.as_deref()), ("keys", Some("acme")));
-    assert_eq!((identity.tier.as_deref(), &*identity.numbers), (Some("pro"), &[number][..]));
+    assert_eq!((identity.tier.as_deref(), &*identity.overrides), (Some("pro"), &[number][..]));
     assert!(!identity.is_anonymous);
 }
 
-/// A1: nor from the time that it takes.
+/// A1: timing leaks nothing.
 #[test]
-fn a_refusal_takes_the_same_time_whatever_there_is() {
-    let world = world();
+fn refusal_takes_constant_time() {
+    let fixture = fixture();
     let unknown = minted::mint("tg").unwrap();
-    let wrong = with_another_secret(&world.add(|_| {}));
+    let wrong = with_another_secret(&fixture.add(|_| {}));
     let nanos = |text: &str| {
-        let begun = world.known.nanos.load(Relaxed);
-        assert_eq!(world.tried(text), refused("unknown_key"));
-        world.known.nanos.load(Relaxed) - begun
+        let started = fixture.store.nanos.load(Relaxed);
+        assert_eq!(fixture.verify(text), refused("unknown_key"));
+        fixture.store.nanos.load(Relaxed) - started
     };
     let (unknown, wrong) = (nanos(&unknown), nanos(&wrong));
-    assert!(unknown.abs_diff(wrong) <= LOOK, "{unknown} ns, {wrong} ns");
-    assert!(unknown > READ);
+    assert!(unknown.abs_diff(wrong) <= CLOCK_READ_NANOS, "{unknown} ns, {wrong} ns");
+    assert!(unknown > KEY_READ_NANOS);
 }
 
-/// A1: with a wrong secret, nobody learns which keys there are, nor what became of them.
+/// A1: a wrong secret reveals neither a key's existence nor its status.
 #[test]
-fn a_wrong_secret_is_told_the_same_whatever_there_is() {
-    let world = world();
+fn wrong_secrets_get_identical_refusals() {
+    let fixture = fixture();
     let unknown = minted::mint("tg").unwrap();
-    let active = world.add(|_| {});
-    let revoked = world.add(|key| key.status = KeyStatus::Revoked);
-    let paused = world.add(|key| key.status = KeyStatus::Suspended);
-    let expired = world.add(|key| key.expires = Some(NOW));
+    let active = fixture.add(|_| {});
+    let revoked = fixture.add(|key| key.status = KeyStatus::Revoked);
+    let paused = fixture.add(|key| key.status = KeyStatus::Suspended);
+    let expired = fixture.add(|key| key.expires = Some(NOW));
     let own = [&active, &revoked, &paused, &expired].map(|text| with_another_secret(text));
-    let told: Vec<_> =
-        own.iter().chain([&unknown]).map(|text| world.keys.identify(text, NOW)).collect();
-    let due = Looked { tried: refused("unknown_key"), is_foreign: false };
-    assert!(told.iter().all(|looked| *looked == due), "{told:?}");
+    let actual: Vec<_> =
+        own.iter().chain([&unknown]).map(|text| fixture.keys.identify(text, NOW)).collect();
+    let expected = KeyLookup { result: refused("unknown_key"), is_foreign: false };
+    assert!(actual.iter().all(|lookup| *lookup == expected), "{actual:?}");
 }
 
 #[test]
-fn only_the_owner_is_told_what_became_of_a_key() {
-    let world = world();
-    let revoked = world.add(|key| key.status = KeyStatus::Revoked);
-    let paused = world.add(|key| key.status = KeyStatus::Suspended);
-    let ending = world.add(|key| key.expires = Some(NOW.plus(Duration::from_secs(1))));
-    let expired = world.add(|key| key.expires = Some(NOW));
-    assert_eq!(world.tried(&revoked), suspended("revoked_key"));
-    assert_eq!(world.tried(&paused), suspended("suspended_key"));
-    assert_eq!(world.tried(&expired), refused("expired_key"));
-    assert!(matches!(world.tried(&ending), Tried::Known(_)));
-    let settings = ApiKeySettings { is_revoked_unknown: true, ..world.keys.settings.clone() };
-    let strict = ApiKeys::new(settings, Arc::clone(&world.known) as _);
-    assert_eq!(strict.identify(&revoked, NOW).tried, refused("revoked_key"));
+fn only_owner_learns_key_status() {
+    let fixture = fixture();
+    let revoked = fixture.add(|key| key.status = KeyStatus::Revoked);
+    let paused = fixture.add(|key| key.status = KeyStatus::Suspended);
+    let expiring = fixture.add(|key| key.expires = Some(NOW.plus(Duration::from_secs(1))));
+    let expired = fixture.add(|key| key.expires = Some(NOW));
+    assert_eq!(fixture.verify(&revoked), suspended("revoked_key"));
+    assert_eq!(fixture.verify(&paused), suspended("suspended_key"));
+    assert_eq!(fixture.verify(&expired), refused("expired_key"));
+    assert!(matches!(fixture.verify(&expiring), AuthnResult::Verified(_)));
+    let settings = ApiKeySettings { is_revoked_unknown: true, ..fixture.keys.settings.clone() };
+    let strict = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);
+    assert_eq!(strict.identify(&revoked, NOW).result, refused("revoked_key"));
 }
 
 #[test]
-fn two_secrets_count_while_one_takes_the_other_s_place() {
-    let world = world();
-    let before = world.add(|_| {});
+fn both_secrets_work_during_rotation() {
+    let fixture = fixture();
+    let before = fixture.add(|_| {});
     let after = with_another_secret(&before);
-    let id = Minted::read(&before).unwrap().id.to_owned();
-    let sealed = world.peppers.seal(Minted::read(&after).unwrap().secret.as_bytes());
+    let id = MintedToken::parse(&before).unwrap().id.to_owned();
+    let hash = fixture.peppers.hash(MintedToken::parse(&after).unwrap().secret.as_bytes());
     let until = |secret: &mut KeySecret, until| secret.until = Some(until);
     {
-        let mut keys = world.known.keys.lock();
+        let mut keys = fixture.store.keys.lock();
         let secrets = &mut keys.get_mut(&id).unwrap().secrets;
         until(&mut secrets[0], NOW.plus(Duration::from_nanos(1)));
-        secrets.insert(0, KeySecret { sealed, is_imported: false, created: NOW, until: None });
+        secrets.insert(0, KeySecret { hash, is_imported: false, created: NOW, until: None });
     }
-    assert!(matches!(world.tried(&before), Tried::Known(_)));
-    assert!(matches!(world.tried(&after), Tried::Known(_)));
-    until(&mut world.known.keys.lock().get_mut(&id).unwrap().secrets[1], NOW);
-    assert_eq!(world.tried(&before), refused("unknown_key"), "its time is over");
-    assert!(matches!(world.tried(&after), Tried::Known(_)));
+    assert!(matches!(fixture.verify(&before), AuthnResult::Verified(_)));
+    assert!(matches!(fixture.verify(&after), AuthnResult::Verified(_)));
+    until(&mut fixture.store.keys.lock().get_mut(&id).unwrap().secrets[1], NOW);
+    assert_eq!(fixture.verify(&before), refused("unknown_key"), "its time is over");
+    assert!(matches!(fixture.verify(&after), AuthnResult::Verified(_)));
 }
 
 #[test]
-fn a_text_that_was_made_elsewhere_is_found_by_what_is_kept_of_it() {
-    let world = world();
-    assert!(world.keys.identify("sk-1234567890", NOW).is_foreign, "nobody here knows such");
-    let own = world.add(|_| {});
-    let sealed = world.peppers.seal(b"sk-1234567890");
-    let secret = KeySecret { sealed, is_imported: true, created: NOW, until: None };
-    world.add(|key| key.secrets = vec![secret]);
-    assert!(matches!(world.tried("sk-1234567890"), Tried::Known(_)));
-    assert!(matches!(world.tried(&own), Tried::Known(_)));
-    let other = world.keys.identify("sk-1234567891", NOW);
-    assert_eq!(other, Looked { tried: refused("unknown_key"), is_foreign: true });
-    assert_eq!(world.tried(&"k".repeat(TEXT_BYTES_MAX + 1)), refused("long"));
+fn imported_key_is_found_by_hash() {
+    let fixture = fixture();
+    assert!(fixture.keys.identify("sk-1234567890", NOW).is_foreign, "nobody here knows such");
+    let own = fixture.add(|_| {});
+    let hash = fixture.peppers.hash(b"sk-1234567890");
+    let secret = KeySecret { hash, is_imported: true, created: NOW, until: None };
+    fixture.add(|key| key.secrets = vec![secret]);
+    assert!(matches!(fixture.verify("sk-1234567890"), AuthnResult::Verified(_)));
+    assert!(matches!(fixture.verify(&own), AuthnResult::Verified(_)));
+    let other = fixture.keys.identify("sk-1234567891", NOW);
+    assert_eq!(other, KeyLookup { result: refused("unknown_key"), is_foreign: true });
+    assert_eq!(fixture.verify(&"k".repeat(TEXT_BYTES_MAX + 1)), refused("long"));
 }
 
-/// A3: a node that may not have heard of a revocation does not say that a key counts.
+/// A3: a node that may have missed a revocation accepts no key.
 #[test]
-fn what_may_be_too_old_says_nothing() {
-    let world = world();
-    let text = world.add(|_| {});
-    for (age, is_told) in [
+fn stale_store_reports_unavailable() {
+    let fixture = fixture();
+    let text = fixture.add(|_| {});
+    for (age, is_fresh) in [
         (Some(Duration::from_secs(10)), true),
         (Some(Duration::from_millis(10_001)), false),
         (None, false),
     ] {
-        *world.known.age.lock() = age;
-        let told = world.tried(&text);
-        assert_eq!(matches!(told, Tried::Known(_)), is_told, "{age:?}");
-        assert_eq!(told == Tried::Unavailable(Unavailable("stale_keys")), !is_told);
+        *fixture.store.age.lock() = age;
+        let actual = fixture.verify(&text);
+        assert_eq!(matches!(actual, AuthnResult::Verified(_)), is_fresh, "{age:?}");
+        assert_eq!(actual == AuthnResult::Unavailable(Unavailable("stale_keys")), !is_fresh);
     }
-    let settings = ApiKeySettings { staleness_max: None, ..world.keys.settings.clone() };
-    let lenient = ApiKeys::new(settings, Arc::clone(&world.known) as _);
-    assert!(matches!(lenient.identify(&text, NOW).tried, Tried::Known(_)));
+    let settings = ApiKeySettings { staleness_max: None, ..fixture.keys.settings.clone() };
+    let lenient = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);
+    assert!(matches!(lenient.identify(&text, NOW).result, AuthnResult::Verified(_)));
 }

@@ -1,83 +1,85 @@
-//! Providers, and what each says of a request.
+//! Authentication providers and their per-request results.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use tollgate_core::time::Wall;
 
-use crate::api_key::Looked;
+use crate::api_key::KeyLookup;
 use crate::jwt::{self, Token};
-use crate::{ApiKeys, Asked, Certificates, Invalid, Judged, Place, Shown, Tried, Voucher};
+use crate::{
+    ApiKeys, AuthRequest, AuthnOutcome, AuthnResult, Carrier, Certificates, CredentialError,
+    CredentialSource, TrustedProxy,
+};
 
-/// Somebody who vouches for clients.
+/// An authentication provider.
 pub struct Provider {
     /// Its name in the configuration.
     pub name: Arc<str>,
-    /// How it knows them.
-    pub by: By,
+    /// Its kind and settings.
+    pub kind: ProviderKind,
 }
 
-/// How a provider knows clients.
+/// How a provider authenticates clients.
 #[expect(clippy::large_enum_variant, reason = "there are a few of them, and none moves")]
-pub enum By {
-    /// By a token that they show.
+pub enum ProviderKind {
+    /// By JWT.
     Token {
-        /// Where it may stand.
-        places: Vec<Place>,
+        /// Where to look for it.
+        sources: Vec<CredentialSource>,
         /// Whether the upstream gets it, too.
         is_forwarded: bool,
-        /// Who judges it.
-        verifier: jwt::Provider,
+        /// Verifies the token.
+        verifier: jwt::Verifier,
     },
-    /// By a key that they were given.
+    /// By API key.
     ApiKey {
-        /// Where it may stand.
-        places: Vec<Place>,
+        /// Where to look for it.
+        sources: Vec<CredentialSource>,
         /// Whether the upstream gets it, too.
         is_forwarded: bool,
-        /// Who knows the keys.
+        /// Verifies the key.
         keys: ApiKeys,
     },
     /// By their certificates.
     Certificate {
-        /// Who judges them.
+        /// Maps certificates to identities.
         certificates: Certificates,
-        /// Proxies that may tell of them in headers.
-        vouchers: Vec<Voucher>,
+        /// Proxies trusted to forward certificates in headers.
+        trusted_proxies: Vec<TrustedProxy>,
     },
 }
 
-/// What one provider says.
-pub(super) struct Said<'a> {
-    pub(super) judged: Judged,
+/// One provider's attempt to authenticate a request.
+pub(super) struct AuthnAttempt<'a> {
+    pub(super) outcome: AuthnOutcome,
     /// The credential that it looked at.
-    shown: Option<Cow<'a, str>>,
-    /// That one is somebody else's, as far as this provider knows.
+    credential: Option<Cow<'a, str>>,
+    /// The credential is not meant for this provider.
     is_foreign: bool,
-    /// It was judged as an API key and does not count, even if another provider's verdict on it
-    /// prevails.
+    /// It is invalid as an API key, even if another provider's result prevails.
     pub(super) is_wrong_key: bool,
     /// What carried the credential.
-    carrier: Option<Shown<'a>>,
+    carrier: Option<Carrier<'a>>,
     /// Whether the upstream gets that, too.
     is_forwarded: bool,
 }
 
-impl<'a> Said<'a> {
-    /// The same of a provider that is gone: what it looked at counts no more.
-    pub(super) fn refused(mut self) -> Self {
-        if self.judged.tried != Tried::Missing {
-            self.judged.tried = Tried::Invalid(Invalid::Refused("provider_gone"));
+impl<'a> AuthnAttempt<'a> {
+    /// Refuses any presented credential, because the provider was removed.
+    pub(super) fn into_refused(mut self) -> Self {
+        if self.outcome.result != AuthnResult::Missing {
+            self.outcome.result = AuthnResult::Invalid(CredentialError::Refused("provider_gone"));
         }
         self
     }
 
-    fn new(tried: Tried) -> Self {
-        let is_wrong_key = matches!(tried, Tried::Invalid(Invalid::Key(_)));
-        let judged = Judged { tried, is_ambient: false };
+    fn new(result: AuthnResult) -> Self {
+        let is_wrong_key = matches!(result, AuthnResult::Invalid(CredentialError::Key(_)));
+        let outcome = AuthnOutcome { result, is_ambient: false };
         Self {
-            judged,
-            shown: None,
+            outcome,
+            credential: None,
             is_foreign: false,
             is_wrong_key,
             carrier: None,
@@ -85,120 +87,144 @@ impl<'a> Said<'a> {
         }
     }
 
-    fn of(found: Found<'a>, tried: Tried, is_foreign: bool) -> Self {
+    fn with_credential(found: Credential<'a>, result: AuthnResult, is_foreign: bool) -> Self {
         let (text, carrier) = found;
-        Self { shown: Some(text), is_foreign, carrier, ..Self::new(tried) }
+        Self { credential: Some(text), is_foreign, carrier, ..Self::new(result) }
     }
 }
 
 impl Provider {
-    /// What it says of a request.
-    pub(super) async fn say<'a>(&'a self, asked: &Asked<'a>, now: Wall) -> Said<'a> {
-        match &self.by {
-            By::Certificate { certificates, vouchers } => {
-                let is_believed = !certificates.is_in_header()
-                    || vouchers.iter().any(|voucher| voucher.has_sent(asked));
-                // What others write into the header is no certificate, and not the upstream's matter either.
-                let tried = if is_believed { certificates.identify(asked) } else { Tried::Missing };
-                Said {
-                    judged: Judged { tried, is_ambient: true },
-                    carrier: certificates.header().map(Shown::Header),
-                    is_forwarded: is_believed && certificates.is_forwarded(),
-                    ..Said::new(Tried::Missing)
+    /// Authenticates a request.
+    pub(super) async fn authenticate<'a>(
+        &'a self,
+        request: &AuthRequest<'a>,
+        now: Wall,
+    ) -> AuthnAttempt<'a> {
+        match &self.kind {
+            ProviderKind::Certificate { certificates, trusted_proxies } => {
+                let is_trusted = !certificates.is_in_header()
+                    || trusted_proxies.iter().any(|proxy| proxy.is_sender(request));
+                // A header from an untrusted peer is ignored and stripped.
+                let result =
+                    if is_trusted { certificates.identify(request) } else { AuthnResult::Missing };
+                AuthnAttempt {
+                    outcome: AuthnOutcome { result, is_ambient: true },
+                    carrier: certificates.header().map(Carrier::Header),
+                    is_forwarded: is_trusted && certificates.is_forwarded(),
+                    ..AuthnAttempt::new(AuthnResult::Missing)
                 }
             }
-            By::Token { places, is_forwarded, verifier } => match find(places, asked) {
+            ProviderKind::Token { sources, is_forwarded, verifier } => match find(sources, request)
+            {
                 Ok(found) => {
-                    let (tried, is_foreign) = verify(verifier, &found.0, now).await;
-                    Said { is_forwarded: *is_forwarded, ..Said::of(found, tried, is_foreign) }
+                    let (result, is_foreign) = verify(verifier, &found.0, now).await;
+                    AuthnAttempt {
+                        is_forwarded: *is_forwarded,
+                        ..AuthnAttempt::with_credential(found, result, is_foreign)
+                    }
                 }
-                Err(tried) => Said::new(tried),
+                Err(result) => AuthnAttempt::new(result),
             },
-            By::ApiKey { places, is_forwarded, keys } => match find(places, asked) {
+            ProviderKind::ApiKey { sources, is_forwarded, keys } => match find(sources, request) {
                 Ok(found) => {
-                    let Looked { tried, is_foreign } = keys.identify(&found.0, now);
-                    Said { is_forwarded: *is_forwarded, ..Said::of(found, tried, is_foreign) }
+                    let KeyLookup { result, is_foreign } = keys.identify(&found.0, now);
+                    AuthnAttempt {
+                        is_forwarded: *is_forwarded,
+                        ..AuthnAttempt::with_credential(found, result, is_foreign)
+                    }
                 }
-                Err(tried) => Said::new(tried),
+                Err(result) => AuthnAttempt::new(result),
             },
         }
     }
 
     /// Headers in which it finds credentials, in lower case.
     pub(super) fn headers(&self) -> Vec<&str> {
-        match &self.by {
-            By::Certificate { certificates, .. } => certificates.header().into_iter().collect(),
-            By::Token { places, .. } | By::ApiKey { places, .. } => {
-                places.iter().filter_map(Place::header).collect()
+        match &self.kind {
+            ProviderKind::Certificate { certificates, .. } => {
+                certificates.header().into_iter().collect()
+            }
+            ProviderKind::Token { sources, .. } | ProviderKind::ApiKey { sources, .. } => {
+                sources.iter().filter_map(CredentialSource::header).collect()
             }
         }
     }
 }
 
-/// What carried credentials that the upstream is not to see. Where several providers have looked at one, the
-/// one that knows it decides.
-pub(super) fn hidden<'a>(said: &[Said<'a>]) -> Vec<Shown<'a>> {
-    let is_passed_on = |carrier: Shown<'_>| {
-        let decides = |one: &Said<'_>| matches!(one.judged.tried, Tried::Known(_));
-        said.iter().any(|one| one.is_forwarded && one.carrier == Some(carrier) && decides(one))
+/// The carriers of credentials that the upstream must not see. If several providers examined one,
+/// the provider that verified it decides.
+pub(super) fn carriers_to_strip<'a>(attempts: &[AuthnAttempt<'a>]) -> Vec<Carrier<'a>> {
+    let is_retained = |carrier: Carrier<'_>| {
+        let decides =
+            |one: &AuthnAttempt<'_>| matches!(one.outcome.result, AuthnResult::Verified(_));
+        attempts.iter().any(|one| one.is_forwarded && one.carrier == Some(carrier) && decides(one))
     };
-    let carriers = said.iter().filter(|one| !one.is_forwarded).filter_map(|one| one.carrier);
-    carriers.filter(|carrier| !is_passed_on(*carrier)).collect()
+    let carriers = attempts.iter().filter(|one| !one.is_forwarded).filter_map(|one| one.carrier);
+    carriers.filter(|carrier| !is_retained(*carrier)).collect()
 }
 
 /// A credential, and what carries it.
-type Found<'a> = (Cow<'a, str>, Option<Shown<'a>>);
+type Credential<'a> = (Cow<'a, str>, Option<Carrier<'a>>);
 
-/// The one credential that stands in these places, or what it comes to that there is none.
-fn find<'a>(places: &'a [Place], asked: &Asked<'a>) -> Result<Found<'a>, Tried> {
+/// The single credential in these sources, or the result to report instead.
+fn find<'a>(
+    sources: &'a [CredentialSource],
+    request: &AuthRequest<'a>,
+) -> Result<Credential<'a>, AuthnResult> {
     let mut found = None;
-    for place in places {
-        if let Some(text) = place.find(asked).map_err(Tried::Invalid)? {
+    for source in sources {
+        if let Some(text) = source.find(request).map_err(AuthnResult::Invalid)? {
             if found.is_some() {
-                return Err(Tried::Invalid(Invalid::Malformed("several_credentials")));
+                return Err(AuthnResult::Invalid(CredentialError::Malformed(
+                    "several_credentials",
+                )));
             }
-            found = Some((text, place.shown(asked)));
+            found = Some((text, source.carrier(request)));
         }
     }
-    found.ok_or(Tried::Missing)
+    found.ok_or(AuthnResult::Missing)
 }
 
-/// What the issuer's provider says of a token, and whether it is another issuer's.
-async fn verify(verifier: &jwt::Provider, text: &str, now: Wall) -> (Tried, bool) {
+/// Verifies a token; also returns whether it belongs to another issuer.
+async fn verify(verifier: &jwt::Verifier, text: &str, now: Wall) -> (AuthnResult, bool) {
     let token = match Token::new(text.as_bytes()) {
         Ok(token) => token,
-        Err(refused) => return (Tried::Invalid(refused.into()), false),
+        Err(error) => return (AuthnResult::Invalid(error.into()), false),
     };
-    let tried = match verifier.verify(&token, now).await {
-        jwt::Judged::Verified(verified) => Tried::Known(Arc::clone(verified.identity())),
-        jwt::Judged::Refused(refused) => Tried::Invalid(refused.into()),
-        jwt::Judged::Unavailable(unavailable) => Tried::Unavailable(unavailable),
-        jwt::Judged::Foreign => return (Tried::Missing, true),
+    let result = match verifier.verify(&token, now).await {
+        jwt::Verification::Verified(verified) => {
+            AuthnResult::Verified(Arc::clone(verified.identity()))
+        }
+        jwt::Verification::Refused(error) => AuthnResult::Invalid(error.into()),
+        jwt::Verification::Unavailable(unavailable) => AuthnResult::Unavailable(unavailable),
+        jwt::Verification::Foreign => return (AuthnResult::Missing, true),
     };
-    (tried, false)
+    (result, false)
 }
 
-/// Several providers may look at one credential, which is only one: the one that knows it speaks for it, or
-/// else the one that can say least against it; for the others it was not shown. Whoever takes it for somebody
-/// else's has nothing to say, and what all take for that is nobody's, and does not count.
-pub(super) fn settle(said: &mut [Said<'_>]) {
-    for at in 0..said.len() {
-        let Some(own) = said.get(at).filter(|own| own.shown.is_some()) else { continue };
-        let mut others =
-            said.iter().enumerate().filter(|(other, one)| *other != at && one.shown == own.shown);
+/// Assigns a credential that several providers examined to the one with the most favourable result;
+/// the others report it missing. Providers that consider it foreign abstain, and if all do, it is
+/// invalid.
+pub(super) fn deduplicate(attempts: &mut [AuthnAttempt<'_>]) {
+    for at in 0..attempts.len() {
+        let Some(own) = attempts.get(at).filter(|own| own.credential.is_some()) else { continue };
+        let mut others = attempts
+            .iter()
+            .enumerate()
+            .filter(|(other, one)| *other != at && one.credential == own.credential);
         let (rank, is_foreign) = (rank(own), own.is_foreign);
-        let is_spoken_for = others.any(|(other, one)| {
+        let is_outranked = others.any(|(other, one)| {
             let theirs = self::rank(one);
             theirs > rank || theirs == rank && other < at && !is_foreign
         });
-        let Some(own) = said.get_mut(at) else { continue };
-        match (is_spoken_for, is_foreign) {
-            (true, _) => own.judged.tried = Tried::Missing,
+        let Some(own) = attempts.get_mut(at) else { continue };
+        match (is_outranked, is_foreign) {
+            (true, _) => own.outcome.result = AuthnResult::Missing,
             (false, true) => {
-                if matches!(own.judged.tried, Tried::Missing) {
-                    own.judged.tried = Tried::Invalid(jwt::Refused::Foreign.into());
+                if matches!(own.outcome.result, AuthnResult::Missing) {
+                    own.outcome.result = AuthnResult::Invalid(jwt::JwtError::UnknownIssuer.into());
                 }
-                // From here on this one speaks for it.
+                // This provider now owns the credential.
                 own.is_foreign = false;
             }
             (false, false) => {}
@@ -206,13 +232,13 @@ pub(super) fn settle(said: &mut [Said<'_>]) {
     }
 }
 
-/// The greater, the more it says for a credential.
-const fn rank(said: &Said<'_>) -> u8 {
-    match &said.judged.tried {
-        _ if said.is_foreign => 0,
-        Tried::Missing => 0,
-        Tried::Invalid(_) => 1,
-        Tried::Unavailable(_) => 2,
-        Tried::Known(_) => 3,
+/// Higher is more favourable to the credential.
+const fn rank(attempt: &AuthnAttempt<'_>) -> u8 {
+    match &attempt.outcome.result {
+        _ if attempt.is_foreign => 0,
+        AuthnResult::Missing => 0,
+        AuthnResult::Invalid(_) => 1,
+        AuthnResult::Unavailable(_) => 2,
+        AuthnResult::Verified(_) => 3,
     }
 }

@@ -1,65 +1,65 @@
-//! What holds for the requests of one route.
+//! Per-route authorization rules.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::Charged;
-use crate::{Policy, Requirement, Telling};
+use super::RouteLimit;
+use crate::{HeaderPolicy, Policy, Requirement};
 
-/// What holds for the requests of one route.
+/// The authorization rule of one route.
 #[derive(Debug)]
 pub struct Rule {
-    /// Names it in logs, metrics and in what proxies say of a request.
+    /// Identifies the route in logs, metrics and proxy requests.
     pub id: Arc<str>,
-    /// What must be shown.
-    pub wants: Wants,
-    /// What a credential must have been given for: all of these.
+    /// The required authentication.
+    pub access: RouteAccess,
+    /// Scopes that the credential must all have.
     pub scopes: Vec<Box<str>>,
-    /// Must be true of a request that goes on.
+    /// Must hold for a request to be allowed.
     pub allow: Option<Arc<Policy>>,
-    /// Is looked at and told, and denies nobody.
+    /// Evaluated and reported, but not enforced.
     pub shadow: Option<Arc<Policy>>,
-    /// What the upstream is told.
-    pub telling: Telling,
-    /// Limits that a request which goes on is charged against, all or none.
-    pub limits: Box<[Charged]>,
-    /// Whether it goes on where nobody knows what is left of them.
-    pub passes_uncounted: bool,
-    /// Who gets which service before others do: of several versions of one, the first that fits.
+    /// Header mutations for the upstream.
+    pub header_policy: HeaderPolicy,
+    /// Limits charged atomically for an allowed request.
+    pub limits: Box<[RouteLimit]>,
+    /// Whether requests pass when the ledger is unavailable.
+    pub fails_open: bool,
+    /// Early access to service versions; the first matching policy wins.
     pub first: Box<[(Arc<str>, Arc<Policy>)]>,
 }
 
-/// What a route wants to be shown.
+/// The authentication that a route requires.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Wants {
-    /// Nothing, and nothing is looked at: everybody is anonymous.
-    Nothing,
-    /// Nobody goes on.
+pub enum RouteAccess {
+    /// Credentials are ignored and every request is anonymous.
+    Public,
+    /// Every request is denied.
     Deny,
-    /// This.
-    Shown {
-        /// The providers, put together.
+    /// The requirement must be met.
+    Required {
+        /// The combination of providers.
         requirement: Requirement,
-        /// Those providers, by their places.
+        /// Indexes of those providers.
         providers: Box<[usize]>,
-        /// How to show something, for whoever did not: schemes of `WWW-Authenticate`.
+        /// `WWW-Authenticate` schemes for challenges.
         schemes: Box<[Cow<'static, str>]>,
     },
 }
 
 impl Rule {
-    /// The values of `WWW-Authenticate` for somebody whose credential is missing or does not count.
+    /// The `WWW-Authenticate` values for a missing or invalid credential.
     pub(super) fn challenges(&self, error: Option<&str>) -> Vec<Cow<'static, str>> {
-        let Wants::Shown { schemes, .. } = &self.wants else { return Vec::new() };
+        let RouteAccess::Required { schemes, .. } = &self.access else { return Vec::new() };
         let challenge = |scheme: &Cow<'static, str>| match error {
-            // RFC 6750 §3.1: whoever showed nothing is told no error.
+            // RFC 6750 §3.1: a missing credential gets no error code.
             None => scheme.clone(),
             Some(error) => format!("{scheme} {error}").into(),
         };
         schemes.iter().map(challenge).collect()
     }
 
-    /// The same for somebody whose credential was not given for this (RFC 6750 §3.1).
+    /// The challenges for insufficient scope (RFC 6750 §3.1).
     pub(super) fn scope_challenges(&self) -> Vec<Cow<'static, str>> {
         let scopes = self.scopes.join(" ");
         self.challenges(Some(&format!(r#"error="insufficient_scope", scope="{scopes}""#)))

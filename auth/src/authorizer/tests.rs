@@ -1,4 +1,4 @@
-//! Requests from their first byte to their verdict.
+//! End-to-end tests of the authorizer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,20 +9,22 @@ use serde_json::{Value, json};
 use tollgate_core::route::{Match, PathPattern};
 
 use super::*;
-use crate::jwt::issuing::{ISSUER, Idp, NOW, Pair, at, claims, key_set, usual, with};
-use crate::jwt::{Listed, Settings, TokenCache};
-use crate::keys::{KeySet, Keys};
+use crate::jwks::{KeySet, KeyStore};
+use crate::jwt::test_issuer::{
+    ISSUER, Idp, NOW, SigningKey, at, claims, key_set, test_settings, with,
+};
+use crate::jwt::{RevocationList, Settings, TokenCache};
 use crate::{
-    Algorithm, CertificateSettings, Certificates, HeaderSource, Headers, Injection, Place,
-    Requirement, Reserved, Telling,
+    Algorithm, CertificateSettings, Certificates, CredentialSource, HeaderPolicy, HeaderSource,
+    Headers, Injection, Requirement, ReservedHeaders,
 };
 
 const OTHER: &str = "https://partner.example";
 
 /// Two issuers that share a header, and certificates.
-struct World {
-    corp: Pair,
-    partner: Pair,
+struct Fixture {
+    corp: SigningKey,
+    partner: SigningKey,
     authorizer: Authorizer,
 }
 
@@ -30,39 +32,42 @@ const CORP: usize = 0;
 const PARTNER: usize = 1;
 const MESH: usize = 2;
 
-fn by_token(pair: &Pair, name: &str, issuer: &str, cache: &Arc<TokenCache>) -> Provider {
-    let settings = Settings { name: name.into(), issuer: issuer.into(), ..usual() };
+fn jwt_provider(pair: &SigningKey, name: &str, issuer: &str, cache: &Arc<TokenCache>) -> Provider {
+    let settings = Settings { name: name.into(), issuer: issuer.into(), ..test_settings() };
     let verifier = Idp::with(&[pair], settings, cache).provider;
-    let places = vec![Place::bearer()];
-    Provider { name: name.into(), by: By::Token { places, is_forwarded: false, verifier } }
+    let sources = vec![CredentialSource::bearer()];
+    Provider {
+        name: name.into(),
+        kind: ProviderKind::Token { sources, is_forwarded: false, verifier },
+    }
 }
 
-fn shown(requirement: Requirement) -> Wants {
+fn require(requirement: Requirement) -> RouteAccess {
     let providers = requirement.providers().into();
-    Wants::Shown { requirement, providers, schemes: Box::new(["Bearer".into()]) }
+    RouteAccess::Required { requirement, providers, schemes: Box::new(["Bearer".into()]) }
 }
 
 fn either() -> Requirement {
     Requirement::Any(vec![Requirement::Provider(CORP), Requirement::Provider(PARTNER)])
 }
 
-fn or_nothing(requirement: Requirement) -> Requirement {
-    let nobody = Arc::new(Identity::anonymous(Some("free".into())));
-    Requirement::OrNothing(Box::new(requirement), nobody)
+fn optional(requirement: Requirement) -> Requirement {
+    let anonymous = Arc::new(Identity::anonymous(Some("free".into())));
+    Requirement::Optional(Box::new(requirement), anonymous)
 }
 
-fn rule(id: &str, wants: Wants) -> Rule {
+fn rule(id: &str, access: RouteAccess) -> Rule {
     let user = Injection::new("x-user-id", HeaderSource::User, false).unwrap();
-    let telling = Telling::new(&Reserved::default(), vec![user]).unwrap();
+    let header_policy = HeaderPolicy::new(&ReservedHeaders::default(), vec![user]).unwrap();
     Rule {
         id: id.into(),
-        wants,
+        access,
         scopes: Vec::new(),
         allow: None,
         shadow: None,
-        telling,
+        header_policy,
         limits: Box::default(),
-        passes_uncounted: false,
+        fails_open: false,
         first: Box::default(),
     }
 }
@@ -71,57 +76,62 @@ fn policy(text: &str) -> Option<Arc<crate::Policy>> {
     Some(Arc::new(crate::Policy::compile(text).unwrap()))
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
-        let (corp, partner) =
-            (Pair::new("corp", Algorithm::Es256), Pair::new("partner", Algorithm::Es256));
+        let (corp, partner) = (
+            SigningKey::new("corp", Algorithm::Es256),
+            SigningKey::new("partner", Algorithm::Es256),
+        );
         let cache = Arc::default();
         let names = vec!["spiffe://prod/".to_owned()];
         let certificates = Certificates::new(CertificateSettings::new("mesh".into(), names));
-        let by = By::Certificate { certificates: certificates.unwrap(), vouchers: Vec::new() };
+        let kind = ProviderKind::Certificate {
+            certificates: certificates.unwrap(),
+            trusted_proxies: Vec::new(),
+        };
         let providers = vec![
-            by_token(&corp, "corp", ISSUER, &cache),
-            by_token(&partner, "partner", OTHER, &cache),
-            Provider { name: "mesh".into(), by },
+            jwt_provider(&corp, "corp", ISSUER, &cache),
+            jwt_provider(&partner, "partner", OTHER, &cache),
+            Provider { name: "mesh".into(), kind },
         ];
         let mesh = Requirement::Provider(MESH);
-        let write = Rule { scopes: vec!["write".into()], ..rule("write", shown(either())) };
+        let write = Rule { scopes: vec!["write".into()], ..rule("write", require(either())) };
         let own = policy("identity.user == 'u1'");
         let trial = policy("identity.user == 'u2'");
         let rules = [
-            ("/healthz", rule("health", Wants::Nothing)),
-            ("/closed", rule("closed", Wants::Deny)),
-            ("/either", rule("either", shown(either()))),
-            ("/corp", rule("corp", shown(Requirement::Provider(CORP)))),
-            ("/optional", rule("optional", shown(or_nothing(either())))),
-            ("/mesh", rule("mesh", shown(mesh.clone()))),
-            ("/both", rule("both", shown(Requirement::All(vec![mesh, either()])))),
+            ("/healthz", rule("health", RouteAccess::Public)),
+            ("/closed", rule("closed", RouteAccess::Deny)),
+            ("/either", rule("either", require(either()))),
+            ("/corp", rule("corp", require(Requirement::Provider(CORP)))),
+            ("/optional", rule("optional", require(optional(either())))),
+            ("/mesh", rule("mesh", require(mesh.clone()))),
+            ("/both", rule("both", require(Requirement::All(vec![mesh, either()])))),
             ("/write", write),
-            ("/own", Rule { allow: own, ..rule("own", shown(either())) }),
-            ("/trial", Rule { shadow: trial, ..rule("trial", shown(either())) }),
+            ("/own", Rule { allow: own, ..rule("own", require(either())) }),
+            ("/trial", Rule { shadow: trial, ..rule("trial", require(either())) }),
             (
                 "/claims",
-                Rule { allow: policy("claims.org == 1"), ..rule("claims", shown(either())) },
+                Rule { allow: policy("claims.org == 1"), ..rule("claims", require(either())) },
             ),
         ];
         let routes = rules.into_iter().map(|(path, rule)| {
             let path = PathPattern::parse(path).unwrap();
             (Match { path, ..Match::default() }, Arc::new(rule))
         });
-        let authorizer = Authorizer::new(routes.collect(), providers, Tolerated::default());
+        let authorizer = Authorizer::new(routes.collect(), providers, PathOptions::default());
         Self { corp, partner, authorizer: authorizer.unwrap() }
     }
 
-    fn judge<'a>(&'a self, asked: &Asked<'a>) -> Verdict<'a> {
-        self.authorizer.judge(asked, at(NOW)).now_or_never().unwrap()
+    fn authorize<'a>(&'a self, request: &AuthRequest<'a>) -> Verdict<'a> {
+        self.authorizer.authorize(request, at(NOW)).now_or_never().unwrap()
     }
 
     /// The status and the reason of a request for a path with this `Authorization`.
-    fn told(&self, path: &str, authorization: &str) -> (u16, &'static str) {
+    fn status(&self, path: &str, authorization: &str) -> (u16, &'static str) {
         let lines = vec![("authorization", authorization.as_bytes())];
         let headers =
             if authorization.is_empty() { Headers::default() } else { Headers::merged(lines) };
-        match self.judge(&Asked { headers, ..asked(path) }).outcome {
+        match self.authorize(&AuthRequest { headers, ..request(path) }).outcome {
             Ok(_) => (200, ""),
             Err(denied) => (denied.kind.status(), denied.reason),
         }
@@ -136,50 +146,54 @@ impl World {
     }
 }
 
-fn asked(target: &str) -> Asked<'_> {
-    Asked { method: "GET", host: "api.shop", target, ..Asked::default() }
+fn request(target: &str) -> AuthRequest<'_> {
+    AuthRequest { method: "GET", host: "api.shop", target, ..AuthRequest::default() }
 }
 
 #[test]
-fn whoever_shows_a_token_that_the_route_wants_goes_on() {
-    let world = World::new();
-    assert_eq!(world.told("/either", &world.corp(&claims())), (200, ""));
-    assert_eq!(world.told("/either", &world.partner()), (200, ""));
-    assert_eq!(world.told("/either", ""), (401, "nothing_shown"));
-    assert_eq!(world.told("/healthz", "Bearer nonsense"), (200, ""));
-    assert_eq!(world.told("/closed", &world.corp(&claims())), (403, "route"));
+fn required_token_allows_the_request() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.status("/either", &fixture.corp(&claims())), (200, ""));
+    assert_eq!(fixture.status("/either", &fixture.partner()), (200, ""));
+    assert_eq!(fixture.status("/either", ""), (401, "nothing_shown"));
+    assert_eq!(fixture.status("/healthz", "Bearer nonsense"), (200, ""));
+    assert_eq!(fixture.status("/closed", &fixture.corp(&claims())), (403, "route"));
 }
 
-/// J20: what is remembered of a token says nothing about another route.
+/// J20: a cached token grants nothing on another route.
 #[test]
-fn a_token_of_another_provider_is_refused_after_it_was_right_elsewhere() {
-    let world = World::new();
+fn cached_token_fails_on_other_routes() {
+    let fixture = Fixture::new();
     for _ in 0..2 {
-        assert_eq!(world.told("/either", &world.partner()), (200, ""));
-        assert_eq!(world.told("/corp", &world.partner()), (401, "unknown_issuer"));
+        assert_eq!(fixture.status("/either", &fixture.partner()), (200, ""));
+        assert_eq!(fixture.status("/corp", &fixture.partner()), (401, "unknown_issuer"));
         // Nor are its scopes those that another route wants.
-        assert_eq!(world.told("/either", &world.corp(&claims())), (200, ""));
-        assert_eq!(world.told("/write", &world.corp(&claims())), (403, "scope"));
+        assert_eq!(fixture.status("/either", &fixture.corp(&claims())), (200, ""));
+        assert_eq!(fixture.status("/write", &fixture.corp(&claims())), (403, "scope"));
     }
 }
 
-/// E15: what others write into the header is no certificate.
+/// E15: the header is ignored from untrusted peers.
 #[test]
-fn a_certificate_in_a_header_counts_from_a_known_proxy_alone() {
+fn certificate_header_requires_trusted_proxy() {
     let names = vec!["spiffe://prod/".to_owned()];
     let settings = CertificateSettings {
         source: crate::CertificateSource::Xfcc,
         ..CertificateSettings::new("mesh".into(), names)
     };
-    let vouchers = ["spiffe://prod/gateway", "10.0.0.0/8"];
-    let vouchers = vouchers.map(|text| crate::Voucher::parse(text).unwrap()).into();
-    let by = By::Certificate { certificates: Certificates::new(settings).unwrap(), vouchers };
-    let providers = vec![Provider { name: "mesh".into(), by }];
-    let rule = rule("all", shown(Requirement::Provider(0)));
+    let trusted_proxies = ["spiffe://prod/gateway", "10.0.0.0/8"];
+    let trusted_proxies =
+        trusted_proxies.map(|text| crate::TrustedProxy::parse(text).unwrap()).into();
+    let kind = ProviderKind::Certificate {
+        certificates: Certificates::new(settings).unwrap(),
+        trusted_proxies,
+    };
+    let providers = vec![Provider { name: "mesh".into(), kind }];
+    let rule = rule("all", require(Requirement::Provider(0)));
     let routes = vec![(Match::default(), Arc::new(rule))];
-    let authorizer = Authorizer::new(routes, providers, Tolerated::default()).unwrap();
+    let authorizer = Authorizer::new(routes, providers, PathOptions::default()).unwrap();
     let value = &b"Hash=1;URI=spiffe://prod/billing"[..];
-    for (principal, source, is_known) in [
+    for (principal, source, is_allowed) in [
         (Some("spiffe://prod/gateway"), "192.0.2.1", true),
         (None, "10.0.0.7", true),
         (None, "192.0.2.1", false),
@@ -188,23 +202,24 @@ fn a_certificate_in_a_header_counts_from_a_known_proxy_alone() {
         (Some("spiffe://prod/gateway/x"), "192.0.2.1", false),
     ] {
         let headers = Headers::merged(vec![("x-forwarded-client-cert", value)]);
-        let asked = Asked { headers, principal, source: source.parse().ok(), ..asked("/") };
-        let verdict = authorizer.judge(&asked, at(NOW)).now_or_never().unwrap();
-        assert_eq!(verdict.outcome.is_ok(), is_known, "{principal:?} {source}");
+        let request =
+            AuthRequest { headers, principal, source: source.parse().ok(), ..request("/") };
+        let verdict = authorizer.authorize(&request, at(NOW)).now_or_never().unwrap();
+        assert_eq!(verdict.outcome.is_ok(), is_allowed, "{principal:?} {source}");
     }
 }
 
 /// E8: Envoy waits 200 ms, and its `failure_mode_allow` decides then.
 #[tokio::test(start_paused = true)]
-async fn providers_that_wait_for_their_keys_wait_at_once() {
+async fn providers_await_keys_concurrently() {
     /// An issuer that does not answer in time.
-    struct Slow(Arc<KeySet>);
-    impl Keys for Slow {
-        fn now(&self) -> Result<Arc<KeySet>, crate::Unavailable> {
+    struct SlowKeys(Arc<KeySet>);
+    impl KeyStore for SlowKeys {
+        fn current(&self) -> Result<Arc<KeySet>, crate::Unavailable> {
             Ok(Arc::clone(&self.0))
         }
 
-        fn lacking<'a>(
+        fn refresh_for_kid<'a>(
             &'a self,
             _: &'a str,
         ) -> BoxFuture<'a, Result<Arc<KeySet>, crate::Unavailable>> {
@@ -213,47 +228,51 @@ async fn providers_that_wait_for_their_keys_wait_at_once() {
         }
     }
 
-    let (known, unknown) = (Pair::new("a", Algorithm::Es256), Pair::new("b", Algorithm::Es256));
+    let (known, unknown) =
+        (SigningKey::new("a", Algorithm::Es256), SigningKey::new("b", Algorithm::Es256));
     let provider = |name: &str| {
-        let settings = Settings { name: name.into(), ..usual() };
-        let keys = Arc::new(Slow(key_set(&[known.jwk()])));
-        let revoked = Arc::<Listed>::default();
-        let verifier = crate::jwt::Provider::new(settings, keys, revoked, Arc::default());
-        let places = vec![Place::bearer()];
-        Provider { name: name.into(), by: By::Token { places, is_forwarded: false, verifier } }
+        let settings = Settings { name: name.into(), ..test_settings() };
+        let keys = Arc::new(SlowKeys(key_set(&[known.jwk()])));
+        let revoked = Arc::<RevocationList>::default();
+        let verifier = crate::jwt::Verifier::new(settings, keys, revoked, Arc::default());
+        let sources = vec![CredentialSource::bearer()];
+        Provider {
+            name: name.into(),
+            kind: ProviderKind::Token { sources, is_forwarded: false, verifier },
+        }
     };
     let providers = ["a", "b", "c"].map(provider).into();
     let any = Requirement::Any((0..3).map(Requirement::Provider).collect());
-    let routes = vec![(Match::default(), Arc::new(rule("all", shown(any))))];
-    let authorizer = Authorizer::new(routes, providers, Tolerated::default()).unwrap();
+    let routes = vec![(Match::default(), Arc::new(rule("all", require(any))))];
+    let authorizer = Authorizer::new(routes, providers, PathOptions::default()).unwrap();
     let token = format!("Bearer {}", unknown.token(&claims()));
     let headers = Headers::merged(vec![("authorization", token.as_bytes())]);
-    let asked = Asked { headers, ..asked("/") };
-    let judged =
-        tokio::time::timeout(Duration::from_millis(100), authorizer.judge(&asked, at(NOW)));
-    let denied = judged.await.unwrap().outcome.unwrap_err();
-    assert_eq!((denied.kind, denied.reason), (Kind::Unavailable, "keys_not_refreshed"));
+    let request = AuthRequest { headers, ..request("/") };
+    let verdict =
+        tokio::time::timeout(Duration::from_millis(100), authorizer.authorize(&request, at(NOW)));
+    let denied = verdict.await.unwrap().outcome.unwrap_err();
+    assert_eq!((denied.kind, denied.reason), (DenialKind::Unavailable, "keys_not_refreshed"));
 }
 
 /// P3.
 #[test]
-fn a_credential_that_does_not_count_makes_nobody_anonymous() {
-    let world = World::new();
-    let expired = world.corp(&with(&claims(), "exp", json!(NOW - 600)));
-    let stranger = world.corp(&with(&claims(), "iss", json!("https://stranger.example")));
-    assert_eq!(world.told("/optional", ""), (200, ""));
-    assert_eq!(world.told("/optional", &expired), (401, "expired"));
-    assert_eq!(world.told("/optional", &stranger), (401, "unknown_issuer"));
-    assert_eq!(world.told("/optional", "Bearer nonsense"), (401, "form"));
-    assert_eq!(world.told("/optional", "Bearer"), (401, "form"));
-    assert_eq!(world.told("/optional", "Bearer a,Bearer b"), (400, "several_credentials"));
+fn invalid_credential_is_never_anonymous() {
+    let fixture = Fixture::new();
+    let expired = fixture.corp(&with(&claims(), "exp", json!(NOW - 600)));
+    let stranger = fixture.corp(&with(&claims(), "iss", json!("https://stranger.example")));
+    assert_eq!(fixture.status("/optional", ""), (200, ""));
+    assert_eq!(fixture.status("/optional", &expired), (401, "expired"));
+    assert_eq!(fixture.status("/optional", &stranger), (401, "unknown_issuer"));
+    assert_eq!(fixture.status("/optional", "Bearer nonsense"), (401, "form"));
+    assert_eq!(fixture.status("/optional", "Bearer"), (401, "form"));
+    assert_eq!(fixture.status("/optional", "Bearer a,Bearer b"), (400, "several_credentials"));
 }
 
 /// P4, E5, E11, E14.
 #[test]
-fn what_no_route_is_for_and_what_is_not_clear_is_denied() {
-    let world = World::new();
-    for (target, told) in [
+fn unrouted_and_ambiguous_requests_are_denied() {
+    let fixture = Fixture::new();
+    for (target, expected) in [
         ("/nowhere", (404, "no_route")),
         ("/healthz/../closed", (400, "not_canonical")),
         ("//healthz", (400, "not_canonical")),
@@ -262,25 +281,25 @@ fn what_no_route_is_for_and_what_is_not_clear_is_denied() {
         ("*", (404, "no_route")),
         ("api.shop:443", (400, "not_a_path")),
     ] {
-        assert_eq!(world.told(target, ""), told, "{target}");
+        assert_eq!(fixture.status(target, ""), expected, "{target}");
     }
     for host in ["", "a b", "api.shop:80:90"] {
-        let outcome = world.judge(&Asked { host, ..asked("/healthz") }).outcome;
+        let outcome = fixture.authorize(&AuthRequest { host, ..request("/healthz") }).outcome;
         assert_eq!(outcome.unwrap_err().reason, "host", "{host:?}");
     }
-    let nothing = Authorizer::default();
-    let asked = asked("/healthz");
-    let verdict = nothing.judge(&asked, at(NOW)).now_or_never().unwrap();
+    let empty = Authorizer::default();
+    let request = request("/healthz");
+    let verdict = empty.authorize(&request, at(NOW)).now_or_never().unwrap();
     assert_eq!(verdict.outcome.unwrap_err().reason, "no_route");
 }
 
 #[test]
-fn a_route_that_the_proxys_operator_names_counts_before_the_table() {
-    let world = World::new();
+fn named_route_overrides_route_table() {
+    let fixture = Fixture::new();
     let reason = |route, target| {
         let context = vec![("tenant", "x"), (ROUTE_KEY, route)];
-        let asked = Asked { context, ..asked(target) };
-        world.judge(&asked).outcome.err().map(|denied| denied.reason)
+        let request = AuthRequest { context, ..request(target) };
+        fixture.authorize(&request).outcome.err().map(|denied| denied.reason)
     };
     assert_eq!(reason("closed", "/healthz"), Some("route"));
     assert_eq!(reason("health", "/anything"), None);
@@ -289,97 +308,98 @@ fn a_route_that_the_proxys_operator_names_counts_before_the_table() {
 }
 
 #[test]
-fn somebody_who_may_not_is_told_why_in_the_words_of_rfc_6750() {
-    let world = World::new();
+fn challenges_follow_rfc_6750() {
+    let fixture = Fixture::new();
     let challenges = |path, authorization: &str| {
         let headers = match authorization {
             "" => Headers::default(),
             text => Headers::merged(vec![("authorization", text.as_bytes())]),
         };
-        let asked = Asked { headers, ..asked(path) };
-        let denied = world.judge(&asked).outcome.unwrap_err();
+        let request = AuthRequest { headers, ..request(path) };
+        let denied = fixture.authorize(&request).outcome.unwrap_err();
         (denied.kind.status(), denied.challenges.into_iter().map(String::from).collect::<Vec<_>>())
     };
     assert_eq!(challenges("/write", ""), (401, vec!["Bearer".to_owned()]));
     let invalid = r#"Bearer error="invalid_token""#.to_owned();
     assert_eq!(challenges("/write", "Bearer x"), (401, vec![invalid]));
     let scope = r#"Bearer error="insufficient_scope", scope="write""#.to_owned();
-    assert_eq!(challenges("/write", &world.corp(&claims())), (403, vec![scope]));
-    let writer = world.corp(&with(&claims(), "scope", json!("read write")));
-    assert_eq!(world.told("/write", &writer), (200, ""));
+    assert_eq!(challenges("/write", &fixture.corp(&claims())), (403, vec![scope]));
+    let writer = fixture.corp(&with(&claims(), "scope", json!("read write")));
+    assert_eq!(fixture.status("/write", &writer), (200, ""));
 }
 
 /// P2.
 #[test]
-fn a_policy_denies_what_is_not_true_and_what_it_cannot_say() {
-    let world = World::new();
-    let other = world.corp(&with(&claims(), "sub", json!("u2")));
-    assert_eq!(world.told("/own", &world.corp(&claims())), (200, ""));
-    assert_eq!(world.told("/own", &other), (403, "policy"));
-    assert_eq!(world.told("/claims", &other), (403, "missing"));
-    let wrong = world.corp(&with(&claims(), "org", json!("1")));
-    assert_eq!(world.told("/claims", &wrong).0, 403);
+fn policy_denies_on_false_or_error() {
+    let fixture = Fixture::new();
+    let other = fixture.corp(&with(&claims(), "sub", json!("u2")));
+    assert_eq!(fixture.status("/own", &fixture.corp(&claims())), (200, ""));
+    assert_eq!(fixture.status("/own", &other), (403, "policy"));
+    assert_eq!(fixture.status("/claims", &other), (403, "missing"));
+    let wrong = fixture.corp(&with(&claims(), "org", json!("1")));
+    assert_eq!(fixture.status("/claims", &wrong).0, 403);
 }
 
 #[test]
-fn a_policy_on_trial_denies_nobody_and_is_told() {
-    let world = World::new();
-    let token = world.corp(&claims());
+fn shadow_policy_reports_without_denying() {
+    let fixture = Fixture::new();
+    let token = fixture.corp(&claims());
     let headers = Headers::merged(vec![("authorization", token.as_bytes())]);
-    let asked = Asked { headers, ..asked("/trial") };
-    let verdict = world.judge(&asked);
-    assert_eq!(verdict.shadow, Some(Judgement::Deny));
+    let request = AuthRequest { headers, ..request("/trial") };
+    let verdict = fixture.authorize(&request);
+    assert_eq!(verdict.shadow, Some(PolicyResult::Deny));
     assert!(verdict.outcome.is_ok());
 }
 
 #[test]
-fn a_certificate_and_a_token_are_one_identity() {
-    let world = World::new();
-    let token = world.corp(&claims());
+fn certificate_and_token_identities_merge() {
+    let fixture = Fixture::new();
+    let token = fixture.corp(&claims());
     let headers = Headers::merged(vec![("authorization", token.as_bytes())]);
     let principal = Some("spiffe://prod/billing");
-    let both = Asked { headers, principal, ..asked("/both") };
-    let verdict = world.judge(&both);
+    let both = AuthRequest { headers, principal, ..request("/both") };
+    let verdict = fixture.authorize(&both);
     let identity = verdict.identity.unwrap();
     assert_eq!((&*identity.provider, identity.user.as_deref()), ("mesh", principal));
-    let alone = Asked { principal, ..asked("/both") };
-    assert_eq!(world.judge(&alone).outcome.unwrap_err().reason, "nothing_shown");
-    let stranger = Asked { principal: Some("spiffe://dev/x"), ..asked("/mesh") };
-    assert_eq!(world.judge(&stranger).outcome.unwrap_err().kind, Kind::Unauthenticated);
+    let alone = AuthRequest { principal, ..request("/both") };
+    assert_eq!(fixture.authorize(&alone).outcome.unwrap_err().reason, "nothing_shown");
+    let stranger = AuthRequest { principal: Some("spiffe://dev/x"), ..request("/mesh") };
+    assert_eq!(fixture.authorize(&stranger).outcome.unwrap_err().kind, DenialKind::Unauthenticated);
 }
 
 #[test]
-fn the_upstream_is_told_who_it_is_and_sees_no_token() {
-    let world = World::new();
-    let token = world.corp(&claims());
+fn upstream_gets_identity_without_token() {
+    let fixture = Fixture::new();
+    let token = fixture.corp(&claims());
     let lines = vec![("authorization", token.as_bytes()), ("x-user-id", &b"forged"[..])];
-    let asked = Asked { headers: Headers::merged(lines), ..asked("/either") };
-    let verdict = world.judge(&asked);
+    let request = AuthRequest { headers: Headers::merged(lines), ..request("/either") };
+    let verdict = fixture.authorize(&request);
     let allowed = verdict.outcome.unwrap();
-    let told = allowed.told(&asked);
-    assert_eq!(told.set, [("x-user-id", "u1".into())]);
+    let status = allowed.mutations(&request);
+    assert_eq!(status.set, [("x-user-id", "u1".into())]);
     assert!(
-        told.removed().any(|one| one == "authorization")
-            && told.removed().any(|one| one == "x_user_id")
+        status.removed().any(|one| one == "authorization")
+            && status.removed().any(|one| one == "x_user_id")
     );
-    assert!(!told.removed().any(|one| one == "x-user-id"));
+    assert!(!status.removed().any(|one| one == "x-user-id"));
 }
 
 #[test]
-fn an_older_route_takes_the_newest_keys_alone() {
-    let (older, newer) = (World::new(), World::new());
+fn old_route_uses_newest_keys() {
+    let (older, newer) = (Fixture::new(), Fixture::new());
     let outcome = |newer: &Authorizer, path, authorization: &str| {
         let lines = vec![("authorization", authorization.as_bytes())];
-        let asked = Asked { headers: Headers::merged(lines), ..asked(path) };
-        let judged = older.authorizer.judge_with(newer, &asked, at(NOW)).now_or_never().unwrap();
-        judged.outcome.map_or_else(|denied| (denied.kind.status(), denied.reason), |_| (200, ""))
+        let request = AuthRequest { headers: Headers::merged(lines), ..request(path) };
+        let verdict =
+            older.authorizer.authorize_with(newer, &request, at(NOW)).now_or_never().unwrap();
+        verdict.outcome.map_or_else(|denied| (denied.kind.status(), denied.reason), |_| (200, ""))
     };
-    let [old, new] = [&older, &newer].map(|world| world.corp(&claims()));
+    let [old, new] = [&older, &newer].map(|fixture| fixture.corp(&claims()));
     for path in ["/corp", "/either", "/optional"] {
         assert_eq!(outcome(&newer.authorizer, path, &new), (200, ""), "{path}");
         assert_eq!(outcome(&newer.authorizer, path, &old).0, 401, "{path}");
-        // Who is gone vouches for nobody, and makes nobody anonymous.
-        let nobody = Authorizer::default();
-        assert_eq!(outcome(&nobody, path, &old), (401, "provider_gone"), "{path}");
+        // A removed provider neither authenticates nor falls back to anonymous.
+        let empty = Authorizer::default();
+        assert_eq!(outcome(&empty, path, &old), (401, "provider_gone"), "{path}");
     }
 }

@@ -1,4 +1,4 @@
-//! Whose certificate it is, and whose it only seems to be.
+//! Tests certificate identities and spoofing attempts.
 
 use std::borrow::Cow;
 
@@ -12,11 +12,11 @@ use super::*;
 fn certificates(source: CertificateSource, trusted: &[&str]) -> Certificates {
     let trusted = trusted.iter().map(|name| (*name).to_owned()).collect();
     let settings = CertificateSettings::new("mesh".into(), trusted);
-    Certificates::new(CertificateSettings { source, client: Part::Rest, ..settings }).unwrap()
+    Certificates::new(CertificateSettings { source, client: NamePart::Rest, ..settings }).unwrap()
 }
 
-fn asked<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> Asked<'a> {
-    Asked {
+fn request<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> AuthRequest<'a> {
+    AuthRequest {
         method: "GET",
         scheme: "https",
         host: "a",
@@ -28,21 +28,21 @@ fn asked<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> Ask
     }
 }
 
-/// User and client, or the word of what was wrong.
-fn found(tried: &Tried) -> (String, String) {
-    match tried {
-        Tried::Known(identity) => {
+/// User and client, or the error reason.
+fn summary(result: &AuthnResult) -> (String, String) {
+    match result {
+        AuthnResult::Verified(identity) => {
             let text = |part: &Option<Box<str>>| part.as_deref().unwrap_or_default().to_owned();
             (text(&identity.user), text(&identity.client))
         }
-        Tried::Missing => ("missing".into(), String::new()),
-        Tried::Invalid(invalid) => ("invalid".into(), invalid.to_string()),
-        Tried::Unavailable(word) => ("unavailable".into(), word.to_string()),
+        AuthnResult::Missing => ("missing".into(), String::new()),
+        AuthnResult::Invalid(invalid) => ("invalid".into(), invalid.to_string()),
+        AuthnResult::Unavailable(reason) => ("unavailable".into(), reason.to_string()),
     }
 }
 
 #[test]
-fn a_trust_domain_is_matched_on_whole_segments() {
+fn trust_domain_matches_whole_segments() {
     let trusted = ["spiffe://prod/ns/a/", "spiffe://prod/one", "api.example.com", "CN=ops,O=x"];
     let certificates = certificates(CertificateSource::Principal, &trusted);
     for (name, user, client) in [
@@ -60,37 +60,37 @@ fn a_trust_domain_is_matched_on_whole_segments() {
         ("spiffe://prod.evil/ns/a/b", "invalid", "certificate_not_trusted"),
         ("api.example.com.evil", "invalid", "certificate_not_trusted"),
     ] {
-        let tried = certificates.identify(&asked(Some(name), Vec::new()));
-        assert_eq!(found(&tried), (user.to_owned(), client.to_owned()), "{name}");
+        let result = certificates.identify(&request(Some(name), Vec::new()));
+        assert_eq!(summary(&result), (user.to_owned(), client.to_owned()), "{name}");
     }
-    let tried = certificates.identify(&asked(None, Vec::new()));
-    assert_eq!(tried, Tried::Missing);
+    let result = certificates.identify(&request(None, Vec::new()));
+    assert_eq!(result, AuthnResult::Missing);
 }
 
 /// E15
 #[test]
-fn a_name_with_a_control_byte_is_nobodys() {
+fn name_with_control_byte_is_refused() {
     let certificates = certificates(CertificateSource::Principal, &["spiffe://prod/", "a"]);
     for name in ["a\0", "a\0.example.com", "spiffe://prod/a\0b", "a\n", "a\u{7f}"] {
-        let tried = certificates.identify(&asked(Some(name), Vec::new()));
-        assert_eq!(found(&tried).1, "certificate_name_control", "{name:?}");
+        let result = certificates.identify(&request(Some(name), Vec::new()));
+        assert_eq!(summary(&result).1, "certificate_name_control", "{name:?}");
     }
     let long = format!("spiffe://prod/{}", "a".repeat(NAME_BYTES_MAX));
-    let tried = certificates.identify(&asked(Some(&long), Vec::new()));
-    assert_eq!(found(&tried).1, "certificate_name_too_long");
+    let result = certificates.identify(&request(Some(&long), Vec::new()));
+    assert_eq!(summary(&result).1, "certificate_name_too_long");
 }
 
 #[test]
-fn names_that_nobody_could_have_are_refused() {
+fn invalid_trusted_names_are_refused() {
     for trusted in [&[][..], &[""], &["spiffe://prod"], &["spiffe://"], &["spiffe:///"], &["a\n"]] {
         let trusted = trusted.iter().map(|name| (*name).to_owned()).collect();
         assert!(Certificates::new(CertificateSettings::new("m".into(), trusted)).is_err());
     }
 }
 
-/// E15: the nearest proxy adds at the end, and only it is vouched for.
+/// E15: the nearest proxy adds at the end, and only it is trusted.
 #[test]
-fn the_last_element_counts_and_a_client_cannot_hide_it() {
+fn last_xfcc_element_always_wins() {
     let certificates = certificates(CertificateSource::Xfcc, &["spiffe://prod/"]);
     let ours = r#"By=spiffe://prod/p;Hash=00;Subject="CN=a,O=\"x\"";URI=spiffe://prod/b;DNS=c"#;
     for (value, expected) in [
@@ -109,16 +109,16 @@ fn the_last_element_counts_and_a_client_cannot_hide_it() {
         (String::new(), ""),
     ] {
         let lines = vec![("x-forwarded-client-cert", value.as_bytes())];
-        let tried = certificates.identify(&asked(Some("spiffe://prod/gateway"), lines));
-        assert_eq!(found(&tried).1, expected, "{value}");
+        let result = certificates.identify(&request(Some("spiffe://prod/gateway"), lines));
+        assert_eq!(summary(&result).1, expected, "{value}");
     }
     let lines =
         ["URI=spiffe://prod/admin", ours].map(|v| ("x-forwarded-client-cert", v.as_bytes()));
-    assert_eq!(found(&certificates.identify(&asked(None, lines.into()))).1, "b");
+    assert_eq!(summary(&certificates.identify(&request(None, lines.into()))).1, "b");
 }
 
 #[test]
-fn the_principal_is_the_first_uri_else_the_first_dns_name_else_the_subject() {
+fn principal_prefers_uri_then_dns() {
     for (value, expected) in [
         (r#"Subject="CN=a";DNS=d1;DNS=d2;URI=u1;URI=u2"#, Some("u1")),
         (r#"subject="CN=a";uri=;dns=d1;dns=d2"#, Some("d1")),
@@ -126,13 +126,13 @@ fn the_principal_is_the_first_uri_else_the_first_dns_name_else_the_subject() {
         (r#"Hash=1;Subject="""#, None),
         (r#"Hash=1;New=x"#, None),
     ] {
-        let element = XfccElement::last_of(value).unwrap().unwrap();
+        let element = XfccElement::parse_last(value).unwrap().unwrap();
         assert_eq!(element.principal(), expected, "{value}");
     }
 }
 
 #[test]
-fn a_certificate_in_a_header_is_known_by_its_first_name() {
+fn client_cert_uses_first_name() {
     let certificates = certificates(CertificateSource::ClientCert, &["spiffe://prod/", "d"]);
     let header = |names| {
         let mut params = CertificateParams::default();
@@ -151,9 +151,9 @@ fn a_certificate_in_a_header_is_known_by_its_first_name() {
         (":AAAA:".to_owned(), "certificate_not_x509"),
     ] {
         let line = ("client-cert", value.as_bytes());
-        assert_eq!(found(&certificates.identify(&asked(None, vec![line]))).1, expected);
-        let twice = certificates.identify(&asked(None, vec![line, line]));
-        assert_eq!(found(&twice).1, "certificate_repeated");
+        assert_eq!(summary(&certificates.identify(&request(None, vec![line]))).1, expected);
+        let twice = certificates.identify(&request(None, vec![line, line]));
+        assert_eq!(summary(&twice).1, "certificate_repeated");
     }
 }
 
@@ -164,21 +164,21 @@ fn pairs() -> impl Strategy<Value = Vec<(XfccKey, Cow<'static, str>)>> {
 
 proptest! {
     #[test]
-    fn what_is_printed_is_read_back(first in pairs(), last in pairs()) {
+    fn xfcc_element_round_trips(first in pairs(), last in pairs()) {
         let (first, last) = (XfccElement::new(first), XfccElement::new(last));
         let value = format!("{first},{last}");
-        prop_assert_eq!(XfccElement::last_of(&value), Ok(Some(last)));
+        prop_assert_eq!(XfccElement::parse_last(&value), Ok(Some(last)));
     }
 
     #[test]
-    fn no_header_panics(value in r#"([a-zA-Z]{0,3}|[=;,"\\ ]|é){0,30}"#, bytes in any::<Vec<u8>>()) {
-        let _ = XfccElement::last_of(&value);
+    fn arbitrary_header_never_panics(value in r#"([a-zA-Z]{0,3}|[=;,"\\ ]|é){0,30}"#, bytes in any::<Vec<u8>>()) {
+        let _ = XfccElement::parse_last(&value);
         for source in [CertificateSource::Xfcc, CertificateSource::ClientCert] {
             let certificates = certificates(source, &["a"]);
             for value in [value.as_bytes(), &bytes] {
                 let lines = ["x-forwarded-client-cert", "client-cert"].map(|name| (name, value));
-                let tried = certificates.identify(&asked(None, lines.into()));
-                prop_assert!(!matches!(tried, Tried::Unavailable(_)));
+                let result = certificates.identify(&request(None, lines.into()));
+                prop_assert!(!matches!(result, AuthnResult::Unavailable(_)));
             }
         }
     }

@@ -5,16 +5,16 @@ use base64::engine::general_purpose::STANDARD;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use crate::Invalid;
+use crate::CredentialError;
 
-/// The certificate's first URI, else its first DNS name. A subject is not used: every library writes
-/// it differently.
-pub(super) fn principal(value: &str) -> Result<String, Invalid> {
-    const MALFORMED: Invalid = Invalid::Malformed("certificate_not_x509");
+/// The certificate's first URI, else its first DNS name. A subject is not used: every library
+/// writes it differently.
+pub(super) fn principal(value: &str) -> Result<String, CredentialError> {
+    const MALFORMED: CredentialError = CredentialError::Malformed("certificate_not_x509");
 
     let encoded = value.trim_matches(' ').strip_prefix(':').and_then(|rest| rest.strip_suffix(':'));
     let bytes = encoded.and_then(|encoded| STANDARD.decode(encoded).ok());
-    let bytes = bytes.ok_or(Invalid::Malformed("certificate_not_base64"))?;
+    let bytes = bytes.ok_or(CredentialError::Malformed("certificate_not_base64"))?;
     let (rest, certificate) = X509Certificate::from_der(&bytes).map_err(|_| MALFORMED)?;
     let names = certificate.subject_alternative_name().map_err(|_| MALFORMED)?;
     if !rest.is_empty() {
@@ -29,6 +29,6 @@ pub(super) fn principal(value: &str) -> Result<String, Invalid> {
         GeneralName::DNSName(dns) => Some(*dns),
         _ => None,
     });
-    let name = uri.or(dns).ok_or(Invalid::Refused("certificate_without_name"))?;
+    let name = uri.or(dns).ok_or(CredentialError::Refused("certificate_without_name"))?;
     Ok(name.to_owned())
 }

@@ -1,22 +1,22 @@
-//! A client's certificate as an identity.
+//! Client certificate (mTLS) authentication.
 //!
-//! The proxy that speaks TLS with the client has verified the certificate; here it is read who that
-//! makes the client. Nothing of it is a secret, and whoever can reach this node can claim it: only
-//! the caller knows whether the peer that tells of it may be believed, and asks only then.
+//! The proxy that terminates TLS has verified the certificate; this module maps it to an identity.
+//! Nothing here is secret and any peer can claim it, so the caller must first check that the
+//! reporting peer is trusted.
 
 #[cfg(test)]
 mod certificate_tests;
 mod client_cert;
-mod trusted;
+mod trusted_name;
 mod xfcc;
 
 use std::str;
 use std::sync::Arc;
 
-pub use self::trusted::BadCertificates;
-use self::trusted::Trusted;
+use self::trusted_name::TrustedName;
+pub use self::trusted_name::TrustedNameError;
 pub use self::xfcc::{XfccElement, XfccKey};
-use crate::{Asked, Headers, Identity, Invalid, Tried};
+use crate::{AuthRequest, AuthnResult, CredentialError, Headers, Identity};
 
 /// Bytes of the name that a certificate is for: no SPIFFE ID is longer.
 const NAME_BYTES_MAX: usize = 2_048;
@@ -27,51 +27,51 @@ const HEADER_BYTES_MAX: usize = 64 << 10;
 const XFCC: &str = "x-forwarded-client-cert";
 const CLIENT_CERT: &str = "client-cert";
 
-/// Who has a certificate, and what that makes them.
+/// Which certificates are trusted, and how they map to identities.
 #[derive(Clone, Debug)]
 pub struct CertificateSettings {
     /// The provider's name.
     pub provider: Arc<str>,
-    /// Where the proxy tells of the certificate.
+    /// Where the proxy reports the certificate.
     pub source: CertificateSource,
-    /// Names that count, to the letter: a URI, a DNS name, or a subject as Envoy writes it. A URI
+    /// Trusted names, matched exactly: a URI, a DNS name, or a subject as Envoy writes it. A URI
     /// that ends in `/` stands for all below it: `spiffe://prod/` is a trust domain. At least one.
     pub trusted: Vec<String>,
     /// What of the name is the identity's user; by default all of it.
-    pub user: Part,
+    pub user: NamePart,
     /// What of the name is the identity's client; by default nothing.
-    pub client: Part,
-    /// The tier of everybody who comes like this.
+    pub client: NamePart,
+    /// The tier of all clients of this provider.
     pub tier: Option<Box<str>>,
-    /// Whether the upstream gets the header that tells of the certificate, too.
+    /// Whether the certificate header is forwarded upstream.
     pub is_forwarded: bool,
 }
 
 impl CertificateSettings {
-    /// Those of a provider that believes in these names, everything else as by default.
+    /// Default settings that trust these names.
     pub fn new(provider: Arc<str>, trusted: Vec<String>) -> Self {
         Self {
             provider,
             source: CertificateSource::Principal,
             trusted,
-            user: Part::Whole,
-            client: Part::Nothing,
+            user: NamePart::Whole,
+            client: NamePart::Nothing,
             tier: None,
             is_forwarded: false,
         }
     }
 }
 
-/// Where a proxy tells of the client's certificate.
+/// Where a proxy reports the client's certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CertificateSource {
-    /// In the message that asks: the certificate of the client's own connection.
+    /// In the check request: the certificate of the client's own connection.
     #[default]
     Principal,
     /// In `x-forwarded-client-cert`, as Envoy writes it.
     ///
     /// Each proxy on the way adds an element at the end. The last one counts: it was added by the
-    /// nearest proxy, the only one that the caller can vouch for, and tells of the connection to it.
+    /// nearest proxy, the only one that the caller can trust, and describes the connection to it.
     /// That proxy must append or replace (`APPEND_FORWARD`, `SANITIZE_SET`); one that only forwards
     /// lets clients write the last element themselves.
     Xfcc,
@@ -81,38 +81,38 @@ pub enum CertificateSource {
 
 /// A part of the name that a certificate is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum NamePart {
     /// Nothing of it.
     Nothing,
     /// All of it.
     Whole,
-    /// What stands behind the trusted prefix: `ns/a/sa/b` of `spiffe://prod/ns/a/sa/b`. All of it if
+    /// The part after the trusted prefix: `ns/a/sa/b` of `spiffe://prod/ns/a/sa/b`. All of it if
     /// the name itself is trusted.
     Rest,
 }
 
-/// Knows clients by their certificates.
+/// Authenticates clients by certificate.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     settings: CertificateSettings,
-    trusted: Box<[Trusted]>,
+    trusted: Box<[TrustedName]>,
 }
 
 impl Certificates {
-    /// Knows those who the settings say.
+    /// Creates an authenticator from its settings.
     ///
     /// # Errors
-    /// [`BadCertificates`] if no name is trusted, or one could never be had.
-    pub fn new(settings: CertificateSettings) -> Result<Self, BadCertificates> {
-        let trusted = settings.trusted.iter().map(|name| Trusted::parse(name));
+    /// [`TrustedNameError`] if no name is trusted, or one is invalid.
+    pub fn new(settings: CertificateSettings) -> Result<Self, TrustedNameError> {
+        let trusted = settings.trusted.iter().map(|name| TrustedName::parse(name));
         let trusted = trusted.collect::<Result<Box<[_]>, _>>()?;
         if trusted.is_empty() {
-            return Err(BadCertificates::None);
+            return Err(TrustedNameError::None);
         }
         Ok(Self { settings, trusted })
     }
 
-    /// Whether a header tells of the certificate, which any client could write.
+    /// Whether the certificate comes in a header, which clients could forge.
     pub fn is_in_header(&self) -> bool {
         self.header().is_some()
     }
@@ -131,58 +131,60 @@ impl Certificates {
         self.settings.is_forwarded
     }
 
-    /// Who a request comes from. Ask only if whoever tells of it may be believed.
+    /// Authenticates a request. Call only if the reporting peer is trusted.
     ///
-    /// A certificate that is not trusted is `Invalid`, not `Missing`: somebody who is known to be
-    /// somebody else is not anonymous.
-    pub fn identify(&self, asked: &Asked<'_>) -> Tried {
+    /// An untrusted certificate is `Invalid`, not `Missing`, so it never becomes anonymous.
+    pub fn identify(&self, request: &AuthRequest<'_>) -> AuthnResult {
         let found = match self.settings.source {
             CertificateSource::Principal => {
-                let principal = asked.principal.filter(|principal| !principal.is_empty());
-                principal.map(|principal| self.known(principal)).transpose()
+                let principal = request.principal.filter(|principal| !principal.is_empty());
+                principal.map(|principal| self.identity_for(principal)).transpose()
             }
-            CertificateSource::Xfcc => self.forwarded(&asked.headers),
-            CertificateSource::ClientCert => self.attached(&asked.headers),
+            CertificateSource::Xfcc => self.identify_xfcc(&request.headers),
+            CertificateSource::ClientCert => self.identify_client_cert(&request.headers),
         };
         match found {
-            Ok(Some(identity)) => Tried::Known(Arc::new(identity)),
-            Ok(None) => Tried::Missing,
-            Err(invalid) => Tried::Invalid(invalid),
+            Ok(Some(identity)) => AuthnResult::Verified(Arc::new(identity)),
+            Ok(None) => AuthnResult::Missing,
+            Err(invalid) => AuthnResult::Invalid(invalid),
         }
     }
 
-    fn forwarded(&self, headers: &Headers<'_>) -> Result<Option<Identity>, Invalid> {
+    fn identify_xfcc(&self, headers: &Headers<'_>) -> Result<Option<Identity>, CredentialError> {
         // Lines of one name are one list (RFC 9110 §5.3): the last element is in the last line.
         let Some(line) = headers.all(XFCC).last() else { return Ok(None) };
-        let element = XfccElement::last_of(text(line)?)?;
+        let element = XfccElement::parse_last(header_text(line)?)?;
         // An element without a name is what Envoy writes of a client without a certificate.
         let principal = element.as_ref().and_then(XfccElement::principal);
-        principal.map(|principal| self.known(principal)).transpose()
+        principal.map(|principal| self.identity_for(principal)).transpose()
     }
 
-    fn attached(&self, headers: &Headers<'_>) -> Result<Option<Identity>, Invalid> {
+    fn identify_client_cert(
+        &self,
+        headers: &Headers<'_>,
+    ) -> Result<Option<Identity>, CredentialError> {
         let mut lines = headers.all(CLIENT_CERT);
         let Some(line) = lines.next() else { return Ok(None) };
         if lines.next().is_some() {
-            return Err(Invalid::Malformed("certificate_repeated"));
+            return Err(CredentialError::Malformed("certificate_repeated"));
         }
-        self.known(&client_cert::principal(text(line)?)?).map(Some)
+        self.identity_for(&client_cert::principal(header_text(line)?)?).map(Some)
     }
 
-    fn known(&self, name: &str) -> Result<Identity, Invalid> {
+    fn identity_for(&self, name: &str) -> Result<Identity, CredentialError> {
         if name.len() > NAME_BYTES_MAX {
-            return Err(Invalid::Malformed("certificate_name_too_long"));
+            return Err(CredentialError::Malformed("certificate_name_too_long"));
         }
         // Some libraries end a name at its NUL, others do not: `admin\0.example.com`.
         if name.bytes().any(|byte| byte.is_ascii_control()) {
-            return Err(Invalid::Malformed("certificate_name_control"));
+            return Err(CredentialError::Malformed("certificate_name_control"));
         }
         let rest = self.trusted.iter().find_map(|trusted| trusted.rest(name));
-        let rest = rest.ok_or(Invalid::Refused("certificate_not_trusted"))?;
+        let rest = rest.ok_or(CredentialError::Refused("certificate_not_trusted"))?;
         let part = |part| match part {
-            Part::Nothing => None,
-            Part::Whole => Some(name.into()),
-            Part::Rest => Some(rest.into()),
+            NamePart::Nothing => None,
+            NamePart::Whole => Some(name.into()),
+            NamePart::Rest => Some(rest.into()),
         };
         Ok(Identity {
             provider: Arc::clone(&self.settings.provider),
@@ -194,9 +196,9 @@ impl Certificates {
     }
 }
 
-fn text(line: &[u8]) -> Result<&str, Invalid> {
+fn header_text(line: &[u8]) -> Result<&str, CredentialError> {
     if line.len() > HEADER_BYTES_MAX {
-        return Err(Invalid::Malformed("certificate_too_long"));
+        return Err(CredentialError::Malformed("certificate_too_long"));
     }
-    str::from_utf8(line).map_err(|_| Invalid::Malformed("certificate_not_utf8"))
+    str::from_utf8(line).map_err(|_| CredentialError::Malformed("certificate_not_utf8"))
 }

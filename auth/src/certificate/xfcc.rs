@@ -2,21 +2,21 @@
 //!
 //! Elements with commas between them, one a proxy; in each, `Key=value` with semicolons between. A
 //! value may stand in double quotes, in which a backslash takes the next character as it is. Envoy
-//! quotes subjects and certificates, but writes URIs and DNS names as they are: an authority that
-//! signs names with `,` or `;` in them lets their owners write elements. The message that asks tells
-//! of a principal without that doubt.
+//! quotes subjects and certificates, but writes URIs and DNS names as they are: a CA that signs
+//! names with `,` or `;` in them lets their owners write elements. The principal in the check
+//! request has no such ambiguity.
 
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::Invalid;
+use crate::CredentialError;
 
-/// Pairs of one element; a certificate with more names is nobody's.
+/// Maximum pairs in one element; more is malformed.
 const PAIRS_MAX: usize = 128;
 
-const MALFORMED: Invalid = Invalid::Malformed("certificate_xfcc");
+const MALFORMED: CredentialError = CredentialError::Malformed("certificate_xfcc");
 
-/// What one proxy says of its client's certificate.
+/// One proxy's description of its client's certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct XfccElement<'a> {
     pairs: Vec<(XfccKey, Cow<'a, str>)>,
@@ -54,7 +54,7 @@ impl XfccKey {
 }
 
 impl<'a> XfccElement<'a> {
-    /// An element that says this, in this order.
+    /// An element with these pairs, in order.
     pub fn new(pairs: Vec<(XfccKey, Cow<'a, str>)>) -> Self {
         Self { pairs }
     }
@@ -64,31 +64,31 @@ impl<'a> XfccElement<'a> {
     /// # Errors
     /// If any element is malformed: where one ends is where the next begins, so a client could hide
     /// the last one in a quote that it opens and does not close.
-    pub fn last_of(value: &'a str) -> Result<Option<Self>, Invalid> {
+    pub fn parse_last(value: &'a str) -> Result<Option<Self>, CredentialError> {
         let mut rest = value.trim_matches(' ');
         if rest.is_empty() {
             return Ok(None);
         }
         let mut last = Self::default();
         loop {
-            let (key, behind) = rest.split_once('=').ok_or(MALFORMED)?;
+            let (key, tail) = rest.split_once('=').ok_or(MALFORMED)?;
             let is_key = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric());
-            let (value, behind) = if is_key { read(behind)? } else { return Err(MALFORMED) };
-            let known = XfccKey::ALL.iter().find(|(_, name)| name.eq_ignore_ascii_case(key));
-            // Later versions may say more.
-            if let Some((key, _)) = known {
+            let (value, tail) = if is_key { parse_value(tail)? } else { return Err(MALFORMED) };
+            let entry = XfccKey::ALL.iter().find(|(_, name)| name.eq_ignore_ascii_case(key));
+            // Ignore keys that later versions may add.
+            if let Some((key, _)) = entry {
                 last.pairs.push((*key, value));
             }
             if last.pairs.len() > PAIRS_MAX {
                 return Err(MALFORMED);
             }
-            rest = match behind.as_bytes().first() {
+            rest = match tail.as_bytes().first() {
                 None => return Ok(Some(last)),
-                Some(b';') => &behind[1..],
+                Some(b';') => &tail[1..],
                 _ => {
                     last.pairs.clear();
-                    // Whoever put lines together may have put a space between them.
-                    behind[1..].trim_start_matches(' ')
+                    // Joined header lines may be separated by a space.
+                    tail[1..].trim_start_matches(' ')
                 }
             };
         }
@@ -96,19 +96,19 @@ impl<'a> XfccElement<'a> {
 
     /// The values of a key.
     pub fn all(&self, key: XfccKey) -> impl Iterator<Item = &str> {
-        self.pairs.iter().filter(move |(known, _)| *known == key).map(|(_, value)| &**value)
+        self.pairs.iter().filter(move |(entry, _)| *entry == key).map(|(_, value)| &**value)
     }
 
-    /// Whom the certificate belongs to, as Envoy says it elsewhere, too: its first URI, else its first
-    /// DNS name, else its subject.
+    /// The certificate's principal, by Envoy's rule: its first URI, else its first DNS name, else
+    /// its subject.
     pub fn principal(&self) -> Option<&str> {
         let first = |key| self.all(key).find(|value| !value.is_empty());
         first(XfccKey::Uri).or_else(|| first(XfccKey::Dns)).or_else(|| first(XfccKey::Subject))
     }
 }
 
-/// A value, and what is behind it: nothing, or `,` or `;` first.
-fn read(text: &str) -> Result<(Cow<'_, str>, &str), Invalid> {
+/// Parses a value; the remainder is empty or starts with `,` or `;`.
+fn parse_value(text: &str) -> Result<(Cow<'_, str>, &str), CredentialError> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find([',', ';']).unwrap_or(text.len());
         let value = &text[..end];
@@ -120,16 +120,16 @@ fn read(text: &str) -> Result<(Cow<'_, str>, &str), Invalid> {
         is_escaped = byte == b'\\' && !is_escaped;
         is_end
     });
-    let (value, behind) = quoted.split_at(end.ok_or(MALFORMED)?);
-    let behind = &behind[1..];
-    if !(behind.is_empty() || behind.starts_with([',', ';'])) {
+    let (value, tail) = quoted.split_at(end.ok_or(MALFORMED)?);
+    let tail = &tail[1..];
+    if !(tail.is_empty() || tail.starts_with([',', ';'])) {
         return Err(MALFORMED);
     }
-    Ok((unescaped(value), behind))
+    Ok((unescape(value), tail))
 }
 
 /// Takes the backslashes away that stand before `"` and `\`. Others are a subject's own: `\,`.
-fn unescaped(value: &str) -> Cow<'_, str> {
+fn unescape(value: &str) -> Cow<'_, str> {
     if !value.contains('\\') {
         return value.into();
     }
@@ -145,7 +145,7 @@ fn unescaped(value: &str) -> Cow<'_, str> {
 impl fmt::Display for XfccElement<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (key, value)) in self.pairs.iter().enumerate() {
-            let name = XfccKey::ALL.iter().find(|(known, _)| known == key).map_or("", |(_, n)| n);
+            let name = XfccKey::ALL.iter().find(|(entry, _)| entry == key).map_or("", |(_, n)| n);
             let value = value.replace('\\', "\\\\").replace('"', "\\\"");
             write!(f, "{}{name}=\"{value}\"", if index > 0 { ";" } else { "" })?;
         }

@@ -1,9 +1,8 @@
-//! Tokens that were seen before.
+//! The cache of verified tokens.
 //!
-//! Verifying a signature costs a hundred times as much as finding a token here. What is remembered is
-//! that a signature is right, and what the token says; whether it counts now is asked each time.
-//! Tokens whose signature is wrong have a small place of their own: a flood of them costs their sender
-//! more than the node, and pushes out none that is right.
+//! Verifying a signature costs a hundred times as much as a lookup. The cache holds the signature
+//! result and the claims; current validity is rechecked on each use. Bad signatures go to a small
+//! negative cache, so a flood costs the sender more than the node and evicts no valid token.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,110 +12,116 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use tollgate_core::time::Wall;
 
-use super::Verified;
+use super::VerifiedToken;
 use super::token::Digest;
-use crate::keys::KeySet;
+use crate::jwks::KeySet;
 
-/// How long a token is remembered at most.
-const LIFE_MAX: Duration = Duration::from_secs(60);
+/// How long a token is cached at most.
+const TTL_MAX: Duration = Duration::from_secs(60);
 
-/// How long a wrong signature is remembered at most.
-const WRONG_LIFE_MAX: Duration = Duration::from_secs(10);
+/// How long a wrong signature is cached at most.
+const INVALID_TTL_MAX: Duration = Duration::from_secs(10);
 
-/// Wrong signatures that are remembered, of about 100 bytes each.
-const WRONG_MAX: usize = 4_096;
+/// Capacity of the negative cache; about 100 bytes an entry.
+const INVALID_MAX: usize = 4_096;
 
-/// What an entry takes beside its token: its key, its place, and room in the table.
+/// Per-entry overhead: key, slot and spare table capacity.
 const ENTRY_BYTES: u64 = 256;
 
-/// About what a token takes, to know how many places to begin with.
+/// Estimated size of a token, for the initial capacity.
 const TOKEN_BYTES: u64 = 4 * 1024;
 
-/// Remembers the tokens of all providers.
+/// Caches the tokens of all providers.
 pub struct TokenCache {
-    right: Cache<Name, Entry<Arc<Verified>>, Weight>,
-    /// With the keys that it was judged by: with others, it may be right.
-    wrong: Cache<Name, Entry<Weak<KeySet>>>,
+    valid: Cache<CacheKey, Entry<Arc<VerifiedToken>>, Weight>,
+    /// Records the key set used, since other keys may verify the token.
+    invalid: Cache<CacheKey, Entry<Weak<KeySet>>>,
     providers: AtomicU64,
 }
 
-/// One provider in one configuration: after a reload it is another one, and nothing of before counts.
+/// Identifies a provider in one configuration; a reload assigns a new id, invalidating its entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ProviderNumber(u64);
+pub(super) struct ProviderId(u64);
 
-/// A token at a provider: what one says of it is nothing to another.
+/// A token at one provider; providers do not share results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Name {
-    pub(super) provider: ProviderNumber,
+pub(super) struct CacheKey {
+    pub(super) provider: ProviderId,
     pub(super) digest: Digest,
 }
 
-/// Something that is believed from one moment until another. A clock that was set back ends it as well.
+/// A value that is fresh within an interval. Setting the clock back also expires it.
 #[derive(Clone, Debug)]
 struct Entry<T> {
     from: Wall,
     until: Wall,
-    what: T,
+    value: T,
 }
 
 impl TokenCache {
-    /// What a node spends on it unless it is told otherwise.
-    pub const BYTES: u64 = 16 * 1024 * 1024;
+    /// The default memory budget.
+    pub const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 
     /// Takes `bytes` at most, about; with zero, every token is verified each time.
     pub fn new(bytes: u64) -> Self {
         let tokens = usize::try_from(bytes / TOKEN_BYTES).unwrap_or(usize::MAX);
-        let wrong = if bytes == 0 { 0 } else { WRONG_MAX };
+        let invalid = if bytes == 0 { 0 } else { INVALID_MAX };
         Self {
-            right: Cache::with_weighter(tokens, bytes, Weight),
-            wrong: Cache::new(wrong),
+            valid: Cache::with_weighter(tokens, bytes, Weight),
+            invalid: Cache::new(invalid),
             providers: AtomicU64::new(0),
         }
     }
 
-    /// A number that no provider had before.
-    pub(super) fn provider(&self) -> ProviderNumber {
-        ProviderNumber(self.providers.fetch_add(1, Ordering::Relaxed))
+    /// Allocates an unused provider id.
+    pub(super) fn next_provider_id(&self) -> ProviderId {
+        ProviderId(self.providers.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// What was verified not long ago. Whether it still counts is not known.
-    pub(super) fn right(&self, name: &Name, now: Wall) -> Option<Arc<Verified>> {
-        let entry = self.right.get(name)?;
-        entry.is_believed(now).then_some(entry.what)
+    /// A recently verified token, which may no longer be valid.
+    pub(super) fn get(&self, key: &CacheKey, now: Wall) -> Option<Arc<VerifiedToken>> {
+        let entry = self.valid.get(key)?;
+        entry.is_fresh(now).then_some(entry.value)
     }
 
-    /// Remembers a token that ends at `end`.
-    pub(super) fn keep(&self, name: Name, token: Arc<Verified>, now: Wall, end: Option<Wall>) {
-        let until = now.plus(LIFE_MAX);
-        let until = end.map_or(until, |end| end.min(until));
-        self.right.insert(name, Entry { from: now, until, what: token });
+    /// Caches a token, at most until it expires.
+    pub(super) fn insert(
+        &self,
+        key: CacheKey,
+        token: Arc<VerifiedToken>,
+        now: Wall,
+        expiry: Option<Wall>,
+    ) {
+        let until = now.plus(TTL_MAX);
+        let until = expiry.map_or(until, |expiry| expiry.min(until));
+        self.valid.insert(key, Entry { from: now, until, value: token });
     }
 
-    pub(super) fn forget(&self, name: &Name) {
-        self.right.remove(name);
+    pub(super) fn remove(&self, key: &CacheKey) {
+        self.valid.remove(key);
     }
 
-    /// Whether none of `keys` signed this token, as was found out not long ago.
-    pub(super) fn is_wrong(&self, name: &Name, now: Wall, keys: &Arc<KeySet>) -> bool {
-        // An address is not used anew as long as somebody remembers it.
-        let is_of = |known: &Weak<KeySet>| std::ptr::eq(known.as_ptr(), Arc::as_ptr(keys));
-        self.wrong.get(name).is_some_and(|entry| entry.is_believed(now) && is_of(&entry.what))
+    /// Whether this token recently failed verification against `keys`.
+    pub(super) fn is_invalid(&self, key: &CacheKey, now: Wall, keys: &Arc<KeySet>) -> bool {
+        // The weak reference keeps the address from being reused.
+        let is_same = |cached: &Weak<KeySet>| std::ptr::eq(cached.as_ptr(), Arc::as_ptr(keys));
+        self.invalid.get(key).is_some_and(|entry| entry.is_fresh(now) && is_same(&entry.value))
     }
 
-    pub(super) fn keep_wrong(&self, name: Name, now: Wall, keys: &Arc<KeySet>) {
-        let until = now.plus(WRONG_LIFE_MAX);
-        self.wrong.insert(name, Entry { from: now, until, what: Arc::downgrade(keys) });
+    pub(super) fn insert_invalid(&self, key: CacheKey, now: Wall, keys: &Arc<KeySet>) {
+        let until = now.plus(INVALID_TTL_MAX);
+        self.invalid.insert(key, Entry { from: now, until, value: Arc::downgrade(keys) });
     }
 }
 
 impl Default for TokenCache {
     fn default() -> Self {
-        Self::new(Self::BYTES)
+        Self::new(Self::DEFAULT_BYTES)
     }
 }
 
 impl<T> Entry<T> {
-    fn is_believed(&self, now: Wall) -> bool {
+    fn is_fresh(&self, now: Wall) -> bool {
         self.from <= now && now < self.until
     }
 }
@@ -124,8 +129,8 @@ impl<T> Entry<T> {
 #[derive(Clone)]
 struct Weight;
 
-impl Weighter<Name, Entry<Arc<Verified>>> for Weight {
-    fn weight(&self, _: &Name, entry: &Entry<Arc<Verified>>) -> u64 {
-        ENTRY_BYTES + entry.what.bytes() as u64
+impl Weighter<CacheKey, Entry<Arc<VerifiedToken>>> for Weight {
+    fn weight(&self, _: &CacheKey, entry: &Entry<Arc<VerifiedToken>>) -> u64 {
+        ENTRY_BYTES + entry.value.bytes() as u64
     }
 }

@@ -1,4 +1,4 @@
-//! What is remembered of tokens changes nothing that is said of them.
+//! Tests that caching never changes a verification result.
 
 use std::sync::{Arc, LazyLock};
 
@@ -6,130 +6,130 @@ use futures_util::FutureExt as _;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::issuing::{ISSUER, Idp, NOW, Pair, at, claims, key_set, usual, with};
-use super::{Judged, Refused, Revocation, Settings, Token, TokenCache};
+use super::test_issuer::{ISSUER, Idp, NOW, SigningKey, at, claims, key_set, test_settings, with};
+use super::{JwtError, Revocation, Settings, Token, TokenCache, Verification};
 use crate::Algorithm;
 
-static OLD: LazyLock<Pair> = LazyLock::new(|| Pair::new("k", Algorithm::Es256));
-static NEW: LazyLock<Pair> = LazyLock::new(|| Pair::new("k", Algorithm::Es256));
+static OLD: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::new("k", Algorithm::Es256));
+static NEW: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::new("k", Algorithm::Es256));
 
 #[test]
-fn a_token_that_is_remembered_costs_no_allocation() {
+fn cache_hit_does_not_allocate() {
     let idp = Idp::new(&[&OLD]);
     let text = OLD.token(&claims());
     let verify = || {
         let token = Token::new(text.as_bytes()).unwrap();
-        let judged = idp.provider.verify(&token, at(NOW)).now_or_never();
-        assert!(matches!(judged, Some(Judged::Verified(_))));
+        let outcome = idp.provider.verify(&token, at(NOW)).now_or_never();
+        assert!(matches!(outcome, Some(Verification::Verified(_))));
     };
     verify();
     assert_eq!(allocation_counter::measure(verify).count_total, 0);
 }
 
-/// J20: what one provider believes is nothing to another, whatever they share.
+/// J20: providers that share a cache do not share results.
 #[test]
-fn a_token_that_one_provider_knows_is_judged_anew_by_another() {
+fn cache_entries_are_per_provider() {
     let cache = Arc::new(TokenCache::default());
     let text = OLD.token(&claims());
-    let first = Idp::with(&[&OLD], usual(), &cache);
-    assert!(first.judge(&text).is_ok());
+    let first = Idp::with(&[&OLD], test_settings(), &cache);
+    assert!(first.verify(&text).is_ok());
     let others = [
-        (Settings { audiences: vec!["billing".into()], ..usual() }, Refused::Audience),
+        (Settings { audiences: vec!["billing".into()], ..test_settings() }, JwtError::Audience),
         (
-            Settings { required: vec!["tenant".into()], ..usual() },
-            Refused::Missing("tenant".into()),
+            Settings { required: vec!["tenant".into()], ..test_settings() },
+            JwtError::Missing("tenant".into()),
         ),
-        (Settings { algorithms: vec![Algorithm::Rs256], ..usual() }, Refused::Algorithm),
+        (Settings { algorithms: vec![Algorithm::Rs256], ..test_settings() }, JwtError::Algorithm),
     ];
-    for (settings, refused) in others {
+    for (settings, error) in others {
         // A reload makes such a provider too.
         let other = Idp::with(&[&OLD], settings, &cache);
-        assert_eq!(other.judge(&text).unwrap_err(), refused);
+        assert_eq!(other.verify(&text).unwrap_err(), error);
     }
-    let other = Idp::with(&[&NEW], usual(), &cache);
-    assert_eq!(other.judge(&text).unwrap_err(), Refused::Signature, "J19: one name, another key");
-    assert!(first.judge(&text).is_ok(), "nor does it forget for another");
+    let other = Idp::with(&[&NEW], test_settings(), &cache);
+    assert_eq!(other.verify(&text).unwrap_err(), JwtError::Signature, "J19: one name, another key");
+    assert!(first.verify(&text).is_ok(), "nor does it forget for another");
 }
 
 #[test]
-fn a_token_ends_with_the_key_that_signed_it() {
+fn key_removal_invalidates_cached_token() {
     let idp = Idp::new(&[&OLD]);
     let text = OLD.token(&claims());
-    assert!(idp.judge(&text).is_ok());
-    let set = |keys: &[_]| *idp.keys.now.lock() = Ok(key_set(keys));
+    assert!(idp.verify(&text).is_ok());
+    let set = |keys: &[_]| *idp.keys.current.lock() = Ok(key_set(keys));
     set(&[NEW.jwk()]);
-    assert_eq!(idp.judge(&text).unwrap_err(), Refused::Signature, "the same name is not enough");
+    assert_eq!(idp.verify(&text).unwrap_err(), JwtError::Signature, "the same name is not enough");
     set(&[OLD.jwk()]);
-    assert!(idp.judge(&text).is_ok(), "what was wrong by other keys is not remembered");
+    assert!(idp.verify(&text).is_ok(), "what was wrong by other keys is not remembered");
     set(&[with(&OLD.jwk(), "kid", json!("other"))]);
-    assert_eq!(idp.judge(&text).unwrap_err(), Refused::Key);
+    assert_eq!(idp.verify(&text).unwrap_err(), JwtError::UnknownKey);
 }
 
 /// J22.
 #[test]
-fn a_clock_that_jumps_brings_back_no_token_that_is_over() {
+fn clock_jump_revives_no_expired_token() {
     const HOUR: u64 = 3_600;
     let idp = Idp::new(&[&OLD]);
     let text = OLD.token(&claims());
-    let judge = |now| match idp.judge_at(&text, now) {
-        Judged::Verified(_) => Ok(()),
-        Judged::Refused(refused) => Err(refused),
+    let verify = |now| match idp.verify_at(&text, now) {
+        Verification::Verified(_) => Ok(()),
+        Verification::Refused(error) => Err(error),
         other => panic!("{other:?}"),
     };
-    assert_eq!(judge(at(NOW)), Ok(()));
-    assert_eq!(judge(at(NOW + HOUR)), Err(Refused::Expired));
-    assert_eq!(judge(at(NOW - HOUR)), Err(Refused::Early));
-    assert_eq!(judge(at(0)), Err(Refused::Early));
-    assert_eq!(judge(tollgate_core::time::Wall::from_nanos(u64::MAX)), Err(Refused::Expired));
-    assert_eq!(judge(at(NOW + 629)), Ok(()), "within the leeway");
-    assert_eq!(judge(at(NOW + 630)), Err(Refused::Expired));
+    assert_eq!(verify(at(NOW)), Ok(()));
+    assert_eq!(verify(at(NOW + HOUR)), Err(JwtError::Expired));
+    assert_eq!(verify(at(NOW - HOUR)), Err(JwtError::NotYetValid));
+    assert_eq!(verify(at(0)), Err(JwtError::NotYetValid));
+    assert_eq!(verify(tollgate_core::time::Wall::from_nanos(u64::MAX)), Err(JwtError::Expired));
+    assert_eq!(verify(at(NOW + 629)), Ok(()), "within the leeway");
+    assert_eq!(verify(at(NOW + 630)), Err(JwtError::Expired));
 }
 
 /// J20, CVE-2025-2559.
 #[test]
-fn tokens_without_end_take_no_more_memory_than_they_may() {
-    const ROOM: u64 = 256 * 1024;
-    let secret = Pair::new("s", Algorithm::Hs256);
-    let idp = Idp::with(&[&secret], usual(), &TokenCache::new(ROOM).into());
+fn cache_stays_within_memory_budget() {
+    const CAPACITY: u64 = 256 * 1024;
+    let secret = SigningKey::new("s", Algorithm::Hs256);
+    let idp = Idp::with(&[&secret], test_settings(), &TokenCache::new(CAPACITY).into());
     let roles: Vec<_> = (0..40).map(|role| format!("role {role}")).collect();
     let claims = with(&claims(), "roles", json!(roles));
     let text = |n: u32| secret.token(&with(&claims, "jti", json!(n.to_string())));
     let tokens: Vec<_> = (0..2_000).map(text).collect();
-    let taken = allocation_counter::measure(|| {
+    let allocated = allocation_counter::measure(|| {
         for text in &tokens {
-            idp.judge(text).unwrap();
+            idp.verify(text).unwrap();
         }
     });
-    let taken = u64::try_from(taken.bytes_current).unwrap();
-    assert!(taken < ROOM * 5 / 4 && taken > ROOM / 4, "{taken} bytes");
+    let allocated = u64::try_from(allocated.bytes_current).unwrap();
+    assert!(allocated < CAPACITY * 5 / 4 && allocated > CAPACITY / 4, "{allocated} bytes");
 }
 
-/// J17, J20: a flood of forged tokens pushes out none that is right.
+/// J17, J20: a flood of forged tokens evicts no valid one.
 #[test]
-fn forged_tokens_take_the_place_of_no_right_one() {
-    let secret = Pair::new("s", Algorithm::Hs256);
-    let idp = Idp::with(&[&secret], usual(), &TokenCache::new(16 * 1024).into());
+fn forged_tokens_evict_no_valid_token() {
+    let secret = SigningKey::new("s", Algorithm::Hs256);
+    let idp = Idp::with(&[&secret], test_settings(), &TokenCache::new(16 * 1024).into());
     let good = secret.token(&claims());
-    idp.judge(&good).unwrap();
+    idp.verify(&good).unwrap();
     let (message, _) = good.rsplit_once('.').unwrap();
     for n in 0..10_000_u32 {
-        let forged = format!("{message}.{}", super::issuing::base64url(n.to_be_bytes()));
-        assert_eq!(idp.judge(&forged).unwrap_err(), Refused::Signature);
+        let forged = format!("{message}.{}", super::test_issuer::base64url(n.to_be_bytes()));
+        assert_eq!(idp.verify(&forged).unwrap_err(), JwtError::Signature);
     }
-    let verified = allocation_counter::measure(|| drop(idp.judge(&good).unwrap()));
+    let verified = allocation_counter::measure(|| drop(idp.verify(&good).unwrap()));
     assert_eq!(verified.count_total, 0, "it is still remembered");
 }
 
 #[derive(Clone, Debug)]
 enum Step {
-    Ask { token: usize, now: u64 },
+    Verify { token: usize, now: u64 },
     Rotate { keys: usize },
     Revoke { is_revoked: bool },
 }
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        8 => (0..4_usize, NOW - 100..NOW + 200).prop_map(|(token, now)| Step::Ask { token, now }),
+        8 => (0..4_usize, NOW - 100..NOW + 200).prop_map(|(token, now)| Step::Verify { token, now }),
         1 => (0..3_usize).prop_map(|keys| Step::Rotate { keys }),
         1 => any::<bool>().prop_map(|is_revoked| Step::Revoke { is_revoked }),
     ]
@@ -140,7 +140,7 @@ proptest! {
 
     /// J20, J22.
     #[test]
-    fn with_and_without_memory_a_provider_says_the_same(
+    fn cached_and_uncached_results_agree(
         steps in prop::collection::vec(step(), 1..60),
     ) {
         static TOKENS: LazyLock<[String; 4]> = LazyLock::new(|| [
@@ -155,18 +155,18 @@ proptest! {
             key_set(&[with(&OLD.jwk(), "kid", json!("renamed")), NEW.jwk()]),
         ];
         let both = [TokenCache::default(), TokenCache::new(0)]
-            .map(|cache| Idp::with(&[&OLD], usual(), &cache.into()));
+            .map(|cache| Idp::with(&[&OLD], test_settings(), &cache.into()));
         for step in steps {
             match step {
-                Step::Ask { token, now } => {
+                Step::Verify { token, now } => {
                     let [with, without] =
-                        both.each_ref().map(|idp| idp.judge_at(&TOKENS[token], at(now)));
+                        both.each_ref().map(|idp| idp.verify_at(&TOKENS[token], at(now)));
                     let is_same = std::mem::discriminant(&with) == std::mem::discriminant(&without);
                     prop_assert!(is_same, "{with:?}, {without:?}");
                 }
                 Step::Rotate { keys } => {
                     for idp in &both {
-                        *idp.keys.now.lock() = Ok(Arc::clone(&sets[keys]));
+                        *idp.keys.current.lock() = Ok(Arc::clone(&sets[keys]));
                     }
                 }
                 Step::Revoke { is_revoked } => {

@@ -1,18 +1,20 @@
-//! Attacks by what a token says of itself. Each test names its line in the list of attacks (J8 …).
+//! Attacks through a token's claims. Each test names its line in the list of attacks (J8 …).
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::issuing::{ISSUER, Idp, NOW, Pair, base64url, claims, usual, with, without};
-use super::{Judged, Refused, Settings};
+use super::test_issuer::{
+    ISSUER, Idp, NOW, SigningKey, base64url, claims, test_settings, with, without,
+};
+use super::{JwtError, Settings, Verification};
 use crate::Algorithm;
 
-static SECRET: LazyLock<Pair> = LazyLock::new(|| Pair::new("secret", Algorithm::Hs256));
+static SECRET: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::new("secret", Algorithm::Hs256));
 
-fn judge(settings: Settings, claims: &Value) -> Result<(), Refused> {
-    Idp::with(&[&SECRET], settings, &Default::default()).judge(&SECRET.token(claims)).map(drop)
+fn verify(settings: Settings, claims: &Value) -> Result<(), JwtError> {
+    Idp::with(&[&SECRET], settings, &Default::default()).verify(&SECRET.token(claims)).map(drop)
 }
 
 /// J8.
@@ -31,7 +33,7 @@ fn each_registered_claim_has_one_type() {
         ("nbf", json!("1799999940"), NOW - 60, &[NUMBERS[0], NUMBERS[1], MISSING]),
         ("iat", json!("1799999940"), NOW - 60, &[NUMBERS[0], NUMBERS[1], MISSING]),
     ];
-    for (name, text, number, right) in cases {
+    for (name, text, number, valid) in cases {
         let values = [
             (TEXT, Some(text.clone())),
             (NUMBERS[0], Some(json!(number))),
@@ -47,237 +49,264 @@ fn each_registered_claim_has_one_type() {
             (MISSING, None),
         ];
         for (kind, value) in values {
-            // An ID that is empty is one.
-            let is_right = right.contains(&kind) || (name, kind) == ("jti", "empty text");
+            // An empty ID is valid.
+            let is_valid = valid.contains(&kind) || (name, kind) == ("jti", "empty text");
             let claims = match value {
                 Some(value) => with(&claims(), name, value),
                 None => without(&claims(), name),
             };
-            let judged = judge(usual(), &claims);
-            assert_eq!(judged.is_ok(), is_right, "{name}, {kind}: {judged:?}");
+            let outcome = verify(test_settings(), &claims);
+            assert_eq!(outcome.is_ok(), is_valid, "{name}, {kind}: {outcome:?}");
         }
     }
 }
 
 #[test]
-fn issuer_and_audience_are_compared_to_the_letter() {
+fn issuer_and_audience_match_exactly() {
     let idp = Idp::new(&[&SECRET]);
     for other in ["https://idp.example/", "https://IDP.example", "http://idp.example", "idp"] {
         let token = SECRET.token(&with(&claims(), "iss", json!(other)));
-        let judged = idp.judge_at(&token, super::issuing::at(NOW));
-        assert!(matches!(judged, super::Judged::Foreign), "{other}: {judged:?}");
+        let outcome = idp.verify_at(&token, super::test_issuer::at(NOW));
+        assert!(matches!(outcome, super::Verification::Foreign), "{other}: {outcome:?}");
     }
     for other in [json!("API"), json!("api "), json!(["other", "api/"])] {
-        assert_eq!(judge(usual(), &with(&claims(), "aud", other)), Err(Refused::Audience));
+        assert_eq!(
+            verify(test_settings(), &with(&claims(), "aud", other)),
+            Err(JwtError::Audience)
+        );
     }
-    assert_eq!(judge(usual(), &with(&claims(), "aud", json!(["other", "api"]))), Ok(()));
+    assert_eq!(verify(test_settings(), &with(&claims(), "aud", json!(["other", "api"]))), Ok(()));
 }
 
 /// J10, with a leeway of 30 s and 5 minutes by which a token may be dated back.
 #[test]
-fn times_are_judged_at_their_very_boundaries() {
-    const MOST: u64 = 36 * 60 * 60 + 5 * 60 + 30;
-    let member = || Err(Refused::Member("exp".into()));
-    let cases: [(&str, Value, Result<(), Refused>); 20] = [
-        ("exp", json!(0), Err(Refused::Expired)),
+fn time_boundaries_are_exact() {
+    const LONGEST: u64 = 36 * 60 * 60 + 5 * 60 + 30;
+    let member = || Err(JwtError::Member("exp".into()));
+    let cases: [(&str, Value, Result<(), JwtError>); 20] = [
+        ("exp", json!(0), Err(JwtError::Expired)),
         ("exp", json!(-1), member()),
         ("exp", json!(-0.5), member()),
         ("exp", json!(1e300), member()),
         ("exp", json!(u64::MAX), member()),
-        ("exp", json!(u64::MAX / 1_000_000_000), Err(Refused::Lifetime)),
-        ("exp", json!(NOW - 31), Err(Refused::Expired)),
-        ("exp", json!(NOW - 30), Err(Refused::Expired)),
+        ("exp", json!(u64::MAX / 1_000_000_000), Err(JwtError::Lifetime)),
+        ("exp", json!(NOW - 31), Err(JwtError::Expired)),
+        ("exp", json!(NOW - 30), Err(JwtError::Expired)),
         ("exp", json!(NOW as f64 - 29.5), Ok(())),
         ("exp", json!(NOW - 29), Ok(())),
-        ("exp", json!(NOW - 10 + MOST), Ok(())),
-        ("exp", json!(NOW - 9 + MOST), Err(Refused::Lifetime)),
+        ("exp", json!(NOW - 10 + LONGEST), Ok(())),
+        ("exp", json!(NOW - 9 + LONGEST), Err(JwtError::Lifetime)),
         ("nbf", json!(NOW + 30), Ok(())),
-        ("nbf", json!(NOW + 31), Err(Refused::Early)),
+        ("nbf", json!(NOW + 31), Err(JwtError::NotYetValid)),
         ("nbf", json!(0), Ok(())),
         ("iat", json!(NOW + 30), Ok(())),
-        ("iat", json!(NOW + 31), Err(Refused::Early)),
-        ("iat", json!(NOW + 600 - MOST), Ok(())),
-        ("iat", json!(NOW + 599 - MOST), Err(Refused::Lifetime)),
-        ("iat", json!(0), Err(Refused::Lifetime)),
+        ("iat", json!(NOW + 31), Err(JwtError::NotYetValid)),
+        ("iat", json!(NOW + 600 - LONGEST), Ok(())),
+        ("iat", json!(NOW + 599 - LONGEST), Err(JwtError::Lifetime)),
+        ("iat", json!(0), Err(JwtError::Lifetime)),
     ];
     for (name, value, expected) in cases {
         assert_eq!(
-            judge(usual(), &with(&claims(), name, value.clone())),
+            verify(test_settings(), &with(&claims(), name, value.clone())),
             expected,
             "{name} {value}"
         );
     }
     let undated = without(&claims(), "iat");
-    assert_eq!(judge(usual(), &with(&undated, "exp", json!(NOW + MOST))), Ok(()));
+    assert_eq!(verify(test_settings(), &with(&undated, "exp", json!(NOW + LONGEST))), Ok(()));
     assert_eq!(
-        judge(usual(), &with(&undated, "exp", json!(NOW + MOST + 1))),
-        Err(Refused::Lifetime)
+        verify(test_settings(), &with(&undated, "exp", json!(NOW + LONGEST + 1))),
+        Err(JwtError::Lifetime)
     );
 }
 
-/// Hours that a token lives, and minutes that it is dated back: of Microsoft's managed identities, of its tokens
-/// that are evaluated continuously, and of issuers that are set to round numbers.
+/// Lifetimes in hours and backdating in minutes, as used by Microsoft's managed identities, its
+/// continuous access evaluation, and issuers set to round numbers.
 #[test]
-fn tokens_that_are_dated_back_live_no_longer() {
+fn backdating_is_tolerated_within_bounds() {
     const MINUTE: u64 = 60;
-    let lives = |most: Option<u64>, hours: u64, back: u64| {
-        let max_lifetime = most.map(|hours| Duration::from_secs(hours * 60 * MINUTE));
-        let settings = Settings { max_lifetime, ..usual() };
-        let settings = if most.is_some() { settings } else { usual() };
+    let lives = |max: Option<u64>, hours: u64, back: u64| {
+        let max_lifetime = max.map(|hours| Duration::from_secs(hours * 60 * MINUTE));
+        let settings = Settings { max_lifetime, ..test_settings() };
+        let settings = if max.is_some() { settings } else { test_settings() };
         let dated = NOW - back * MINUTE;
         let token = with(&with(&claims(), "iat", json!(dated)), "nbf", json!(dated));
-        judge(settings, &with(&token, "exp", json!(NOW + hours * 60 * MINUTE)))
+        verify(settings, &with(&token, "exp", json!(NOW + hours * 60 * MINUTE)))
     };
-    for (most, hours) in [(None, 24), (None, 28), (Some(24), 24), (Some(12), 12), (Some(1), 1)] {
+    for (max, hours) in [(None, 24), (None, 28), (Some(24), 24), (Some(12), 12), (Some(1), 1)] {
         for back in [0, 1, 5] {
-            assert_eq!(lives(most, hours, back), Ok(()), "{hours} h, {back} min, {most:?}");
+            assert_eq!(lives(max, hours, back), Ok(()), "{hours} h, {back} min, {max:?}");
         }
     }
-    for (most, hours, back) in
+    for (max, hours, back) in
         [(None, 48, 0), (Some(24), 25, 0), (Some(24), 24, 60), (Some(1), 2, 0)]
     {
-        assert_eq!(lives(most, hours, back), Err(Refused::Lifetime), "{hours} h, {most:?}");
+        assert_eq!(lives(max, hours, back), Err(JwtError::Lifetime), "{hours} h, {max:?}");
     }
 }
 
 /// Amazon Cognito's access tokens have no `aud`; others name the client in claims of their own.
 #[test]
-fn a_provider_takes_the_tokens_of_its_clients() {
+fn provider_accepts_only_listed_clients() {
     let clients = || vec!["shop".into(), "app".into()];
-    let alone = || Settings {
+    let clients_only = || Settings {
         audiences: vec![],
         clients: clients(),
         required: vec!["exp".into(), "sub".into()],
-        ..usual()
+        ..test_settings()
     };
-    let both = || Settings { clients: clients(), ..usual() };
+    let both = || Settings { clients: clients(), ..test_settings() };
     let unnamed = without(&claims(), "aud");
-    assert_eq!(judge(alone(), &unnamed), Err(Refused::Clientless));
+    assert_eq!(verify(clients_only(), &unnamed), Err(JwtError::NoClient));
     for name in ["client_id", "azp", "cid", "appid"] {
-        let of = |client: Value| with(&unnamed, name, client);
-        assert_eq!(judge(alone(), &of(json!("shop"))), Ok(()), "{name}");
-        assert_eq!(judge(both(), &of(json!("shop"))), Err(Refused::Missing("aud".into())));
+        let case = |client: Value| with(&unnamed, name, client);
+        assert_eq!(verify(clients_only(), &case(json!("shop"))), Ok(()), "{name}");
+        assert_eq!(verify(both(), &case(json!("shop"))), Err(JwtError::Missing("aud".into())));
         for other in ["other", "SHOP", "shop ", ""] {
-            assert_eq!(judge(alone(), &of(json!(other))), Err(Refused::Client(name)), "{other}");
+            assert_eq!(
+                verify(clients_only(), &case(json!(other))),
+                Err(JwtError::Client(name)),
+                "{other}"
+            );
         }
         for odd in [json!(["shop"]), json!(7), json!(null), json!({"shop": "shop"})] {
-            assert_eq!(judge(alone(), &of(odd)), Err(Refused::Member(name.into())), "{name}");
+            assert_eq!(
+                verify(clients_only(), &case(odd)),
+                Err(JwtError::Member(name.into())),
+                "{name}"
+            );
         }
         let second = if name == "azp" { "cid" } else { "azp" };
-        let two = with(&of(json!("shop")), second, json!("app"));
-        assert_eq!(judge(alone(), &two), Ok(()), "both are listed");
+        let two = with(&case(json!("shop")), second, json!("app"));
+        assert_eq!(verify(clients_only(), &two), Ok(()), "both are listed");
         let differ = with(&two, second, json!("other"));
-        assert_eq!(judge(alone(), &differ), Err(Refused::Client(second)), "{name}");
+        assert_eq!(verify(clients_only(), &differ), Err(JwtError::Client(second)), "{name}");
 
         let named = with(&claims(), name, json!("app"));
-        assert_eq!(judge(both(), &named), Ok(()));
-        assert_eq!(judge(alone(), &named), Ok(()), "whatever service it is for");
-        assert_eq!(judge(both(), &with(&named, "aud", json!("b"))), Err(Refused::Audience));
+        assert_eq!(verify(both(), &named), Ok(()));
+        assert_eq!(verify(clients_only(), &named), Ok(()), "whatever service it is for");
+        assert_eq!(verify(both(), &with(&named, "aud", json!("b"))), Err(JwtError::Audience));
         for audience in [json!("app"), json!(["app"]), json!(["api", "shop"])] {
-            let identity = with(&named, "aud", audience);
-            assert_eq!(judge(alone(), &identity), Err(Refused::ForClient), "an ID token");
+            let id_token = with(&named, "aud", audience);
+            assert_eq!(verify(clients_only(), &id_token), Err(JwtError::IdToken), "an ID token");
         }
     }
 }
 
 #[test]
-fn the_tenant_of_an_issuer_is_that_of_its_token() {
+fn tenant_claim_must_match_issuer() {
     let issuer = "https://login.example/{tenantid}/v2.0";
-    let all = || Settings { issuer: issuer.into(), ..usual() };
+    let all = || Settings { issuer: issuer.into(), ..test_settings() };
     let some = || Settings { tenants: vec!["a".into(), "b".into()], ..all() };
     let token = |issuer: &str, tenant: Value| {
         let issuer = format!("https://login.example/{issuer}/v2.0");
         with(&with(&claims(), "iss", json!(issuer)), "tid", tenant)
     };
-    let tenant = || Err(Refused::Tenant("tid".into()));
-    for (of_issuer, claimed, by_all, by_some) in [
+    let tenant = || Err(JwtError::Tenant("tid".into()));
+    for (issuer_tenant, claimed, by_all, by_some) in [
         ("a", json!("a"), Ok(()), Ok(())),
         ("c", json!("c"), Ok(()), tenant()),
         ("a", json!("b"), tenant(), tenant()),
         ("a", json!("A"), tenant(), tenant()),
         ("a", json!(""), tenant(), tenant()),
-        ("a", json!(["a"]), Err(Refused::Member("tid".into())), Err(Refused::Member("tid".into()))),
+        (
+            "a",
+            json!(["a"]),
+            Err(JwtError::Member("tid".into())),
+            Err(JwtError::Member("tid".into())),
+        ),
     ] {
-        let token = token(of_issuer, claimed);
-        assert_eq!(judge(all(), &token), by_all, "{token}");
-        assert_eq!(judge(some(), &token), by_some, "{token}");
+        let token = token(issuer_tenant, claimed);
+        assert_eq!(verify(all(), &token), by_all, "{token}");
+        assert_eq!(verify(some(), &token), by_some, "{token}");
     }
     let unnamed = without(&token("a", json!("a")), "tid");
-    assert_eq!(judge(all(), &unnamed), Err(Refused::Missing("tid".into())));
+    assert_eq!(verify(all(), &unnamed), Err(JwtError::Missing("tid".into())));
     for other in ["{tenantid}", "a/b", ""] {
         let token = SECRET.token(&token(other, json!(other)));
         let idp = Idp::with(&[&SECRET], all(), &Default::default());
-        let judged = idp.judge_at(&token, super::issuing::at(NOW));
-        assert!(matches!(judged, Judged::Foreign), "{other}: {judged:?}");
+        let outcome = idp.verify_at(&token, super::test_issuer::at(NOW));
+        assert!(matches!(outcome, Verification::Foreign), "{other}: {outcome:?}");
     }
     // Organisations of one issuer, as Auth0 has them.
-    let organisations =
-        Settings { tenants: vec!["org_a".into()], tenant_claim: "org_id".into(), ..usual() };
-    let of = |organisation| judge(organisations.clone(), &with(&claims(), "org_id", organisation));
-    assert_eq!(of(json!("org_a")), Ok(()));
-    assert_eq!(of(json!("org_b")), Err(Refused::Tenant("org_id".into())));
-    assert_eq!(judge(organisations.clone(), &claims()), Err(Refused::Missing("org_id".into())));
+    let organisations = Settings {
+        tenants: vec!["org_a".into()],
+        tenant_claim: "org_id".into(),
+        ..test_settings()
+    };
+    let case =
+        |organisation| verify(organisations.clone(), &with(&claims(), "org_id", organisation));
+    assert_eq!(case(json!("org_a")), Ok(()));
+    assert_eq!(case(json!("org_b")), Err(JwtError::Tenant("org_id".into())));
+    assert_eq!(verify(organisations.clone(), &claims()), Err(JwtError::Missing("org_id".into())));
 }
 
 #[test]
-fn guids_are_the_same_in_any_case() {
+fn guids_match_case_insensitively() {
     let guid = "3f2504e0-4f89-41d3-9a0c-0305e82c3301";
     let (upper, mixed) = (guid.to_ascii_uppercase(), guid.replace('f', "F"));
     for (ours, theirs) in [(guid, &*upper), (&*upper, guid), (&*mixed, &*upper)] {
         let listed = || vec![ours.into()];
-        let by_client = Settings { audiences: vec![], clients: listed(), ..usual() };
+        let by_client = Settings { audiences: vec![], clients: listed(), ..test_settings() };
         let token = with(&claims(), "azp", json!(theirs));
-        assert_eq!(judge(by_client.clone(), &token), Ok(()));
-        let identity = with(&token, "aud", json!(theirs));
-        assert_eq!(judge(by_client, &identity), Err(Refused::ForClient));
-        let by_tenant = Settings { tenants: listed(), ..usual() };
-        assert_eq!(judge(by_tenant, &with(&claims(), "tid", json!(theirs))), Ok(()));
+        assert_eq!(verify(by_client.clone(), &token), Ok(()));
+        let id_token = with(&token, "aud", json!(theirs));
+        assert_eq!(verify(by_client, &id_token), Err(JwtError::IdToken));
+        let by_tenant = Settings { tenants: listed(), ..test_settings() };
+        assert_eq!(verify(by_tenant, &with(&claims(), "tid", json!(theirs))), Ok(()));
     }
 }
 
 #[test]
-fn a_token_without_an_end_takes_two_settings() {
+fn missing_expiry_needs_two_settings() {
     let endless = without(&claims(), "exp");
-    assert_eq!(judge(usual(), &endless), Err(Refused::Missing("exp".into())));
-    let lenient = Settings { required: vec!["sub".into()], ..usual() };
-    assert_eq!(judge(lenient.clone(), &endless), Err(Refused::Lifetime));
-    assert_eq!(judge(Settings { max_lifetime: None, ..lenient }, &endless), Ok(()));
+    assert_eq!(verify(test_settings(), &endless), Err(JwtError::Missing("exp".into())));
+    let lenient = Settings { required: vec!["sub".into()], ..test_settings() };
+    assert_eq!(verify(lenient.clone(), &endless), Err(JwtError::Lifetime));
+    assert_eq!(verify(Settings { max_lifetime: None, ..lenient }, &endless), Ok(()));
 }
 
 #[test]
-fn a_provider_may_want_claims_of_its_own() {
-    let strict = || Settings { required: vec!["exp".into(), "tenant".into()], ..usual() };
-    assert_eq!(judge(strict(), &claims()), Err(Refused::Missing("tenant".into())));
+fn provider_can_require_custom_claims() {
+    let strict = || Settings { required: vec!["exp".into(), "tenant".into()], ..test_settings() };
+    assert_eq!(verify(strict(), &claims()), Err(JwtError::Missing("tenant".into())));
     for value in [json!(null), json!("")] {
-        let refused = judge(strict(), &with(&claims(), "tenant", value)).unwrap_err();
-        assert_eq!(refused, Refused::Missing("tenant".into()));
-        assert!(refused.detail().contains("`tenant`"), "{}", refused.detail());
+        let error = verify(strict(), &with(&claims(), "tenant", value)).unwrap_err();
+        assert_eq!(error, JwtError::Missing("tenant".into()));
+        assert!(error.detail().contains("`tenant`"), "{}", error.detail());
     }
-    assert_eq!(judge(strict(), &with(&claims(), "tenant", json!("t"))), Ok(()));
+    assert_eq!(verify(strict(), &with(&claims(), "tenant", json!("t"))), Ok(()));
 }
 
 #[test]
-fn settings_that_say_nothing_admit_nobody() {
-    let nobody = with(&claims(), "iss", json!(""));
+fn empty_settings_accept_no_token() {
+    let anonymous = with(&claims(), "iss", json!(""));
     assert!(
-        judge(Settings { algorithms: usual().algorithms, ..Settings::default() }, &nobody).is_err()
+        verify(
+            Settings { algorithms: test_settings().algorithms, ..Settings::default() },
+            &anonymous
+        )
+        .is_err()
     );
-    assert_eq!(judge(Settings { audiences: vec![], ..usual() }, &claims()), Err(Refused::Audience));
+    assert_eq!(
+        verify(Settings { audiences: vec![], ..test_settings() }, &claims()),
+        Err(JwtError::Audience)
+    );
 }
 
-/// J14: what is refused costs little, and never more than a bound.
+/// J14: refusing a token has a small, bounded cost.
 #[test]
-fn token_bombs_are_refused_in_little_memory() {
+fn token_bombs_use_bounded_memory() {
     let start = format!(r#"{{"iss":"{ISSUER}","aud":"api","sub":"u1","exp":{},"x":"#, NOW + 60);
-    let room = 11 * 1024;
-    let payload = |part: &str| format!("{start}[{}0]}}", part.repeat(room / part.len()));
+    let size = 11 * 1024;
+    let payload = |part: &str| format!("{start}[{}0]}}", part.repeat(size / part.len()));
     let members: String = (0..1_400).map(|n| format!(r#""{n}":1,"#)).collect();
     let payloads = [
-        "[".repeat(room),
-        format!("{start}{}", "[".repeat(room - 100)),
+        "[".repeat(size),
+        format!("{start}{}", "[".repeat(size - 100)),
         format!("{start}{}", r#"{"a":"#.repeat(2_000)),
         format!("{start}{{{members}\"a\":1}}}}"),
-        format!("{start}{}}}", "9".repeat(room - 100)),
+        format!("{start}{}}}", "9".repeat(size - 100)),
         format!("{start}{}}}", "9".repeat(300)),
         payload("1,"),
         payload("[1],"),
@@ -290,13 +319,13 @@ fn token_bombs_are_refused_in_little_memory() {
         payloads.iter().map(|payload| format!("{header}.{}.AAAA", base64url(payload))).collect();
     bombs.push("a".repeat(1024 * 1024));
     bombs.push(".".repeat(10_000));
-    bombs.push(format!("{}.e30.AAAA", base64url(format!(r#"{{"alg":{}"#, "[".repeat(room)))));
+    bombs.push(format!("{}.e30.AAAA", base64url(format!(r#"{{"alg":{}"#, "[".repeat(size)))));
     let idp = Idp::new(&[&SECRET]);
     for bomb in bombs {
-        let mut judged = None;
-        let taken = allocation_counter::measure(|| judged = Some(idp.judge(&bomb).map(drop)));
-        let shown = &bomb[..bomb.len().min(200)];
-        assert!(judged.unwrap().is_err(), "{shown}");
-        assert!(taken.bytes_max < 64 * 1024, "{} bytes for {shown}", taken.bytes_max);
+        let mut outcome = None;
+        let allocated = allocation_counter::measure(|| outcome = Some(idp.verify(&bomb).map(drop)));
+        let prefix = &bomb[..bomb.len().min(200)];
+        assert!(outcome.unwrap().is_err(), "{prefix}");
+        assert!(allocated.bytes_max < 64 * 1024, "{} bytes for {prefix}", allocated.bytes_max);
     }
 }

@@ -1,4 +1,4 @@
-//! Tokens that an issuer signed (JWT, RFC 7519), judged as RFC 8725 wants it.
+//! JWT (RFC 7519) validation, following RFC 8725.
 //!
 //! ```text
 //! Token       the text: three segments, its digest, whom it claims to be of
@@ -7,43 +7,45 @@
 //! Verified    who it is of
 //! ```
 //!
-//! Each claim has one type and one place, each text one spelling: what two readers could understand
-//! in two ways is refused. The libraries that parse keys and check signatures do not judge tokens; why
-//! is in docs/adr/2026-12-17-tokens.md.
+//! Each claim has one type and one place, each text one spelling: anything that two parsers could
+//! read differently is refused. The libraries that parse keys and check signatures do not validate
+//! tokens; see docs/adr/2026-12-17-tokens.md.
 
 mod cache;
+mod claim_mapping;
 mod claims;
+mod error;
 mod header;
-mod json;
-mod mapping;
-mod provider;
-mod refused;
+mod jws;
 mod revocations;
 mod settings;
-mod signed;
+mod strict_json;
 mod token;
 mod verified;
+mod verifier;
 
 #[cfg(test)]
 mod cache_tests;
 #[cfg(test)]
 mod claims_tests;
 #[cfg(test)]
+mod differential_tests;
+#[cfg(test)]
 mod header_tests;
 #[cfg(test)]
-pub(crate) mod issuing;
-#[cfg(test)]
-mod oracle_tests;
-#[cfg(test)]
-mod provider_tests;
+pub(crate) mod test_issuer;
 #[cfg(test)]
 mod vectors_tests;
+#[cfg(test)]
+mod verifier_tests;
 
 pub use self::cache::TokenCache;
-pub use self::mapping::Mapping;
-pub use self::provider::{Judged, Provider};
-pub use self::refused::Refused;
-pub use self::revocations::{Issued, Listed, REVOCATIONS_MAX, Revocation, Revocations, TooMany};
+pub use self::claim_mapping::ClaimMapping;
+pub use self::error::JwtError;
+pub use self::revocations::{
+    REVOCATIONS_MAX, Revocation, RevocationKey, RevocationLimitError, RevocationList, Revocations,
+};
 pub use self::settings::Settings;
 pub use self::token::Token;
-pub use self::verified::Verified;
+pub use self::verified::VerifiedToken;
+pub use self::verifier::{Verification, Verifier};

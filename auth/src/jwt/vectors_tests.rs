@@ -1,14 +1,14 @@
-//! Signatures of other projects and of the RFCs, valid and hostile, through this layer.
+//! Runs valid and hostile signature vectors from other projects and the RFCs.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::issuing::{Idp, at, key_set, usual};
-use super::signed::{Signed, Signer};
-use super::{Refused, Settings, Token};
-use crate::keys::{KeySet, Trusted};
-use crate::{Algorithm, vectors};
+use super::jws::{Jws, Signer};
+use super::test_issuer::{Idp, at, key_set, test_settings};
+use super::{JwtError, Settings, Token};
+use crate::jwks::{KeyOrigin, KeySet};
+use crate::{Algorithm, test_vectors};
 
 /// Valid signatures that are refused here, and why.
 const WYCHEPROOF_REFUSED: [(u64, &str); 6] = [
@@ -20,19 +20,19 @@ const WYCHEPROOF_REFUSED: [(u64, &str); 6] = [
     (373, "the same in the payload"),
 ];
 
-/// What is asked of a token whatever it carries: form, header and signature.
-fn signer(token: &str, keys: &KeySet) -> Result<Signer, Refused> {
+/// Checks format, header and signature, ignoring the payload.
+fn signer(token: &str, keys: &KeySet) -> Result<Signer, JwtError> {
     let settings = Settings { algorithms: Algorithm::ALL.into(), ..Settings::default() };
-    Signed::read(&Token::new(token.as_bytes())?, &settings)?.signer(keys, None)
+    Jws::parse(&Token::new(token.as_bytes())?, &settings)?.signer(keys, None)
 }
 
 fn read(path: &Path) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-/// What is said here of the signatures of a file, and not there.
+/// Where our results differ from a vector file.
 #[derive(Debug, Default, PartialEq)]
-struct Judged {
+struct Mismatches {
     count: usize,
     /// Valid, and refused.
     refused: Vec<u64>,
@@ -41,12 +41,12 @@ struct Judged {
     ambiguous: Vec<u64>,
 }
 
-fn judge(file: &Value) -> Judged {
-    let mut judged = Judged::default();
+fn run_vectors(file: &Value) -> Mismatches {
+    let mut mismatches = Mismatches::default();
     for group in file["testGroups"].as_array().unwrap() {
         let key = group.get("public").unwrap_or(&group["private"]);
         let set = if key.get("keys").is_some() { key.clone() } else { json!({ "keys": [key] }) };
-        let keys = KeySet::parse(set.to_string().as_bytes(), Trusted::Here);
+        let keys = KeySet::parse(set.to_string().as_bytes(), KeyOrigin::Local);
         let tests = group["tests"].as_array().unwrap();
         // Others are encrypted.
         for test in tests.iter().filter(|test| test.get("jws").is_some()) {
@@ -54,51 +54,53 @@ fn judge(file: &Value) -> Judged {
             let text = jws.as_str().map_or_else(|| jws.to_string(), ToOwned::to_owned);
             let is_accepted = keys.as_ref().is_ok_and(|keys| signer(&text, keys).is_ok());
             let is_called_valid = |test: &Value| test["jws"] == *jws && test["result"] == "valid";
-            let unlike = match (test["result"] == "valid", is_accepted) {
-                (true, false) => Some(&mut judged.refused),
-                (false, true) if tests.iter().any(is_called_valid) => Some(&mut judged.ambiguous),
-                (false, true) => Some(&mut judged.accepted),
+            let list = match (test["result"] == "valid", is_accepted) {
+                (true, false) => Some(&mut mismatches.refused),
+                (false, true) if tests.iter().any(is_called_valid) => {
+                    Some(&mut mismatches.ambiguous)
+                }
+                (false, true) => Some(&mut mismatches.accepted),
                 _ => None,
             };
-            if let Some(unlike) = unlike {
-                unlike.push(test["tcId"].as_u64().unwrap());
+            if let Some(list) = list {
+                list.push(test["tcId"].as_u64().unwrap());
             }
-            judged.count += 1;
+            mismatches.count += 1;
         }
     }
-    judged
+    mismatches
 }
 
 /// J1, J3, J11, J12, J13.
 #[test]
-fn of_the_signatures_of_wycheproof_no_wrong_one_is_accepted() {
-    let test = "of_the_signatures_of_wycheproof_no_wrong_one_is_accepted";
-    let Some(folder) = vectors::folder("wycheproof", test) else { return };
-    let refused = WYCHEPROOF_REFUSED.map(|(id, _)| id).into();
+fn wycheproof_invalid_signatures_are_refused() {
+    let test = "wycheproof_invalid_signatures_are_refused";
+    let Some(dir) = test_vectors::dir("wycheproof", test) else { return };
+    let error = WYCHEPROOF_REFUSED.map(|(id, _)| id).into();
     // Both were to have padding, which was lost on their way into the file.
     let ambiguous = vec![367, 370];
-    let expected = Judged { count: 401, refused, ambiguous, accepted: vec![] };
-    assert_eq!(judge(&read(&folder.join("json_web_signature_test.json"))), expected);
-    let expected = Judged { count: 49, ..Judged::default() };
-    assert_eq!(judge(&read(&folder.join("json_web_crypto_test.json"))), expected);
+    let expected = Mismatches { count: 401, refused: error, ambiguous, accepted: vec![] };
+    assert_eq!(run_vectors(&read(&dir.join("json_web_signature_test.json"))), expected);
+    let expected = Mismatches { count: 49, ..Mismatches::default() };
+    assert_eq!(run_vectors(&read(&dir.join("json_web_crypto_test.json"))), expected);
 }
 
-/// RFC 7520 §4 and RFC 8037 A.4 count; what RFC 7797 adds is refused (J6).
+/// RFC 7520 §4 and RFC 8037 A.4 verify; what RFC 7797 adds is refused (J6).
 #[test]
-fn signatures_of_the_cookbook_are_right_in_what_is_spoken_here() {
-    let test = "signatures_of_the_cookbook_are_right_in_what_is_spoken_here";
-    let Some(folder) = vectors::folder("jose-cookbook", test) else { return };
+fn supported_cookbook_signatures_verify() {
+    let test = "supported_cookbook_signatures_verify";
+    let Some(dir) = test_vectors::dir("jose-cookbook", test) else { return };
     for (name, expected) in [
         ("jws/4_1.rsa_v15_signature.json", Ok(Algorithm::Rs256)),
         ("jws/4_2.rsa-pss_signature.json", Ok(Algorithm::Ps384)),
         ("jws/4_4.hmac-sha2_integrity_protection.json", Ok(Algorithm::Hs256)),
         ("curve25519/jws.json", Ok(Algorithm::EdDsa)),
-        ("jws/4_5.signature_with_detached_content.json", Err(Refused::Signature)),
+        ("jws/4_5.signature_with_detached_content.json", Err(JwtError::Signature)),
         // Its payload has a dot of its own.
-        ("rfc7797/4.2.hmac-sha2_b64_false.json", Err(Refused::Form)),
-        ("rfc7797/hmac-sha2_b64_false.json", Err(Refused::Extension)),
+        ("rfc7797/4.2.hmac-sha2_b64_false.json", Err(JwtError::Malformed)),
+        ("rfc7797/hmac-sha2_b64_false.json", Err(JwtError::Extension)),
     ] {
-        let example = read(&folder.join(name));
+        let example = read(&dir.join(name));
         let mut key = example["input"]["key"].clone();
         let members = key.as_object_mut().unwrap();
         // Only its owner has these of a pair of keys.
@@ -119,7 +121,7 @@ fn signatures_of_the_cookbook_are_right_in_what_is_spoken_here() {
 
 /// RFC 7515 A.1 and A.3, which are whole tokens.
 #[test]
-fn the_tokens_of_the_rfc_count_in_their_time() {
+fn rfc_tokens_verify_until_expiry() {
     const PAYLOAD: &str = "eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlL\
                            mNvbS9pc19yb290Ijp0cnVlfQ";
     let examples = [
@@ -141,18 +143,18 @@ fn the_tokens_of_the_rfc_count_in_their_time() {
         issuer: "joe".into(),
         required: vec!["exp".into()],
         max_lifetime: None,
-        ..usual()
+        ..test_settings()
     };
     let idp = Idp::with(
-        &[&super::issuing::Pair::new("k", Algorithm::Hs256)],
+        &[&super::test_issuer::SigningKey::new("k", Algorithm::Hs256)],
         settings,
         &Default::default(),
     );
     for (header, signature, key) in examples {
-        *idp.keys.now.lock() = Ok(key_set(&[key]));
+        *idp.keys.current.lock() = Ok(key_set(&[key]));
         let token = format!("{header}.{PAYLOAD}.{signature}");
-        let judge = |now| idp.judge_at(&token, at(now));
-        assert!(matches!(judge(1_300_819_379), super::Judged::Verified(_)), "{header}");
-        assert!(matches!(judge(1_300_819_410), super::Judged::Refused(Refused::Expired)));
+        let verify = |now| idp.verify_at(&token, at(now));
+        assert!(matches!(verify(1_300_819_379), super::Verification::Verified(_)), "{header}");
+        assert!(matches!(verify(1_300_819_410), super::Verification::Refused(JwtError::Expired)));
     }
 }

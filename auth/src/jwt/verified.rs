@@ -1,34 +1,33 @@
-//! A token that counts.
+//! A verified token.
 
 use std::fmt;
 use std::sync::Arc;
 
 use tollgate_core::time::Wall;
 
-use super::claims::{Registered, Times};
-use super::signed::Signer;
-use super::{Issued, Settings};
+use super::claims::{RegisteredClaims, Validity};
+use super::jws::Signer;
+use super::{RevocationKey, Settings};
 use crate::{Claims, Identity};
 
-/// What a list and a text take beside what is in them, about.
+/// Approximate overhead of a string in a list.
 const TEXT_BYTES: usize = 32;
 
-/// A token that one provider vouches for: who it is of, and what is needed to ask again whether it
-/// still counts.
-pub struct Verified {
+/// A token verified by one provider: its identity, and the data needed to recheck it.
+pub struct VerifiedToken {
     identity: Arc<Identity>,
-    registered: Registered,
+    registered: RegisteredClaims,
     signer: Signer,
     bytes: usize,
 }
 
-impl Verified {
+impl VerifiedToken {
     /// `bytes` is what the claims take in memory.
     pub(super) fn new(
         settings: &Settings,
         claims: Claims,
         bytes: usize,
-        registered: Registered,
+        registered: RegisteredClaims,
         signer: Signer,
     ) -> Self {
         let identity = settings.mapping.identity(&settings.name, Arc::new(claims));
@@ -43,7 +42,7 @@ impl Verified {
         }
     }
 
-    /// Whose it is.
+    /// Its identity.
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
@@ -65,43 +64,43 @@ impl Verified {
 
     /// Its `iat`.
     pub fn issued_at(&self) -> Option<Wall> {
-        self.registered.times.issued_at
+        self.registered.validity.issued_at
     }
 
     /// Its `exp`, without leeway.
     pub fn expires_at(&self) -> Option<Wall> {
-        self.registered.times.expires_at
+        self.registered.validity.expires_at
     }
 
-    /// What it calls the key that signed it.
+    /// Its `kid`.
     pub fn kid(&self) -> Option<&str> {
         self.signer.kid.as_deref()
     }
 
-    /// What it is revoked by.
-    pub fn issued(&self) -> Issued<'_> {
-        self.registered.issued()
+    /// The claims that revocations match.
+    pub fn revocation_key(&self) -> RevocationKey<'_> {
+        self.registered.revocation_key()
     }
 
-    pub(super) fn times(&self) -> &Times {
-        &self.registered.times
+    pub(super) fn validity(&self) -> &Validity {
+        &self.registered.validity
     }
 
     pub(super) fn signer(&self) -> &Signer {
         &self.signer
     }
 
-    /// What it takes in memory, about.
+    /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 }
 
-/// Its name alone: what it says of somebody is not for logs.
-impl fmt::Debug for Verified {
+/// Prints identifiers only; claims must not be logged.
+impl fmt::Debug for VerifiedToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let provider = &self.identity.provider;
-        f.debug_struct("Verified")
+        f.debug_struct("VerifiedToken")
             .field("provider", provider)
             .field("id", &self.id())
             .finish_non_exhaustive()

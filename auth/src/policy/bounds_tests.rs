@@ -6,17 +6,17 @@ use std::thread;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::policy_tests::{asked, judge_with, refused, somebody};
+use super::policy_tests::{compile_error, evaluate_with, request, sample_identity};
 use super::*;
-use crate::{Asked, Identity};
+use crate::{AuthRequest, Identity};
 
-/// What a worker of the runtime has.
+/// The stack size of a runtime worker.
 const WORKER_STACK_BYTES: usize = 2 << 20;
 
 /// P1: `1+1+…` with ten thousand terms would end the process in the parser.
 #[test]
-fn no_text_ends_the_process() {
-    assert!(refused(&vec!["1"; 10_000].join("+")).contains("at most 4096"));
+fn hostile_source_never_overflows_stack() {
+    assert!(compile_error(&vec!["1"; 10_000].join("+")).contains("at most 4096"));
     for (begin, middle, end) in [
         ("", "1+", "1"),
         ("", "1*", "1"),
@@ -41,9 +41,9 @@ fn no_text_ends_the_process() {
         ("", "'", ""),
         ("", ",", ""),
     ] {
-        let room = parsing::SOURCE_BYTES_MAX - begin.len() - end.len();
-        let source = format!("{begin}{}{end}", middle.repeat(room / middle.len()));
-        // Some of them mean something. What matters is that there is an answer.
+        let space = parsing::SOURCE_BYTES_MAX - begin.len() - end.len();
+        let source = format!("{begin}{}{end}", middle.repeat(space / middle.len()));
+        // Some are valid; all that matters is that compiling returns.
         drop(Policy::compile(&source));
         // As far as the parser follows brackets, closed again.
         let closing = match middle.chars().find(|c| "([{".contains(*c)) {
@@ -59,7 +59,7 @@ fn no_text_ends_the_process() {
 
 /// P1
 #[test]
-fn the_deepest_expression_fits_a_workers_stack() {
+fn deepest_expression_fits_worker_stack() {
     let deepest = |levels: usize| format!("{}true{}", "!(".repeat(levels), ")".repeat(levels));
     let sum = |levels: usize| format!("{}1 == 1", "1 - ".repeat(levels));
     let looped = |levels: usize| format!("identity.scopes.all(s, {})", deepest(levels));
@@ -69,50 +69,51 @@ fn the_deepest_expression_fits_a_workers_stack() {
         let policy = Policy::compile(&shape(fits.unwrap())).unwrap();
         // Half of it, because a call stands on it already.
         let half = thread::Builder::new().stack_size(WORKER_STACK_BYTES / 2);
-        let judged = half.spawn(move || judge_with(&policy, &asked(), &somebody())).unwrap();
-        assert!(matches!(judged.join().unwrap(), Judgement::Allow | Judgement::Deny));
+        let result =
+            half.spawn(move || evaluate_with(&policy, &request(), &sample_identity())).unwrap();
+        assert!(matches!(result.join().unwrap(), PolicyResult::Allow | PolicyResult::Deny));
     }
 }
 
 /// P1: what a client sends cannot make a policy cost more than its steps.
 #[test]
-fn loops_over_much_are_given_up() {
+fn costly_loops_are_aborted() {
     let many = |count: usize| {
         let groups: Vec<_> = (0..count).map(|index| format!("group-{index}")).collect();
         let claims = json!({"a": groups, "b": groups});
         let claims = claims.as_object().cloned().map(Arc::new);
-        Identity { claims, ..somebody() }
+        Identity { claims, ..sample_identity() }
     };
     for (source, count, expected) in [
-        ("claims.a.exists(a, a == 'x')", 2_000, Judgement::Deny),
-        ("claims.a.exists(a, a in claims.b)", 20, Judgement::Allow),
-        ("!claims.a.exists(a, claims.b.exists(b, a + b == 'x'))", 20, Judgement::Allow),
+        ("claims.a.exists(a, a == 'x')", 2_000, PolicyResult::Deny),
+        ("claims.a.exists(a, a in claims.b)", 20, PolicyResult::Allow),
+        ("!claims.a.exists(a, claims.b.exists(b, a + b == 'x'))", 20, PolicyResult::Allow),
         (
             "!claims.a.exists(a, claims.b.exists(b, a + b == 'x'))",
             1_000,
-            Judgement::Error("too_costly"),
+            PolicyResult::Error("too_costly"),
         ),
-        ("!claims.a.exists(a, a == 'x')", 50_000, Judgement::Error("too_costly")),
-        ("claims.a.exists(a, a == 'group-0') || true", 50_000, Judgement::Error("too_costly")),
+        ("!claims.a.exists(a, a == 'x')", 50_000, PolicyResult::Error("too_costly")),
+        ("claims.a.exists(a, a == 'group-0') || true", 50_000, PolicyResult::Error("too_costly")),
     ] {
         let policy = Policy::compile(source).unwrap();
-        assert_eq!(judge_with(&policy, &asked(), &many(count)), expected, "{source} {count}");
+        assert_eq!(evaluate_with(&policy, &request(), &many(count)), expected, "{source} {count}");
     }
     let nested = "claims.a.exists(a, claims.a.exists(b, claims.a.exists(c, true)))";
-    assert!(refused(nested).contains("more than 2 loops"));
+    assert!(compile_error(nested).contains("more than 2 loops"));
     let growing = "[claims.a, claims.a].exists(a, [a + a, a + a].exists(b, (b + b).size() == 1))";
     let policy = Policy::compile(growing).unwrap();
-    assert_eq!(judge_with(&policy, &asked(), &many(8_000)), Judgement::Error("too_costly"));
+    assert_eq!(evaluate_with(&policy, &request(), &many(8_000)), PolicyResult::Error("too_costly"));
 }
 
 /// P1: time that is linear in the text, also for patterns that are exponential elsewhere.
 #[test]
-fn a_pattern_cannot_be_made_to_search_for_long() {
+fn regex_matching_is_linear() {
     let path = format!("/{}!", "a".repeat(60_000));
     let policy = Policy::compile("request.path.matches('^/(a+)+$')").unwrap();
-    let asked = Asked { target: &path, ..asked() };
-    assert_eq!(judge_with(&policy, &asked, &somebody()), Judgement::Deny);
-    assert!(refused("claims.a.matches('(\\\\w{200}){200}')").contains("size limit"));
+    let request = AuthRequest { target: &path, ..request() };
+    assert_eq!(evaluate_with(&policy, &request, &sample_identity()), PolicyResult::Deny);
+    assert!(compile_error("claims.a.matches('(\\\\w{200}){200}')").contains("size limit"));
 }
 
 fn token() -> impl Strategy<Value = &'static str> {
@@ -170,19 +171,19 @@ fn token() -> impl Strategy<Value = &'static str> {
 }
 
 proptest! {
-    /// P1, P2: whatever it says, it says it.
+    /// P1, P2: evaluation always returns.
     #[test]
-    fn no_expression_panics(tokens in prop::collection::vec(token(), 1..14)) {
+    fn arbitrary_expression_never_panics(tokens in prop::collection::vec(token(), 1..14)) {
         if let Ok(policy) = Policy::compile(&tokens.concat()) {
-            for identity in [somebody(), Identity::anonymous(None)] {
-                judge_with(&policy, &asked(), &identity);
+            for identity in [sample_identity(), Identity::anonymous(None)] {
+                evaluate_with(&policy, &request(), &identity);
             }
         }
     }
 
-    /// P1: whatever is repeated, as often as there is room.
+    /// P1: any fragment, repeated up to the size bound.
     #[test]
-    fn no_repetition_ends_the_process(
+    fn repetition_never_overflows_stack(
         begin in prop::collection::vec(token(), 0..3),
         middle in prop::collection::vec(token(), 1..5),
     ) {

@@ -1,20 +1,20 @@
-//! Operators and functions: which there are, and what becomes of some.
+//! Supported operators and functions, and their rewrites.
 
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, Expr, LiteralValue, operators as op};
 use cel::common::types::CelBool;
 use regex::RegexBuilder;
 
-use super::bad::{BadPolicy, Wrong, foreign};
 use super::binding::{Binder, call, meter};
-use super::facts::Table;
-use super::language::{ADD, Internal, MATCHES};
+use super::cel_env::{ADD, MATCHES, Opaque};
+use super::error::{ErrorKind, PolicyError, excerpt};
+use super::variables::Table;
 
 /// Loops, which the parser knows.
 pub(super) const MACROS: &[&str] = &["exists", "all", "exists_one", "filter"];
-/// What can be called behind a value and a dot.
+/// Supported methods.
 pub(super) const METHODS: &[&str] = &["size", "contains", "startsWith", "endsWith", "matches"];
-/// What can be called by its name alone.
+/// Supported global functions.
 pub(super) const FUNCTIONS: &[&str] = &["has", "size", "matches", "int", "double", "string"];
 
 const OPERATORS: [&str; 19] = [
@@ -45,65 +45,69 @@ const PATTERN_BYTES_MAX: usize = 512 << 10;
 
 impl Binder<'_> {
     /// A call of an operator or function.
-    pub(super) fn call(&mut self, id: u64, mut made: CallExpr) -> Result<Expr, BadPolicy> {
-        let name = made.func_name.as_str();
-        let is_known = match made.target {
+    pub(super) fn call(&mut self, id: u64, mut expr: CallExpr) -> Result<Expr, PolicyError> {
+        let name = expr.func_name.as_str();
+        let is_supported = match expr.target {
             Some(_) => METHODS.contains(&name),
             None => FUNCTIONS.contains(&name) || OPERATORS.contains(&name),
         };
-        if !is_known {
-            return Err(self.wrong(id, Wrong::Function(made.func_name)));
+        if !is_supported {
+            return Err(self.error(id, ErrorKind::Function(expr.func_name)));
         }
         match name {
-            "matches" => return self.matches(id, made),
-            op::ADD => return self.add(id, made.args),
+            "matches" => return self.matches(id, expr),
+            op::ADD => return self.add(id, expr.args),
             _ => {}
         }
-        if matches!(name, op::INDEX | op::IN) && self.looked_up(&mut made)? {
-            return Ok(Expr::Call(made));
+        if matches!(name, op::INDEX | op::IN) && self.bind_lookup(&mut expr)? {
+            return Ok(Expr::Call(expr));
         }
-        if let Some(target) = &mut made.target {
+        if let Some(target) = &mut expr.target {
             self.node(target)?;
         }
-        made.args.iter_mut().try_for_each(|argument| self.node(argument))?;
-        if matches!(made.func_name.as_str(), op::EQUALS | op::NOT_EQUALS) {
-            self.compared(id, &made.args)?;
+        expr.args.iter_mut().try_for_each(|argument| self.node(argument))?;
+        if matches!(expr.func_name.as_str(), op::EQUALS | op::NOT_EQUALS) {
+            self.check_comparison(id, &expr.args)?;
         }
-        if made.func_name == op::LOGICAL_NOT {
-            // The same, but the language prepares an error for each `!` that it meets.
-            made.func_name = op::CONDITIONAL.to_owned();
-            made.args.extend([false, true].map(|value| {
+        if expr.func_name == op::LOGICAL_NOT {
+            // Equivalent, and avoids the error that the CEL library builds for each `!`.
+            expr.func_name = op::CONDITIONAL.to_owned();
+            expr.args.extend([false, true].map(|value| {
                 let value = LiteralValue::Boolean(CelBool::from(value));
                 IdedExpr { id, expr: Expr::Literal(value) }
             }));
         }
-        Ok(Expr::Call(made))
+        Ok(Expr::Call(expr))
     }
 
-    /// Whether it looks for a name that stands there in a table: `table['name']`, `'name' in table`.
-    fn looked_up(&mut self, made: &mut CallExpr) -> Result<bool, BadPolicy> {
-        let (table, name) = match made.args.as_mut_slice() {
-            [table, name] if made.func_name == op::INDEX => (table, name),
+    /// Binds a table lookup by literal name, if this is one: `table['name']`, `'name' in table`.
+    fn bind_lookup(&mut self, expr: &mut CallExpr) -> Result<bool, PolicyError> {
+        let (table, name) = match expr.args.as_mut_slice() {
+            [table, name] if expr.func_name == op::INDEX => (table, name),
             [name, table] => (table, name),
             _ => return Ok(false),
         };
-        match text(name) {
+        match string_literal(name) {
             Some(name) => self.entry(table, name),
             None => Ok(false),
         }
     }
 
     /// `left + right`. In a loop the parser puts it in, too: for `filter`, `exists_one` and `map`.
-    fn add(&mut self, id: u64, mut args: Vec<IdedExpr>) -> Result<Expr, BadPolicy> {
-        if args.first().is_some_and(is_macros) {
-            let is_kept = match args.get(1).map(|added| &added.expr) {
+    fn add(&mut self, id: u64, mut args: Vec<IdedExpr>) -> Result<Expr, PolicyError> {
+        if args.first().is_some_and(is_macro_var) {
+            let is_filter = match args.get(1).map(|added| &added.expr) {
                 Some(Expr::List(list)) => list
                     .elements
                     .iter()
                     .all(|added| matches!(&added.expr, Expr::Ident(name) if self.is_element(name))),
                 _ => true,
             };
-            return if is_kept { Ok(call(op::ADD, args)) } else { Err(self.wrong(id, Wrong::Map)) };
+            return if is_filter {
+                Ok(call(op::ADD, args))
+            } else {
+                Err(self.error(id, ErrorKind::Map))
+            };
         }
         args.iter_mut().try_for_each(|argument| self.node(argument))?;
         args.insert(0, meter());
@@ -111,43 +115,43 @@ impl Binder<'_> {
     }
 
     /// `text.matches('pattern')` or `matches(text, 'pattern')`: the pattern is compiled here, once.
-    fn matches(&mut self, id: u64, made: CallExpr) -> Result<Expr, BadPolicy> {
-        let mut args: Vec<_> = made.target.map(|target| *target).into_iter().collect();
-        args.extend(made.args);
+    fn matches(&mut self, id: u64, expr: CallExpr) -> Result<Expr, PolicyError> {
+        let mut args: Vec<_> = expr.target.map(|target| *target).into_iter().collect();
+        args.extend(expr.args);
         let [searched, pattern] = args.as_mut_slice() else {
-            return Err(self.wrong(id, Wrong::Function(made.func_name)));
+            return Err(self.error(id, ErrorKind::Function(expr.func_name)));
         };
-        let Some(source) = text(pattern) else {
-            return Err(self.wrong(pattern.id, Wrong::Pattern));
+        let Some(source) = string_literal(pattern) else {
+            return Err(self.error(pattern.id, ErrorKind::Pattern));
         };
         let compiled = RegexBuilder::new(source).size_limit(PATTERN_BYTES_MAX).build();
         let compiled = compiled.map_err(|error| {
-            // The last line of it is what is wrong; those before draw where.
-            let said = error.to_string();
-            let last = said.lines().last().unwrap_or_default();
-            self.wrong(pattern.id, Wrong::Regex(foreign(last.trim_start_matches("error: "))))
+            // The last line is the message; earlier lines mark the position.
+            let message = error.to_string();
+            let last = message.lines().last().unwrap_or_default();
+            self.error(pattern.id, ErrorKind::Regex(excerpt(last.trim_start_matches("error: "))))
         })?;
         pattern.expr = Expr::Ident(format!("@{}", self.patterns.len()));
-        self.patterns.push(Internal(compiled));
+        self.patterns.push(Opaque(compiled));
         self.node(searched)?;
         Ok(call(MATCHES, args))
     }
 
-    /// A text never equals what a header has, and always differs from it: whoever writes that means
-    /// something else, and would open a door with `!=`.
-    fn compared(&self, id: u64, args: &[IdedExpr]) -> Result<(), BadPolicy> {
+    /// Refuses comparing a string with a header's value list: they are never equal, so `!=` would
+    /// always allow.
+    fn check_comparison(&self, id: u64, args: &[IdedExpr]) -> Result<(), PolicyError> {
         let [left, right] = args else { return Ok(()) };
         for (values, other) in [(left, right), (right, left)] {
             let Expr::Call(values) = &values.expr else { continue };
             let Some(IdedExpr { expr: Expr::Ident(table), .. }) = values.args.first() else {
                 continue;
             };
-            let table = Table::of_name(table).filter(|table| table.has_lists());
+            let table = Table::from_name(table).filter(|table| table.has_lists());
             if let Some(table) = table
                 && values.func_name == op::INDEX
-                && text(other).is_some()
+                && string_literal(other).is_some()
             {
-                return Err(self.wrong(id, Wrong::Values(table.name())));
+                return Err(self.error(id, ErrorKind::Values(table.name())));
             }
         }
         Ok(())
@@ -155,14 +159,14 @@ impl Binder<'_> {
 }
 
 /// Whether it is a name that a macro puts in.
-fn is_macros(node: &IdedExpr) -> bool {
+fn is_macro_var(node: &IdedExpr) -> bool {
     matches!(&node.expr, Expr::Ident(name) if name.starts_with('@'))
 }
 
-/// A text that stands in the expression.
-fn text(node: &IdedExpr) -> Option<&str> {
+/// The value of a string literal.
+fn string_literal(node: &IdedExpr) -> Option<&str> {
     match &node.expr {
-        Expr::Literal(LiteralValue::String(text)) => Some(text.inner()),
+        Expr::Literal(LiteralValue::String(string_literal)) => Some(string_literal.inner()),
         _ => None,
     }
 }

@@ -1,22 +1,22 @@
-//! What a policy is asked about.
+//! The input of a policy.
 
 use tollgate_core::time::Wall;
 
-use crate::{Asked, Identity};
+use crate::{AuthRequest, Identity};
 
 /// A request, who it comes from, and where it goes.
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyContext<'a> {
     /// The request. Of its `target`, policies see the query.
-    pub asked: &'a Asked<'a>,
-    /// Its host, as routes are found by it.
+    pub request: &'a AuthRequest<'a>,
+    /// Its normalized host, as used for routing.
     pub host: &'a str,
-    /// Its path, as routes are found by it: no other encoding leads past a policy.
+    /// Its normalized path, so that no other encoding bypasses a policy.
     pub path: &'a str,
     /// Who it comes from.
     pub identity: &'a Identity,
     /// The route's id.
     pub route: &'a str,
-    /// When it came.
+    /// When it arrived.
     pub now: Wall,
 }

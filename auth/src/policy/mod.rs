@@ -1,28 +1,25 @@
-//! Policies: expressions that say whether somebody who is known may do what is asked, in the Common
-//! Expression Language that Kubernetes and Envoy have, too.
+//! Authorization policies in CEL, the Common Expression Language of Kubernetes and Envoy.
 //!
-//! Text becomes a [`Policy`] in four steps, all of them when it is loaded: it is parsed
-//! (`parsing`), its names are bound to facts of a request (`binding`), and it is tried against
-//! samples (`samples`). A request is judged by what is then left to do: `facts` converts what the
-//! expression names, and nothing else. In doubt a policy denies.
+//! A [`Policy`] is compiled at load time: it is parsed (`parsing.rs`), its names are bound to
+//! request variables (`binding.rs`), and it is run on samples (`samples.rs`). Per request, only the
+//! variables that the expression names are converted. Errors deny.
 //!
-//! What an expression may cost is bounded by [`Policy::STEPS_MAX`]; what may stand in one is less than the
-//! language has: no list that is made in a loop, no pattern that is put together, no optional
-//! values, no types as values.
+//! Cost is bounded by [`Policy::STEPS_MAX`]. Only a subset of CEL is allowed: no lists built in
+//! loops, computed patterns, optional values or type values.
 
-mod bad;
 mod binding;
 #[cfg(test)]
 mod bounds_tests;
 mod calls;
+mod cel_env;
 mod context;
-mod facts;
-mod language;
+mod error;
 mod parsing;
 #[cfg(test)]
 mod policy_tests;
 mod samples;
 mod values;
+mod variables;
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,39 +28,39 @@ use cel::common::types::CelBool;
 use cel::common::value::Val;
 use cel::{ExecutionError, Value};
 
-pub use self::bad::BadPolicy;
-use self::binding::Bound;
+use self::binding::BoundExpr;
+use self::cel_env::CEL_ENV;
 pub use self::context::PolicyContext;
-use self::facts::Facts;
-use self::language::LANGUAGE;
+pub use self::error::PolicyError;
+use self::variables::Variables;
 
-/// An expression that was checked, and judges requests.
+/// A compiled policy expression.
 pub struct Policy {
     source: Box<str>,
-    bound: Bound,
+    bound: BoundExpr,
 }
 
-/// What a policy says of a request.
+/// The result of evaluating a policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum PolicyResult {
     /// It is true.
     Allow,
     /// It is false.
     Deny,
-    /// It cannot say, which denies, too. The word is for logs and metrics: `missing` (a fact, claim
-    /// or element that is not there), `type`, `not_bool`, `too_costly`, or `failed`.
+    /// Evaluation failed, which denies. The reason is for logs and metrics: `missing` (a variable,
+    /// claim or element that is not there), `type`, `not_bool`, `too_costly`, or `failed`.
     Error(&'static str),
 }
 
-impl Judgement {
-    /// Whether the request may go on.
+impl PolicyResult {
+    /// Whether the request is allowed.
     pub const fn is_allowed(self) -> bool {
         matches!(self, Self::Allow)
     }
 }
 
 impl Policy {
-    /// Steps of one judgement: a step is a fact that is looked up, an element of it, 64 bytes of its
+    /// Steps of one evaluation: a step is a variable lookup, an element of it, 64 bytes of its
     /// text, or a name or operator inside a loop, once for each element. It bounds what clients can
     /// make a policy cost by sending much; an ordinary policy takes some dozens.
     pub const STEPS_MAX: u32 = 50_000;
@@ -72,12 +69,12 @@ impl Policy {
     /// its own: to be called where configurations are loaded, never for a request.
     ///
     /// # Errors
-    /// [`BadPolicy`] says where and what is wrong, and what would be right. An expression that gives
-    /// neither true nor false for any sample of a request is refused, unless it only lacks something
-    /// that samples cannot have, such as a claim.
-    pub fn compile(source: &str) -> Result<Self, BadPolicy> {
-        parsing::apart(source, |parsed| {
-            let policy = Self { source: source.into(), bound: Bound::of(parsed)? };
+    /// [`PolicyError`] says where and what is wrong, and what would be right. An expression that
+    /// gives neither true nor false for any sample of a request is refused, unless it only lacks
+    /// something that samples cannot have, such as a claim.
+    pub fn compile(source: &str) -> Result<Self, PolicyError> {
+        parsing::parse_on_thread(source, |parsed| {
+            let policy = Self { source: source.into(), bound: BoundExpr::bind(parsed)? };
             samples::check(&policy)?;
             Ok(policy)
         })
@@ -88,34 +85,35 @@ impl Policy {
         &self.source
     }
 
-    /// Judges a request.
-    pub fn judge(&self, context: &PolicyContext<'_>) -> Judgement {
-        self.evaluate(context, |found| match found {
+    /// Evaluates the policy for a request.
+    pub fn evaluate(&self, context: &PolicyContext<'_>) -> PolicyResult {
+        self.run(context, |result| match result {
             Ok(value) => match value.downcast_ref::<CelBool>() {
-                Some(allowed) if **allowed => Judgement::Allow,
-                Some(_) => Judgement::Deny,
-                None => Judgement::Error("not_bool"),
+                Some(allowed) if **allowed => PolicyResult::Allow,
+                Some(_) => PolicyResult::Deny,
+                None => PolicyResult::Error("not_bool"),
             },
-            Err(failure) => Judgement::Error(failure.word()),
+            Err(error) => PolicyResult::Error(error.reason()),
         })
     }
 
-    fn evaluate<T>(
+    fn run<T>(
         &self,
         context: &PolicyContext<'_>,
-        then: impl FnOnce(Result<&dyn Val, Failure>) -> T,
+        then: impl FnOnce(Result<&dyn Val, EvalError>) -> T,
     ) -> T {
-        let facts = Facts::new(context, &self.bound);
-        let mut scope = cel::Context::with_env(Arc::clone(&LANGUAGE));
-        scope.set_variable_resolver(&facts);
-        let found = Value::resolve_val(self.bound.expression(), &scope);
-        // The language passes errors over that do not matter for `||` and `&&`; this one always does.
-        if facts.is_spent() {
-            return then(Err(Failure::TooCostly));
+        let variables = Variables::new(context, &self.bound);
+        let mut scope = cel::Context::with_env(Arc::clone(&CEL_ENV));
+        scope.set_variable_resolver(&variables);
+        let result = Value::resolve_val(self.bound.expression(), &scope);
+        // CEL ignores errors that do not affect `||` and `&&`; an exhausted budget must always
+        // fail.
+        if variables.is_spent() {
+            return then(Err(EvalError::TooCostly));
         }
-        match found {
+        match result {
             Ok(value) => then(Ok(value.as_ref())),
-            Err(error) => then(Err(Failure::of(error))),
+            Err(error) => then(Err(EvalError::from_cel(error))),
         }
     }
 }
@@ -126,19 +124,19 @@ impl fmt::Debug for Policy {
     }
 }
 
-/// Why an expression gives nothing.
-enum Failure {
-    /// Something that other requests have is not there.
+/// Why evaluation failed.
+enum EvalError {
+    /// A value is absent from this request.
     Missing,
-    /// Values that do not go together: it is so for every request with values of these types.
+    /// A type mismatch, which fails every request with these types.
     Type(ExecutionError),
     TooCostly,
     /// Anything else, as a division by zero.
     Failed,
 }
 
-impl Failure {
-    fn of(error: ExecutionError) -> Self {
+impl EvalError {
+    fn from_cel(error: ExecutionError) -> Self {
         use ExecutionError as E;
         match error {
             E::NoSuchKey(_) | E::UndeclaredReference(_) | E::IndexOutOfBounds(_) => Self::Missing,
@@ -152,7 +150,7 @@ impl Failure {
         }
     }
 
-    const fn word(&self) -> &'static str {
+    const fn reason(&self) -> &'static str {
         match self {
             Self::Missing => "missing",
             Self::Type(_) => "type",

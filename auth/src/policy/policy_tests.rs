@@ -1,4 +1,4 @@
-//! What policies say, and what they refuse to be.
+//! Tests policy results and compile errors.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::Arc;
 use serde_json::json;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::facts::ROOTS;
+use super::variables::ROOTS;
 use super::*;
-use crate::{Asked, Headers, Identity};
+use crate::{AuthRequest, Headers, Identity};
 
-pub(super) fn asked() -> Asked<'static> {
-    Asked {
+pub(super) fn request() -> AuthRequest<'static> {
+    AuthRequest {
         method: "GET",
         scheme: "https",
         host: "shop.example.com:443",
@@ -28,7 +28,7 @@ pub(super) fn asked() -> Asked<'static> {
     }
 }
 
-pub(super) fn somebody() -> Identity {
+pub(super) fn sample_identity() -> Identity {
     let claims = json!({
         "sub": "ann", "level": 3, "admin": true, "groups": ["a", "b"],
         "org": {"id": "o1", "tags": ["x"]}, "none": null, "share": 0.5,
@@ -43,18 +43,22 @@ pub(super) fn somebody() -> Identity {
     }
 }
 
-pub(super) fn judge_with(policy: &Policy, asked: &Asked<'_>, identity: &Identity) -> Judgement {
+pub(super) fn evaluate_with(
+    policy: &Policy,
+    request: &AuthRequest<'_>,
+    identity: &Identity,
+) -> PolicyResult {
     let now = Wall::from_nanos(1_800_000_000 * NANOS_PER_SECOND);
-    let (host, path) = ("shop.example.com", asked.target.split('?').next().unwrap_or_default());
-    policy.judge(&PolicyContext { asked, host, path, identity, route: "orders", now })
+    let (host, path) = ("shop.example.com", request.target.split('?').next().unwrap_or_default());
+    policy.evaluate(&PolicyContext { request, host, path, identity, route: "orders", now })
 }
 
-fn judge(source: &str) -> Judgement {
+fn evaluate(source: &str) -> PolicyResult {
     let policy = Policy::compile(source).unwrap_or_else(|error| panic!("{source}: {error}"));
-    judge_with(&policy, &asked(), &somebody())
+    evaluate_with(&policy, &request(), &sample_identity())
 }
 
-pub(super) fn refused(source: &str) -> String {
+pub(super) fn compile_error(source: &str) -> String {
     match Policy::compile(source) {
         Ok(_) => panic!("{source} is a policy"),
         Err(error) => error.to_string(),
@@ -62,7 +66,7 @@ pub(super) fn refused(source: &str) -> String {
 }
 
 #[test]
-fn every_fact_can_be_asked_for() {
+fn every_variable_is_accessible() {
     for source in [
         "request.method == 'GET' && request.path == '/v1/orders'",
         "request.host == 'shop.example.com' && request.source_ip == '10.0.0.7'",
@@ -82,39 +86,43 @@ fn every_fact_can_be_asked_for() {
         "identity.roles.exists_one(r, 'x-' + r == 'x-writer')",
         "request.method in ['GET', 'HEAD'] ? true : false",
     ] {
-        assert_eq!(judge(source), Judgement::Allow, "{source}");
+        assert_eq!(evaluate(source), PolicyResult::Allow, "{source}");
     }
     for (root, fields) in ROOTS {
         for field in fields.iter().filter(|field| !["tier", "email"].contains(field)) {
-            assert_eq!(judge(&format!("has({root}.{field})")), Judgement::Allow, "{root}.{field}");
+            assert_eq!(
+                evaluate(&format!("has({root}.{field})")),
+                PolicyResult::Allow,
+                "{root}.{field}"
+            );
         }
     }
 }
 
 /// E4: a rule that denies finds a value wherever it stands.
 #[test]
-fn all_values_of_a_header_are_seen() {
+fn all_header_values_are_visible() {
     for (source, expected) in [
-        ("!('admin' in request.headers['x-role'])", Judgement::Deny),
-        ("request.headers['x-role'] == ['user']", Judgement::Deny),
-        ("request.headers['x-role'].exists(r, r == 'user')", Judgement::Allow),
-        ("'text/plain' in request.headers.accept", Judgement::Allow),
-        ("request.headers.accept[0] == 'text/html, text/plain'", Judgement::Allow),
-        ("request.headers['x-bytes'][0].startsWith('a')", Judgement::Allow),
-        ("request.headers.exists(name, name == 'x-role')", Judgement::Allow),
-        ("request.headers['x-absent'].exists(r, true)", Judgement::Error("missing")),
+        ("!('admin' in request.headers['x-role'])", PolicyResult::Deny),
+        ("request.headers['x-role'] == ['user']", PolicyResult::Deny),
+        ("request.headers['x-role'].exists(r, r == 'user')", PolicyResult::Allow),
+        ("'text/plain' in request.headers.accept", PolicyResult::Allow),
+        ("request.headers.accept[0] == 'text/html, text/plain'", PolicyResult::Allow),
+        ("request.headers['x-bytes'][0].startsWith('a')", PolicyResult::Allow),
+        ("request.headers.exists(name, name == 'x-role')", PolicyResult::Allow),
+        ("request.headers['x-absent'].exists(r, true)", PolicyResult::Error("missing")),
     ] {
-        assert_eq!(judge(source), expected, "{source}");
+        assert_eq!(evaluate(source), expected, "{source}");
     }
     let merged = Headers::merged(vec![("x-role", b"user,admin")]);
     let policy = Policy::compile("!('admin' in request.headers['x-role'])").unwrap();
-    let asked = Asked { headers: merged, ..asked() };
-    assert_eq!(judge_with(&policy, &asked, &somebody()), Judgement::Deny);
+    let request = AuthRequest { headers: merged, ..request() };
+    assert_eq!(evaluate_with(&policy, &request, &sample_identity()), PolicyResult::Deny);
 }
 
 /// P2
 #[test]
-fn an_error_denies() {
+fn evaluation_error_denies_request() {
     for (source, expected) in [
         ("claims.nobody == 'x'", "missing"),
         ("claims.nobody != 'x'", "missing"),
@@ -127,20 +135,20 @@ fn an_error_denies() {
         ("int(claims.sub) > 1", "failed"),
         ("claims.level", "not_bool"),
         ("claims.org ? true : false", "type"),
-        // Errors that do not matter for the answer are none (CEL: logical operators).
+        // Errors that do not affect the result are ignored (CEL: logical operators).
         ("claims.nobody == 'x' || claims.sub == 'bob'", "missing"),
     ] {
-        let judgement = judge(source);
-        assert_eq!(judgement, Judgement::Error(expected), "{source}");
-        assert!(!judgement.is_allowed());
+        let result = evaluate(source);
+        assert_eq!(result, PolicyResult::Error(expected), "{source}");
+        assert!(!result.is_allowed());
     }
-    assert_eq!(judge("claims.nobody == 'x' || claims.sub == 'ann'"), Judgement::Allow);
-    assert_eq!(judge("claims.nobody == 'x' && claims.sub == 'bob'"), Judgement::Deny);
+    assert_eq!(evaluate("claims.nobody == 'x' || claims.sub == 'ann'"), PolicyResult::Allow);
+    assert_eq!(evaluate("claims.nobody == 'x' && claims.sub == 'bob'"), PolicyResult::Deny);
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_place_and_what_would_be_right() {
-    for (source, place, expected) in [
+fn errors_give_position_and_hint() {
+    for (source, position, expected) in [
         ("reqest.method == 'GET'", "column 1:", "there are request, identity, claims"),
         ("true && request.metod == 'GET'", "column 16:", "it has method, path, host"),
         ("true &&\n  rout == 'a'", "line 2, column 3:", "unknown name `rout`"),
@@ -161,13 +169,13 @@ fn what_is_wrong_is_told_with_its_place_and_what_would_be_right() {
         ("'bad' == request.query.role", "column 7:", "'text' in request.query"),
         ("a.b{c: 1} == 1", "column", "cannot be made"),
     ] {
-        let error = refused(source);
-        assert!(error.starts_with(place) && error.contains(expected), "{source}: {error}");
+        let error = compile_error(source);
+        assert!(error.starts_with(position) && error.contains(expected), "{source}: {error}");
     }
 }
 
 #[test]
-fn what_can_never_be_true_or_false_is_refused_and_what_only_lacks_a_claim_is_not() {
+fn never_boolean_expression_is_refused() {
     for (source, expected) in [
         ("request.path", "type string"),
         ("identity.roles", "type list"),
@@ -176,7 +184,7 @@ fn what_can_never_be_true_or_false_is_refused_and_what_only_lacks_a_claim_is_not
         ("request.headers['x-n'].startsWith('a')", "never be true or false"),
         ("true && 'a'", "never be true or false"),
     ] {
-        let error = refused(source);
+        let error = compile_error(source);
         assert!(error.contains(expected), "{source}: {error}");
     }
     for source in [
@@ -193,33 +201,33 @@ fn what_can_never_be_true_or_false_is_refused_and_what_only_lacks_a_claim_is_not
 
 /// Only what an expression names is converted: the rest of a request costs nothing.
 #[test]
-fn judging_allocates_for_what_is_named_alone() {
+fn only_named_variables_allocate() {
     let headers: Vec<_> = (0..100).map(|_| ("x-other", &b"v"[..])).collect();
-    let long = Asked { headers: Headers::by_line(headers), ..asked() };
-    let identity = somebody();
-    for (source, known) in [
+    let long = AuthRequest { headers: Headers::by_line(headers), ..request() };
+    let identity = sample_identity();
+    for (source, expected) in [
         ("request.method == 'GET'", 1),
         ("request.method == 'GET' && 'writer' in identity.roles", 5),
         ("claims.sub == 'ann'", 3),
         ("!('x-role' in request.headers)", 1),
     ] {
         let policy = Policy::compile(source).unwrap();
-        judge_with(&policy, &long, &identity);
+        evaluate_with(&policy, &long, &identity);
         let counted = allocation_counter::measure(|| {
-            judge_with(&policy, &long, &identity);
+            evaluate_with(&policy, &long, &identity);
         });
-        assert_eq!(counted.count_total, known, "{source}");
+        assert_eq!(counted.count_total, expected, "{source}");
         assert_eq!(counted.count_current, 0, "{source}");
     }
 }
 
 /// P2: numbers come from clients, too.
 #[test]
-fn numbers_at_their_ends_deny_and_do_not_panic() {
+fn numeric_overflow_denies_without_panic() {
     let claims =
         json!({"min": i64::MIN, "max": i64::MAX, "minus": -1, "big": u64::MAX, "far": 1e300});
     let claims = claims.as_object().cloned().map(Arc::new);
-    let identity = Identity { claims, ..somebody() };
+    let identity = Identity { claims, ..sample_identity() };
     for source in [
         "claims.min / claims.minus == 1",
         "claims.min % claims.minus == 1",
@@ -235,7 +243,7 @@ fn numbers_at_their_ends_deny_and_do_not_panic() {
         "claims.max % 0 == 1",
     ] {
         let policy = Policy::compile(source).unwrap();
-        let judgement = judge_with(&policy, &asked(), &identity);
-        assert!(!judgement.is_allowed(), "{source}: {judgement:?}");
+        let result = evaluate_with(&policy, &request(), &identity);
+        assert!(!result.is_allowed(), "{source}: {result:?}");
     }
 }

@@ -1,5 +1,5 @@
-//! Expressions are tried before they judge: what can never be true or false is told to whoever
-//! writes it, not to every client.
+//! Runs expressions on sample requests at compile time, so one that can never be boolean fails for
+//! its author instead of for every client.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -8,60 +8,64 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::bad::{BadPolicy, Wrong, foreign};
-use super::facts::Table;
-use super::{Failure, Policy, PolicyContext};
-use crate::{Asked, Headers, Identity};
+use super::error::{ErrorKind, PolicyError, excerpt};
+use super::variables::Table;
+use super::{EvalError, Policy, PolicyContext};
+use crate::{AuthRequest, Headers, Identity};
 
-/// What one sample came to.
-enum Found {
+/// The result for one sample.
+enum SampleResult {
     Bool,
     /// Something else, by its type.
     Other(String),
     /// It failed in a way that has nothing to do with the sample.
-    Never(String),
+    AlwaysFails(String),
     /// Another request may have what this one lacks.
-    Open,
+    Inconclusive,
 }
 
-/// Refuses a policy that gives neither true nor false for any sample, unless something was missing in
-/// all of them.
-pub(super) fn check(policy: &Policy) -> Result<(), BadPolicy> {
-    let shown = Shown::by(policy);
-    let (bare, full) = (shown.nothing(), shown.everything());
+/// Refuses a policy that gives neither true nor false for any sample, unless something was missing
+/// in all of them.
+pub(super) fn check(policy: &Policy) -> Result<(), PolicyError> {
+    let samples = SampleRequests::new(policy);
+    let (bare, full) = (samples.bare(), samples.full());
     let found =
-        [(&bare, anonymous()), (&full, token()), (&full, key())].map(|(asked, identity)| {
+        [(&bare, anonymous()), (&full, token()), (&full, key())].map(|(request, identity)| {
             let now = Wall::from_nanos(1_800_000_000 * NANOS_PER_SECOND);
             let context = PolicyContext {
-                asked,
+                request,
                 host: "example.com",
                 path: "/a",
                 identity: &identity,
                 route: "r",
                 now,
             };
-            try_out(policy, &context)
+            run_sample(policy, &context)
         });
-    let mut wrong = None;
+    let mut error = None;
     for found in found {
         match found {
-            Found::Bool => return Ok(()),
-            Found::Other(name) => wrong = wrong.or(Some(Wrong::NotBool(name))),
-            Found::Never(why) => wrong = wrong.or(Some(Wrong::Never(why))),
-            Found::Open => {}
+            SampleResult::Bool => return Ok(()),
+            SampleResult::Other(name) => error = error.or(Some(ErrorKind::NotBool(name))),
+            SampleResult::AlwaysFails(reason) => {
+                error = error.or(Some(ErrorKind::AlwaysFails(reason)))
+            }
+            SampleResult::Inconclusive => {}
         }
     }
-    wrong.map_or(Ok(()), |wrong| Err(wrong.into()))
+    error.map_or(Ok(()), |error| Err(error.into()))
 }
 
-fn try_out(policy: &Policy, context: &PolicyContext<'_>) -> Found {
-    policy.evaluate(context, |found| match found {
-        Ok(value) if value.get_type().name() == "bool" => Found::Bool,
-        Ok(value) => Found::Other(value.get_type().name().to_owned()),
-        Err(Failure::Type(error)) => Found::Never(foreign(&error.to_string())),
-        // What samples are too small for, no request is small enough for.
-        Err(Failure::TooCostly) => Found::Never("it takes too many steps".to_owned()),
-        Err(Failure::Missing | Failure::Failed) => Found::Open,
+fn run_sample(policy: &Policy, context: &PolicyContext<'_>) -> SampleResult {
+    policy.run(context, |found| match found {
+        Ok(value) if value.get_type().name() == "bool" => SampleResult::Bool,
+        Ok(value) => SampleResult::Other(value.get_type().name().to_owned()),
+        Err(EvalError::Type(error)) => SampleResult::AlwaysFails(excerpt(&error.to_string())),
+        // Too costly for a sample means too costly for every request.
+        Err(EvalError::TooCostly) => {
+            SampleResult::AlwaysFails("it takes too many steps".to_owned())
+        }
+        Err(EvalError::Missing | EvalError::Failed) => SampleResult::Inconclusive,
     })
 }
 
@@ -94,21 +98,22 @@ fn key() -> Identity {
     }
 }
 
-/// Requests that show what a policy names, each with the value `1`, which is a number, too.
-struct Shown<'p> {
+/// Requests that contain everything a policy names, each with the value `1`, which is a number,
+/// too.
+struct SampleRequests<'p> {
     policy: &'p Policy,
     target: String,
 }
 
-impl<'p> Shown<'p> {
-    fn by(policy: &'p Policy) -> Self {
-        let names = policy.bound.wanted(Table::Query).names().iter();
+impl<'p> SampleRequests<'p> {
+    fn new(policy: &'p Policy) -> Self {
+        let names = policy.bound.selection(Table::Query).names().iter();
         let names = names.map(|name| format!("{}=1&", utf8_percent_encode(name, NON_ALPHANUMERIC)));
         Self { policy, target: format!("/a?{}", names.collect::<String>()) }
     }
 
-    fn nothing(&self) -> Asked<'_> {
-        Asked {
+    fn bare(&self) -> AuthRequest<'_> {
+        AuthRequest {
             method: "GET",
             scheme: "https",
             host: "example.com",
@@ -120,14 +125,14 @@ impl<'p> Shown<'p> {
         }
     }
 
-    fn everything(&self) -> Asked<'_> {
-        let names = |table| self.policy.bound.wanted(table).names().iter();
+    fn full(&self) -> AuthRequest<'_> {
+        let names = |table| self.policy.bound.selection(table).names().iter();
         let lines = names(Table::Headers).map(|name| (&**name, &b"1"[..]));
-        Asked {
+        AuthRequest {
             target: &self.target,
             headers: Headers::by_line(lines.collect()),
             context: names(Table::PolicyContext).map(|name| (&**name, "1")).collect(),
-            ..self.nothing()
+            ..self.bare()
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Requests and claims as values of the language. Texts are borrowed wherever they can be.
+//! Converts requests and claims to CEL values, borrowing strings where possible.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -8,16 +8,16 @@ use cel::common::types::{
 };
 use cel::common::value::Val;
 use serde_json::Value;
-use tollgate_core::query::decoded;
+use tollgate_core::query::decode;
 
-use super::binding::Wanted;
-use super::language::STEP_BYTES;
+use super::binding::Selection;
+use super::cel_env::STEP_BYTES;
 use crate::{Claims, Headers};
 
 type Boxed<'a> = Box<dyn Val + 'a>;
 
-/// A value with parts, and the steps that it takes to go through them.
-pub(super) struct Measured<'a> {
+/// A collection and its traversal cost in steps.
+pub(super) struct SizedValue<'a> {
     pub(super) value: Boxed<'a>,
     pub(super) size: usize,
 }
@@ -28,18 +28,18 @@ struct Converter {
 }
 
 /// A list of texts.
-pub(super) fn texts(all: &[Box<str>]) -> Measured<'_> {
+pub(super) fn texts(all: &[Box<str>]) -> SizedValue<'_> {
     let mut converter = Converter { size: 1 };
     let all = all.iter().map(|text| converter.text((**text).into())).collect::<Vec<_>>();
-    Measured { value: Box::new(CelList::from(all)), size: converter.size }
+    SizedValue { value: Box::new(CelList::from(all)), size: converter.size }
 }
 
 /// Headers by name, each with the values of all its lines: every line as it came and, if it has
-/// commas, their members, too. A line `a, b` is the same as two (RFC 9110 §5.3), and what a proxy or
-/// an upstream makes of it is theirs: whoever denies a value must find it either way.
-pub(super) fn headers<'a>(headers: &Headers<'a>, wanted: &Wanted) -> Measured<'a> {
-    let mut lists = Lists::default();
-    for (name, line) in headers.iter().filter(|(name, _)| wanted.has(name)) {
+/// commas, their members, too. A line `a, b` is the same as two (RFC 9110 §5.3), and what a proxy
+/// or an upstream makes of it is theirs: whoever denies a value must find it either way.
+pub(super) fn headers<'a>(headers: &Headers<'a>, selection: &Selection) -> SizedValue<'a> {
+    let mut lists = MultiMap::default();
+    for (name, line) in headers.iter().filter(|(name, _)| selection.has(name)) {
         lists.add(name.into(), String::from_utf8_lossy(line));
         if line.contains(&b',') {
             for member in line.split(|byte| *byte == b',') {
@@ -51,59 +51,59 @@ pub(super) fn headers<'a>(headers: &Headers<'a>, wanted: &Wanted) -> Measured<'a
 }
 
 /// Parameters of a target's query by name, each with all its values, decoded as forms are.
-pub(super) fn query<'a>(target: &'a str, wanted: &Wanted) -> Measured<'a> {
-    let mut lists = Lists::default();
+pub(super) fn query<'a>(target: &'a str, selection: &Selection) -> SizedValue<'a> {
+    let mut lists = MultiMap::default();
     let query = target.split_once('?').map_or("", |(_, query)| query);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let name = decoded(name);
-        if wanted.has(&name) {
-            lists.add(name, decoded(value));
+        let name = decode(name);
+        if selection.has(&name) {
+            lists.add(name, decode(value));
         }
     }
     lists.into_map()
 }
 
-/// What a token says; nothing where there is none.
-pub(super) fn claims<'a>(claims: Option<&'a Claims>, wanted: &Wanted) -> Measured<'a> {
+/// The token's claims; empty without a token.
+pub(super) fn claims<'a>(claims: Option<&'a Claims>, selection: &Selection) -> SizedValue<'a> {
     let mut converter = Converter { size: 1 };
-    let claims = claims.into_iter().flatten().filter(|(name, _)| wanted.has(name));
+    let claims = claims.into_iter().flatten().filter(|(name, _)| selection.has(name));
     let map = claims.map(|(name, value)| (key(name.as_str().into()), converter.json(value)));
     let map = CelMap::from(map.collect::<HashMap<_, _>>());
-    Measured { value: Box::new(map), size: converter.size }
+    SizedValue { value: Box::new(map), size: converter.size }
 }
 
 /// Texts by name.
-pub(super) fn pairs<'a>(pairs: &[(&'a str, &'a str)], wanted: &Wanted) -> Measured<'a> {
+pub(super) fn pairs<'a>(pairs: &[(&'a str, &'a str)], selection: &Selection) -> SizedValue<'a> {
     let mut converter = Converter { size: 1 };
-    let pairs = pairs.iter().filter(|(name, _)| wanted.has(name));
+    let pairs = pairs.iter().filter(|(name, _)| selection.has(name));
     let map = pairs.map(|(name, text)| (key((*name).into()), converter.text((*text).into())));
     let map = CelMap::from(map.collect::<HashMap<_, _>>());
-    Measured { value: Box::new(map), size: converter.size }
+    SizedValue { value: Box::new(map), size: converter.size }
 }
 
 /// Names that may come several times.
-struct Lists<'a> {
+struct MultiMap<'a> {
     lists: HashMap<Cow<'a, str>, Vec<Boxed<'a>>>,
     converter: Converter,
 }
 
-impl Default for Lists<'_> {
+impl Default for MultiMap<'_> {
     fn default() -> Self {
         Self { lists: HashMap::new(), converter: Converter { size: 1 } }
     }
 }
 
-impl<'a> Lists<'a> {
+impl<'a> MultiMap<'a> {
     fn add(&mut self, name: Cow<'a, str>, text: Cow<'a, str>) {
         let text = self.converter.text(text);
         self.lists.entry(name).or_default().push(text);
     }
 
-    fn into_map(self) -> Measured<'a> {
+    fn into_map(self) -> SizedValue<'a> {
         let list = |(name, texts)| (key(name), Box::new(CelList::from(texts)) as Boxed<'a>);
         let map = CelMap::from(self.lists.into_iter().map(list).collect::<HashMap<_, _>>());
-        Measured { value: Box::new(map), size: self.converter.size }
+        SizedValue { value: Box::new(map), size: self.converter.size }
     }
 }
 
@@ -113,12 +113,12 @@ impl Converter {
         Box::new(CelString::from(text))
     }
 
-    /// Recurses as deep as the claims do, which whoever parses them bounds.
+    /// Recurses as deep as the claims do, which their parser bounds.
     fn json<'a>(&mut self, value: &'a Value) -> Boxed<'a> {
         self.size += 1;
         match value {
             Value::Null => Box::new(CelNull),
-            Value::Bool(is_so) => Box::new(CelBool::from(*is_so)),
+            Value::Bool(flag) => Box::new(CelBool::from(*flag)),
             Value::Number(number) => match (number.as_i64(), number.as_u64()) {
                 (Some(number), _) => Box::new(CelInt::from(number)),
                 (None, Some(number)) => Box::new(CelUInt::from(number)),

@@ -6,39 +6,38 @@ use serde::Serialize;
 
 use crate::spread::Spread;
 
-/// The chance that the true middle lies below the range, and the same above it.
+/// The probability that the true median lies beyond each end of the interval.
 const TAIL_MAX: f64 = 0.025;
 
 /// This build's figure above the other's, in percent of the other's.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Difference {
-    /// The middle of the rounds.
+    /// The median over the rounds.
     median: f64,
-    /// Where the middle of endless rounds would lie, with a certainty of 95 %; of fewer than six rounds, the least
-    /// and the greatest.
+    /// The median's 95 % confidence interval; with fewer than six rounds, the minimum and maximum.
     low: f64,
     high: f64,
 }
 
 impl Difference {
     /// Of the figures of each round: this build's, and the other's.
-    pub(crate) fn of(rounds: &[[f64; 2]]) -> Self {
+    pub(crate) fn from_rounds(rounds: &[[f64; 2]]) -> Self {
         let mut percent: Vec<_> =
             rounds.iter().map(|[this, against]| (this / against - 1.0) * 100.0).collect();
         percent.sort_by(f64::total_cmp);
-        let outside = outside(percent.len());
-        let at = |place: usize| percent.get(place).copied().unwrap_or_default();
+        let outside = trim_count(percent.len());
+        let at = |index: usize| percent.get(index).copied().unwrap_or_default();
         Self {
-            median: Spread::of(percent.iter().copied()).median,
+            median: Spread::from_values(percent.iter().copied()).median,
             low: at(outside),
             high: at(percent.len().saturating_sub(1 + outside)),
         }
     }
 }
 
-/// How many values of so many may be left out at each end of the range. Each lies above the true middle as a coin
-/// falls: the range misses it only if at most so many coins show one side.
-fn outside(count: usize) -> usize {
+/// How many values may be trimmed from each end of the interval, by the sign test: each lies above
+/// the true median with probability one half.
+fn trim_count(count: usize) -> usize {
     let mut chance = 0.5_f64.powi(i32::try_from(count).unwrap_or(i32::MAX));
     let (mut tail, mut outside) = (chance, 0);
     while outside < count {
@@ -63,19 +62,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_difference_is_taken_within_each_round() {
+    fn difference_is_taken_per_round() {
         // The machine is twice as slow in every second round, for both.
         let rounds = [[102.0, 100.0], [204.0, 200.0], [101.0, 100.0], [206.0, 200.0]];
-        let difference = Difference::of(&rounds).to_string();
+        let difference = Difference::from_rounds(&rounds).to_string();
         assert_eq!(difference, "+2.00 % (+1.00 to +3.00)");
     }
 
     #[test]
-    fn the_range_leaves_out_what_a_table_of_signs_does() {
+    fn interval_matches_the_sign_test_table() {
         // Of the sign test, two-sided, at 5 %.
         for (count, left_out) in [(0, 0), (5, 0), (6, 0), (8, 0), (9, 1), (12, 2), (15, 3), (20, 5)]
         {
-            assert_eq!(outside(count), left_out, "{count}");
+            assert_eq!(trim_count(count), left_out, "{count}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Instructions of a request: a figure that no neighbour of the machine changes.
+//! Instructions per request, which machine noise does not affect.
 //!
-//! callgrind counts what all threads of a process do. The count begins anew when the process has started and has
-//! answered for a while, and ends after a known number of requests: no start is in it.
+//! callgrind counts all threads. The count is reset after warm-up and read after a known number of
+//! requests, so startup is excluded.
 
 use std::fs;
 use std::path::Path;
@@ -29,56 +29,60 @@ pub(crate) async fn count<L: Load>(
     profiles: Option<&Path>,
 ) -> anyhow::Result<Row> {
     let name = load.name();
-    let kept =
-        |side: &str| profiles.map(|folder| folder.join(format!("{side}-{}.out", plain(&name))));
-    let (kept_this, kept_against) = (kept("this"), kept("against"));
+    let save_path =
+        |side: &str| profiles.map(|dir| dir.join(format!("{side}-{}.out", file_safe(&name))));
+    let (this_path, against_path) = (save_path("this"), save_path("against"));
     let mut rounds = Vec::new();
     for round in 0..ROUNDS {
         eprintln!("{name}: count {} of {ROUNDS}", round + 1);
-        let this = count_one(load, pair.this, kept_this.as_deref()).await?;
-        rounds.push([this, count_one(load, pair.against, kept_against.as_deref()).await?]);
+        let this = count_one(load, pair.this, this_path.as_deref()).await?;
+        rounds.push([this, count_one(load, pair.against, against_path.as_deref()).await?]);
     }
-    Ok(Row::of(&name, "instructions/request", &rounds))
+    Ok(Row::from_rounds(&name, "instructions/request", &rounds))
 }
 
-/// Instructions of a request to this binary. The profile is kept where `kept` says.
-async fn count_one<L: Load>(load: &L, binary: &Path, kept: Option<&Path>) -> anyhow::Result<f64> {
-    let folder = tempfile::tempdir()?;
-    let profile = folder.path().join("callgrind.out");
-    let server = start(L::LISTENER, under_callgrind(&load.command(binary), &profile), &folder);
+/// Instructions of a request to this binary. The profile is kept where `save_path` says.
+async fn count_one<L: Load>(
+    load: &L,
+    binary: &Path,
+    save_path: Option<&Path>,
+) -> anyhow::Result<f64> {
+    let dir = tempfile::tempdir()?;
+    let profile = dir.path().join("callgrind.out");
+    let server = start(L::LISTENER, under_callgrind(&load.command(binary), &profile), &dir);
     let server = server.context("valgrind has to be on PATH: apt-get install valgrind")?;
-    load.ask(&server, WARM_UP).await?;
-    tell(&server, "zero")?;
-    load.ask(&server, REQUESTS).await?;
-    tell(&server, "dump")?;
+    load.send_sequential(&server, WARM_UP).await?;
+    control(&server, "zero")?;
+    load.send_sequential(&server, REQUESTS).await?;
+    control(&server, "dump")?;
     // The first profile that is asked for; the one at the end would have no number.
     let text =
         fs::read_to_string(profile.with_extension("out.1")).context("callgrind's profile")?;
-    if let Some(kept) = kept {
-        fs::write(kept, &text).with_context(|| kept.display().to_string())?;
+    if let Some(save_path) = save_path {
+        fs::write(save_path, &text).with_context(|| save_path.display().to_string())?;
     }
     Ok(total(&text)? as f64 / REQUESTS as f64)
 }
 
 /// The same command, run by callgrind.
 fn under_callgrind(command: &Command, profile: &Path) -> Command {
-    let mut callgrind = bare("valgrind");
+    let mut callgrind = valgrind_tool("valgrind");
     callgrind.arg("--tool=callgrind");
     callgrind.arg(format!("--callgrind-out-file={}", profile.display()));
     callgrind.arg(command.get_program()).args(command.get_args());
     callgrind
 }
 
-/// Has callgrind do something with its counts, and waits until it is done.
-fn tell(server: &ServerProcess, what: &str) -> anyhow::Result<()> {
-    let mut vgdb = bare("vgdb");
+/// Sends a command to callgrind and waits for it.
+fn control(server: &ServerProcess, what: &str) -> anyhow::Result<()> {
+    let mut vgdb = valgrind_tool("vgdb");
     let output = vgdb.arg(format!("--pid={}", server.pid())).arg(what).output().context("vgdb")?;
     ensure!(output.status.success(), "vgdb {what}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
 /// A program of valgrind's. They find each other by their environments, which have to be the same.
-fn bare(program: &str) -> Command {
+fn valgrind_tool(program: &str) -> Command {
     let mut command = Command::new(program);
     command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     command
@@ -94,9 +98,9 @@ fn total(profile: &str) -> anyhow::Result<u64> {
 }
 
 /// A load's name as a part of a file's.
-fn plain(load: &str) -> String {
-    let known = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
-    load.chars().map(known).collect()
+fn file_safe(load: &str) -> String {
+    let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
+    load.chars().map(sanitize).collect()
 }
 
 #[cfg(test)]
@@ -104,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_without_totals_is_no_count() {
+    fn profile_without_totals_is_rejected() {
         assert_eq!(total("events: Ir\nfn=(1) a\n1 7\ntotals: 7\n").unwrap(), 7);
         assert!(total("events: Ir\n").is_err());
     }

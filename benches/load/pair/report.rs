@@ -39,14 +39,15 @@ impl Report {
 
 impl Row {
     /// Of the figures of each round: this build's, and the other's.
-    pub(crate) fn of(load: &str, figure: &'static str, rounds: &[[f64; 2]]) -> Self {
-        let median = |side: usize| Spread::of(rounds.iter().map(|round| round[side])).median;
+    pub(crate) fn from_rounds(load: &str, figure: &'static str, rounds: &[[f64; 2]]) -> Self {
+        let median =
+            |side: usize| Spread::from_values(rounds.iter().map(|round| round[side])).median;
         Self {
             load: load.to_owned(),
             figure,
             this: median(0),
             against: median(1),
-            difference_percent: Difference::of(rounds),
+            difference_percent: Difference::from_rounds(rounds),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Headers that tell a caller of its limits.
+//! Rate limit response headers.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use crate::{CountedLimit, Decision, Status};
 
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-const LEFT: HeaderName = HeaderName::from_static("ratelimit");
+const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 const X_LIMIT: HeaderName = HeaderName::from_static("x-ratelimit-limit");
 const X_REMAINING: HeaderName = HeaderName::from_static("x-ratelimit-remaining");
 const X_RESET: HeaderName = HeaderName::from_static("x-ratelimit-reset");
 
-/// Which headers tell a caller of its limits.
+/// Which rate limit headers a response carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HeaderStyle {
     /// `RateLimit-Policy` and `RateLimit` as structured fields, an item for each limit
@@ -25,38 +25,38 @@ pub enum HeaderStyle {
     Off,
 }
 
-/// Adds the headers of `style`; none where no limit was met.
+/// Adds the headers of `style`; none where no limit matched.
 pub(super) fn add(headers: &mut HeaderMap, decision: &Decision, style: HeaderStyle) {
     match style {
         HeaderStyle::Off => {}
         HeaderStyle::RateLimit => {
-            set(headers, POLICY, list(decision, policy));
-            set(headers, LEFT, list(decision, left));
+            set(headers, POLICY, list(decision, policy_item));
+            set(headers, RATELIMIT, list(decision, remaining_item));
         }
         HeaderStyle::XRateLimit => {
             let Some((status, limit)) = tightest(decision) else { return };
             set(headers, X_LIMIT, limit.burst.to_string());
             set(headers, X_REMAINING, status.remaining.to_string());
-            set(headers, X_RESET, seconds_up(status.reset_after).to_string());
+            set(headers, X_RESET, ceil_seconds(status.reset_after).to_string());
         }
     }
 }
 
-/// Tells when to come back: in whole seconds, at least one; returns how many.
+/// Sets `Retry-After` in whole seconds, at least one, and returns that value.
 pub(super) fn add_retry_after(headers: &mut HeaderMap, wait: Option<Duration>) -> u64 {
-    let seconds = wait.map_or(1, seconds_up).max(1);
+    let seconds = wait.map_or(1, ceil_seconds).max(1);
     set(headers, RETRY_AFTER, seconds.to_string());
     seconds
 }
 
 /// When a denied request would pass.
-pub(super) fn wait(decision: &Decision) -> Option<Duration> {
+pub(super) fn retry_delay(decision: &Decision) -> Option<Duration> {
     let denying = decision.statuses().iter().filter(|status| !status.allowed);
     decision.retry_after().or_else(|| denying.map(|status| status.reset_after).max())
 }
 
 fn set(headers: &mut HeaderMap, name: HeaderName, value: String) {
-    // What is no header's value has no place in one; names of limits were made to fit.
+    // Skip invalid header values; limit names are already sanitized.
     if let Some(value) = Some(value).filter(|value| !value.is_empty())
         && let Ok(value) = HeaderValue::try_from(value)
     {
@@ -74,33 +74,34 @@ fn tightest(decision: &Decision) -> Option<(&Status, &CountedLimit)> {
     counted().rfind(denies).or_else(|| counted().min_by_key(|(status, _)| status.remaining))
 }
 
-/// A structured-field list of one item for each status that met a limit.
+/// A structured-field list of one item for each status that matched a limit.
 fn list(decision: &Decision, item: fn(&str, &Status, &CountedLimit) -> String) -> String {
     let mut list = Vec::new();
     for (index, status) in decision.statuses().iter().enumerate() {
         let Some(limit) = &status.limit else { continue };
         let name =
-            if limit.name.is_empty() { format!("limit-{index}") } else { quotable(&limit.name) };
+            if limit.name.is_empty() { format!("limit-{index}") } else { sanitize(&limit.name) };
         list.push(item(&name, status, limit));
     }
     list.join(", ")
 }
 
-fn policy(name: &str, _: &Status, limit: &CountedLimit) -> String {
+fn policy_item(name: &str, _: &Status, limit: &CountedLimit) -> String {
     format!("\"{name}\";q={};w={}", limit.limit, limit.window.as_secs().max(1))
 }
 
-fn left(name: &str, status: &Status, _: &CountedLimit) -> String {
-    format!("\"{name}\";r={};t={}", status.remaining, seconds_up(status.reset_after))
+fn remaining_item(name: &str, status: &Status, _: &CountedLimit) -> String {
+    format!("\"{name}\";r={};t={}", status.remaining, ceil_seconds(status.reset_after))
 }
 
-/// What a structured-field string may hold as it is: printable ASCII without quote and backslash.
-fn quotable(name: &str) -> String {
+/// Restricts a name to what a structured-field string holds unescaped: printable ASCII without
+/// quote and backslash.
+fn sanitize(name: &str) -> String {
     let fits = |c: char| (' '..='~').contains(&c) && c != '"' && c != '\\';
     name.chars().map(|c| if fits(c) { c } else { '_' }).collect()
 }
 
-fn seconds_up(duration: Duration) -> u64 {
+fn ceil_seconds(duration: Duration) -> u64 {
     duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
 }
 
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn structured_fields_have_an_item_for_each_limit() {
+    fn structured_fields_list_every_limit() {
         let unnamed = Status { limit: None, ..status("", true, 0) };
         let decision = decision(vec![unnamed, status("", true, 3), status("a\"b", true, 4)]);
         let expected = [
@@ -149,18 +150,18 @@ mod tests {
     }
 
     #[test]
-    fn the_other_style_tells_of_the_tightest_limit() {
+    fn x_ratelimit_reports_tightest_limit() {
         let both = decision(vec![status("a", true, 3), status("b", true, 2)]);
-        let told = headers(&both, HeaderStyle::XRateLimit);
-        assert_eq!(told[0], ("x-ratelimit-limit".into(), "7".into()));
-        assert_eq!(told[1], ("x-ratelimit-remaining".into(), "2".into()));
-        assert_eq!(told[2], ("x-ratelimit-reset".into(), "2".into()));
+        let actual = headers(&both, HeaderStyle::XRateLimit);
+        assert_eq!(actual[0], ("x-ratelimit-limit".into(), "7".into()));
+        assert_eq!(actual[1], ("x-ratelimit-remaining".into(), "2".into()));
+        assert_eq!(actual[2], ("x-ratelimit-reset".into(), "2".into()));
         let denied = decision(vec![status("a", true, 0), status("b", false, 1)]);
         assert_eq!(headers(&denied, HeaderStyle::XRateLimit)[1].1, "1");
     }
 
     #[test]
-    fn without_a_limit_there_is_nothing_to_tell() {
+    fn no_limit_adds_no_headers() {
         let nothing = decision(vec![]);
         for style in [HeaderStyle::RateLimit, HeaderStyle::XRateLimit, HeaderStyle::Off] {
             assert!(headers(&nothing, style).is_empty());
@@ -168,12 +169,15 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_is_rounded_up_and_at_least_one() {
+    fn retry_after_rounds_up_from_one() {
         let mut headers = HeaderMap::new();
         assert_eq!(add_retry_after(&mut headers, None), 1);
         assert_eq!(add_retry_after(&mut headers, Some(Duration::ZERO)), 1);
         assert_eq!(add_retry_after(&mut headers, Some(Duration::from_millis(2001))), 3);
         assert_eq!(headers[RETRY_AFTER], "3");
-        assert_eq!(wait(&decision(vec![status("a", false, 0)])), Some(Duration::from_millis(1500)));
+        assert_eq!(
+            retry_delay(&decision(vec![status("a", false, 0)])),
+            Some(Duration::from_millis(1500))
+        );
     }
 }

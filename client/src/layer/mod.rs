@@ -1,4 +1,4 @@
-//! A limit before any `tower` service of HTTP requests: axum, hyper, tonic's own.
+//! Rate limiting middleware for any `tower` service of HTTP requests: axum, hyper, tonic's own.
 //!
 //! ```
 //! use std::time::Duration;
@@ -37,7 +37,7 @@
 
 mod body;
 mod headers;
-mod refusal;
+mod rejection;
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -76,7 +76,8 @@ pub struct RateLimitLayer<D, F, M = SameBody> {
 }
 
 impl<D: Decide, F: Fn(&Parts) -> Option<Check>> RateLimitLayer<D, F> {
-    /// Asks `decider` what `key` makes of each request; nothing where it makes nothing.
+    /// Checks each request with `decider`, using the check that `key` builds; `None` skips the
+    /// check.
     pub fn new(decider: D, key: F) -> Self {
         let (style, on_error) = (HeaderStyle::default(), OnError::default());
         Self { decider, key: Arc::new(key), style, on_error, body: PhantomData }
@@ -103,7 +104,7 @@ impl<D: Decide, F: Fn(&Parts) -> Option<Check>> RateLimitLayer<D, F> {
 }
 
 impl<D: Decide, F: Fn(&Parts) -> Option<Check>, M> RateLimitLayer<D, F, M> {
-    /// Which headers tell a caller of its limits. Default: `RateLimit` and `RateLimit-Policy`.
+    /// Which headers report limits to callers. Default: `RateLimit` and `RateLimit-Policy`.
     pub fn headers(mut self, style: HeaderStyle) -> Self {
         self.style = style;
         self
@@ -137,7 +138,7 @@ impl<S, D: Clone, F, M> Layer<S> for RateLimitLayer<D, F, M> {
     }
 }
 
-/// A service with a limit before it; made by [`RateLimitLayer`].
+/// A rate-limited service; made by [`RateLimitLayer`].
 #[derive(Debug)]
 pub struct RateLimit<S, D, F, M = SameBody> {
     inner: S,
@@ -150,7 +151,7 @@ impl<S: Clone, D: Clone, F, M> Clone for RateLimit<S, D, F, M> {
     }
 }
 
-type Answering<R, E> = Pin<Box<dyn Future<Output = Result<R, E>> + Send>>;
+type ResponseFuture<R, E> = Pin<Box<dyn Future<Output = Result<R, E>> + Send>>;
 
 impl<S, D, F, M, A, B> Service<Request<A>> for RateLimit<S, D, F, M>
 where
@@ -163,7 +164,7 @@ where
 {
     type Response = Response<M::Body>;
     type Error = S::Error;
-    type Future = Answering<Response<M::Body>, S::Error>;
+    type Future = ResponseFuture<Response<M::Body>, S::Error>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
@@ -188,12 +189,12 @@ where
                 Err(error) if rules.passes(&error) => {
                     return inner.call(request).await.map(forwarded);
                 }
-                Err(error) => return Ok(refusal::undecided(&error).map(M::refusal)),
+                Err(error) => return Ok(rejection::undecided(&error).map(M::refusal)),
             };
             if !decision.allowed() {
                 let response = match decision.unavailable() {
-                    Some(error) => refusal::undecided(error),
-                    None => refusal::denied(&decision, rules.style),
+                    Some(error) => rejection::undecided(error),
+                    None => rejection::denied(&decision, rules.style),
                 };
                 return Ok(response.map(M::refusal));
             }

@@ -1,4 +1,4 @@
-//! What a client is told: whom to ask, how long to wait, and what to do where nobody answers.
+//! Client configuration: endpoints, timeouts and fallback behaviour.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use tonic::metadata::{Ascii, MetadataValue};
 
-use super::budget::Budget;
+use super::balancer::Balancer;
 use super::connection::Connector;
 use super::endpoint::Endpoint;
-use super::fleet::Fleet;
+use super::retry_budget::SharedRetryBudget;
 use super::{Client, Inner};
 use crate::Error;
 
-/// Endpoints of one client. A set of tried ones is the bits of one number.
+/// The most endpoints per client, so that the attempted set fits one bitmask.
 pub(super) const ENDPOINTS_MAX: usize = 64;
 
-/// The longest that a call may wait, so that no moment in time overflows: one hour.
+/// The longest timeout, one hour, so that deadlines cannot overflow.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
 /// The most that may be configured to be in flight.
@@ -25,30 +25,30 @@ const IN_FLIGHT_MAX: usize = 1_000_000;
 /// The longest token: far beyond any that a node makes.
 const TOKEN_BYTES_MAX: usize = 1024;
 
-/// What to answer where no node could decide.
+/// What to return when no node could decide.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnUnavailable {
-    /// The error.
+    /// Return the error.
     #[default]
     Error,
-    /// That it may pass.
+    /// Allow the request (fail open).
     Allow,
-    /// That it may not.
+    /// Deny the request (fail closed).
     Deny,
 }
 
-/// How checks travel.
+/// How checks are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Transport {
     /// Each check is a call of its own.
     #[default]
     Calls,
-    /// All checks to an endpoint share one stream: less work a check on both sides, but a stream that
-    /// breaks leaves all of its checks in doubt. Everything else is a call of its own still.
+    /// All checks to an endpoint share one stream: less work a check on both sides, but a stream
+    /// that breaks leaves all of its checks in doubt. Everything else is a call of its own still.
     Stream,
 }
 
-/// How a client is made; see [`Client::builder`].
+/// Configures a client; see [`Client::builder`].
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
@@ -93,27 +93,27 @@ impl Builder {
         self
     }
 
-    /// How long a call waits for its answer, all attempts together, unless its check says otherwise.
-    /// Default 1 s; at most one hour.
+    /// How long a call waits for its answer, all attempts together, unless its check says
+    /// otherwise. Default 1 s; at most one hour.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// How long a connection may take to be made. Default 500 ms.
+    /// The timeout for establishing a connection. Default 500 ms.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// How often a connection that carries calls is asked whether it lives; one that does not answer
-    /// for half as long is given up. Default 10 s.
+    /// The keep-alive ping interval of connections with calls; one that does not respond within
+    /// half of it is closed. Default 10 s.
     pub fn keep_alive(mut self, interval: Duration) -> Self {
         self.keep_alive = interval;
         self
     }
 
-    /// A token to be known by. It travels as it is: use `https://` or a socket.
+    /// The bearer token. It is sent as is: use `https://` or a socket.
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.token = Some(token.into());
         self
@@ -121,63 +121,64 @@ impl Builder {
 
     /// How many calls may be in flight; one more is answered [`Error::Overloaded`] at once. Default
     /// 1024; 1 to 1 000 000.
-    pub fn in_flight_max(mut self, most: usize) -> Self {
-        self.in_flight_max = most;
+    pub fn in_flight_max(mut self, max: usize) -> Self {
+        self.in_flight_max = max;
         self
     }
 
-    /// How often a call may be sent, the first time included. Default 3; 1 sends nothing again.
+    /// How often a call may be sent, the first time included. Default 3; 1 disables retries.
     /// Endpoints that could not be reached do not count while there is another one to try.
-    pub fn attempts_max(mut self, most: u32) -> Self {
-        self.attempts_max = most;
+    pub fn attempts_max(mut self, max: u32) -> Self {
+        self.attempts_max = max;
         self
     }
 
-    /// How many calls may be sent again, in percent of all, beyond a reserve of ten. Default 10; 0 to
+    /// How many calls may be sent again, in percent of all, beyond a reserve of ten. Default 10; 0
+    /// to
     /// 100. Calls that reached no node go to another one whatever this says.
     pub fn retry_percent(mut self, percent: u32) -> Self {
         self.retry_percent = percent;
         self
     }
 
-    /// What to answer where no node could decide. Default: the error. Each answer so given says that
-    /// it is ([`Decision::is_local`](crate::Decision::is_local)) and is counted
+    /// What to return when no node could decide. Default: the error. Each fallback decision is
+    /// marked as local ([`Decision::is_local`](crate::Decision::is_local)) and is counted
     /// ([`Client::local_answers`]).
-    pub fn on_unavailable(mut self, answer: OnUnavailable) -> Self {
-        self.on_unavailable = answer;
+    pub fn on_unavailable(mut self, policy: OnUnavailable) -> Self {
+        self.on_unavailable = policy;
         self
     }
 
-    /// How checks travel. Default: each is a call of its own.
+    /// How checks are sent. Default: one call each.
     pub fn transport(mut self, transport: Transport) -> Self {
         self.transport = transport;
         self
     }
 
-    /// Whom to trust on `https://` endpoints, and who to be.
+    /// Trust roots and client identity for `https://` endpoints.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: super::Tls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// Makes the client. It connects when it is first used; nothing has to be there yet.
+    /// Builds the client. It connects on first use, so no node has to be up yet.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`] if an address, the token or a number cannot be.
+    /// [`Error::Misconfigured`] if an address, the token or a number is invalid.
     pub fn build(self) -> Result<Client, Error> {
         self.validate()?;
         let authorization = self.token.as_deref().map(bearer).transpose()?;
         let endpoints = self.endpoints.iter().enumerate().map(|(index, address)| {
-            let target = self.endpoint_of(address)?;
+            let target = self.parse_endpoint(address)?;
             let authorization = authorization.clone();
             let connector = Connector::new(address, target, authorization);
             Ok(Arc::new(Endpoint::new(index, connector)))
         });
-        let fleet = Fleet::new(endpoints.collect::<Result<_, Error>>()?);
+        let fleet = Balancer::new(endpoints.collect::<Result<_, Error>>()?);
         Ok(Client(Arc::new(Inner {
-            fleet,
-            budget: Budget::new(self.retry_percent),
+            balancer: fleet,
+            budget: SharedRetryBudget::new(self.retry_percent),
             timeout: self.timeout,
             in_flight_max: self.in_flight_max,
             attempts_max: self.attempts_max,
@@ -189,30 +190,30 @@ impl Builder {
     }
 
     fn validate(&self) -> Result<(), Error> {
-        let within = |what: &str, is_right: bool, why: &str| match is_right {
+        let require = |what: &str, is_valid: bool, why: &str| match is_valid {
             true => Ok(()),
             false => Err(misconfigured(what, why)),
         };
-        within("endpoints", !self.endpoints.is_empty(), "at least one is needed")?;
-        within("endpoints", self.endpoints.len() <= ENDPOINTS_MAX, "at most 64")?;
-        let some_time = Duration::from_millis(1)..=TIMEOUT_MAX;
-        within("timeout", some_time.contains(&self.timeout), "1 ms to 1 h")?;
-        within("connect_timeout", some_time.contains(&self.connect_timeout), "1 ms to 1 h")?;
-        within("keep_alive", some_time.contains(&self.keep_alive), "1 ms to 1 h")?;
-        let most = 1..=IN_FLIGHT_MAX;
-        within("in_flight_max", most.contains(&self.in_flight_max), "1 to 1 000 000")?;
-        within("attempts_max", (1..=10).contains(&self.attempts_max), "1 to 10")?;
-        within("retry_percent", self.retry_percent <= 100, "0 to 100")
+        require("endpoints", !self.endpoints.is_empty(), "at least one is needed")?;
+        require("endpoints", self.endpoints.len() <= ENDPOINTS_MAX, "at most 64")?;
+        let range = Duration::from_millis(1)..=TIMEOUT_MAX;
+        require("timeout", range.contains(&self.timeout), "1 ms to 1 h")?;
+        require("connect_timeout", range.contains(&self.connect_timeout), "1 ms to 1 h")?;
+        require("keep_alive", range.contains(&self.keep_alive), "1 ms to 1 h")?;
+        let allowed = 1..=IN_FLIGHT_MAX;
+        require("in_flight_max", allowed.contains(&self.in_flight_max), "1 to 1 000 000")?;
+        require("attempts_max", (1..=10).contains(&self.attempts_max), "1 to 10")?;
+        require("retry_percent", self.retry_percent <= 100, "0 to 100")
     }
 
-    fn endpoint_of(&self, address: &str) -> Result<tonic::transport::Endpoint, Error> {
+    fn parse_endpoint(&self, address: &str) -> Result<tonic::transport::Endpoint, Error> {
         let is_tls = address.starts_with("https://");
         if !is_tls && !address.starts_with("http://") && !address.starts_with("unix:") {
             return Err(misconfigured(address, "an endpoint is http://, https:// or unix:/path"));
         }
-        let wrong = |error: tonic::transport::Error| misconfigured(address, &error.to_string());
+        let invalid = |error: tonic::transport::Error| misconfigured(address, &error.to_string());
         let endpoint = tonic::transport::Endpoint::from_shared(address.to_owned())
-            .map_err(wrong)?
+            .map_err(invalid)?
             .connect_timeout(self.connect_timeout)
             .http2_keep_alive_interval(self.keep_alive)
             .keep_alive_timeout(self.keep_alive / 2)
@@ -243,19 +244,20 @@ impl Builder {
     }
 }
 
-/// The call's wait within what a moment in time can express.
-pub(super) fn bounded(timeout: Duration) -> Duration {
+/// Caps a timeout so that its deadline cannot overflow.
+pub(super) fn clamp_timeout(timeout: Duration) -> Duration {
     timeout.min(TIMEOUT_MAX)
 }
 
 fn bearer(token: &str) -> Result<MetadataValue<Ascii>, Error> {
-    let wrong = || misconfigured("token", "1 to 1024 printable ASCII characters");
+    let invalid = || misconfigured("token", "1 to 1024 printable ASCII characters");
     let is_token = (1..=TOKEN_BYTES_MAX).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_graphic());
     if !is_token {
-        return Err(wrong());
+        return Err(invalid());
     }
-    let mut value: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| wrong())?;
+    let mut value: MetadataValue<Ascii> =
+        format!("Bearer {token}").parse().map_err(|_| invalid())?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -273,9 +275,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_is_refused_before_anything_is_sent() {
-        let right = || Client::builder().endpoint("http://127.0.0.1:1");
-        assert!(right().build().is_ok());
+    async fn invalid_settings_fail_at_build() {
+        let valid = || Client::builder().endpoint("http://127.0.0.1:1");
+        assert!(valid().build().is_ok());
         assert!(Client::builder().endpoint("unix:/nowhere").build().is_ok());
         assert!(refused(Client::builder()));
         for address in ["", "127.0.0.1:1", "ftp://x", "http://", "http://a b"] {
@@ -283,20 +285,20 @@ mod tests {
         }
         let many = (0..65).fold(Client::builder(), |builder, _| builder.endpoint("http://h:1"));
         assert!(refused(many));
-        assert!(refused(right().token("a\nb")) && refused(right().token("")));
-        assert!(refused(right().in_flight_max(0)) && refused(right().attempts_max(0)));
-        assert!(refused(right().timeout(Duration::ZERO)));
-        assert!(refused(right().timeout(Duration::MAX)));
+        assert!(refused(valid().token("a\nb")) && refused(valid().token("")));
+        assert!(refused(valid().in_flight_max(0)) && refused(valid().attempts_max(0)));
+        assert!(refused(valid().timeout(Duration::ZERO)));
+        assert!(refused(valid().timeout(Duration::MAX)));
         assert!(refused(Client::builder().endpoint("https://localhost:1")));
     }
 
     #[test]
-    fn a_client_is_made_without_a_runtime() {
+    fn client_builds_without_a_runtime() {
         assert!(Client::of("http://127.0.0.1:1").is_ok());
     }
 
     #[test]
-    fn a_token_does_not_print_itself() {
+    fn debug_output_redacts_the_token() {
         assert!(!format!("{:?}", bearer("secret").unwrap()).contains("secret"));
     }
 }

@@ -1,5 +1,4 @@
-//! A connection to an endpoint, made when it is first needed, and made anew where the old one is of
-//! no more use.
+//! A lazily opened connection to an endpoint, replaced when it becomes unusable.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,22 +9,22 @@ use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
 
-use super::outcome::{Failure, Sign};
+use super::failure::{Failure, Signal};
 use super::stream::CheckStream;
 
-/// How long a probe waits for its answer: any node that works has given it by then.
+/// The probe timeout; any healthy node responds within it.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What connections to an endpoint are made of, and the one that is used.
+/// An endpoint's connection settings and its current connection.
 #[derive(Debug)]
 pub(super) struct Connector {
     address: Arc<str>,
     target: tonic::transport::Endpoint,
     authorization: Option<MetadataValue<Ascii>>,
-    used: Mutex<Option<Arc<Connection>>>,
+    current: Mutex<Option<Arc<Connection>>>,
 }
 
-/// A connection, which its channel makes again after it broke.
+/// A connection; its channel reconnects automatically.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) client: DecisionsClient<Channel>,
@@ -47,10 +46,10 @@ impl Connector {
         authorization: Option<MetadataValue<Ascii>>,
     ) -> Self {
         let address = address.into();
-        Self { address, target, authorization, used: Mutex::default() }
+        Self { address, target, authorization, current: Mutex::default() }
     }
 
-    /// As its configuration has it.
+    /// The address as configured.
     pub(super) fn address(&self) -> &str {
         &self.address
     }
@@ -59,13 +58,13 @@ impl Connector {
         self.authorization.as_ref()
     }
 
-    /// The connection for calls. Where the runtime of the last one has ended, it is made again in the
-    /// caller's.
-    pub(super) fn used(&self) -> Arc<Connection> {
-        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*used {
+    /// The connection for calls. Where the runtime of the last one has ended, it is made again in
+    /// the caller's.
+    pub(super) fn current(&self) -> Arc<Connection> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*current {
             Some(connection) if !connection.runtime.is_finished() => Arc::clone(connection),
-            _ => Arc::clone(used.insert(Arc::new(self.connect()))),
+            _ => Arc::clone(current.insert(Arc::new(self.connect()))),
         }
     }
 
@@ -76,35 +75,35 @@ impl Connector {
         Connection { client, stream, runtime: tokio::spawn(std::future::pending()) }
     }
 
-    /// What the endpoint's answer to this says of it. Where nothing comes back, a new connection is tried, for
-    /// which the name is looked up again, and used from then on if that is answered.
-    pub(super) async fn probe(&self, peek: PeekRequest) -> Sign {
-        let sign = self.ask(&self.used(), peek.clone()).await;
-        if sign != Sign::Silent {
-            return sign;
+    /// Probes the endpoint. On a timeout, re-resolves the name and tries a new connection, which
+    /// replaces the old one if it works.
+    pub(super) async fn probe(&self, peek: PeekRequest) -> Signal {
+        let signal = self.send_probe(&self.current(), peek.clone()).await;
+        if signal != Signal::Timeout {
+            return signal;
         }
         let new = self.connect();
-        let sign = self.ask(&new, peek).await;
-        if sign == Sign::Works {
+        let signal = self.send_probe(&new, peek).await;
+        if signal == Signal::Healthy {
             // Calls that still wait on the old one keep it until they end.
-            *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(new));
+            *self.current.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(new));
         }
-        sign
+        signal
     }
 
-    async fn ask(&self, connection: &Connection, peek: PeekRequest) -> Sign {
-        let mut request = authorized(peek, self.authorization());
+    async fn send_probe(&self, connection: &Connection, peek: PeekRequest) -> Signal {
+        let mut request = with_authorization(peek, self.authorization());
         request.set_timeout(PROBE_TIMEOUT);
         let mut client = connection.client.clone();
         match tokio::time::timeout(PROBE_TIMEOUT, client.peek(request)).await {
-            Ok(Ok(_)) => Sign::Works,
-            Ok(Err(status)) => Failure::of(&status, &self.address, PROBE_TIMEOUT).sign,
-            Err(_) => Sign::Silent,
+            Ok(Ok(_)) => Signal::Healthy,
+            Ok(Err(status)) => Failure::from_status(&status, &self.address, PROBE_TIMEOUT).signal,
+            Err(_) => Signal::Timeout,
         }
     }
 }
 
-pub(super) fn authorized<M>(
+pub(super) fn with_authorization<M>(
     message: M,
     authorization: Option<&MetadataValue<Ascii>>,
 ) -> tonic::Request<M> {

@@ -1,4 +1,4 @@
-//! One node as the client sees it: its connection, how busy it is, and whether it is used.
+//! One node as the client sees it: connection, load and health.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,12 +9,12 @@ use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tollgate_proto::v1::{PeekRequest, Subject};
 use tonic::transport::Channel;
 
-use super::connection::{Connection, Connector, authorized};
-use super::health::{Ejected, Health};
-use super::outcome::{Failure, Sign};
+use super::connection::{Connection, Connector, with_authorization};
+use super::failure::{Failure, Signal};
+use super::health::{Ejection, Health};
 use crate::clock;
 
-/// An attempt that was given up earlier says nothing of its endpoint.
+/// An attempt abandoned sooner than this does not affect endpoint health.
 const SILENCE_MIN: Duration = Duration::from_millis(2);
 
 /// One node.
@@ -24,7 +24,7 @@ pub(super) struct Endpoint {
     connector: Arc<Connector>,
     in_flight: AtomicUsize,
     health: Health,
-    /// What the last call was about that ejected it, as far as known: a probe peeks at the same.
+    /// The subject of the call that last ejected it, if known; probes peek at it.
     subject: Mutex<Option<Subject>>,
 }
 
@@ -44,17 +44,17 @@ impl Endpoint {
     }
 
     pub(super) fn client(&self) -> DecisionsClient<Channel> {
-        self.connector.used().client.clone()
+        self.connector.current().client.clone()
     }
 
     /// The connection, which calls keep for as long as they wait on its stream.
     pub(super) fn connection(&self) -> Arc<Connection> {
-        self.connector.used()
+        self.connector.current()
     }
 
-    /// The message as a call, with what every call carries.
+    /// Builds a request with authorization and timeout.
     pub(super) fn request<M>(&self, message: M, left: Duration) -> tonic::Request<M> {
-        let mut request = authorized(message, self.connector.authorization());
+        let mut request = with_authorization(message, self.connector.authorization());
         request.set_timeout(left);
         request
     }
@@ -63,34 +63,34 @@ impl Endpoint {
         self.in_flight.load(Ordering::Relaxed)
     }
 
-    /// Counts an attempt as in flight until it ends. Its call began at `since`.
-    pub(super) fn begin<'a>(
+    /// Counts an attempt as in flight until it ends. Its call began at `call_start`.
+    pub(super) fn start_attempt<'a>(
         &'a self,
         subject: Option<&'a Subject>,
-        since: Instant,
+        call_start: Instant,
         now: Instant,
     ) -> Attempt<'a> {
-        let (place, _) = InFlight::enter(&self.in_flight);
-        Attempt { endpoint: self, subject, since, began: now, place: Some(place) }
+        let (guard, _) = InFlightGuard::enter(&self.in_flight);
+        Attempt { endpoint: self, subject, call_start, started_at: now, guard: Some(guard) }
     }
 
     /// Whether and how it is ejected.
-    pub(super) fn ejected(&self) -> Option<Ejected> {
-        self.health.ejected()
+    pub(super) fn ejection(&self) -> Option<Ejection> {
+        self.health.ejection()
     }
 
-    /// Probes it in the background if it is ejected and has rested.
+    /// Probes it in the background if it is ejected and its backoff has elapsed.
     pub(super) fn probe(self: &Arc<Self>, now: Instant) {
         self.health.probe(now, || {
             let subject = self.subject().clone();
             let peek = PeekRequest { subject, hits: Some(0) };
-            // Whoever drops the client ends its probes.
+            // Dropping the client stops its probes.
             let endpoint = Arc::downgrade(self);
             let connector = Arc::clone(&self.connector);
             tokio::spawn(async move {
-                let sign = connector.probe(peek).await;
+                let signal = connector.probe(peek).await;
                 if let Some(endpoint) = endpoint.upgrade() {
-                    endpoint.health.probed(sign, clock::now());
+                    endpoint.health.on_probe(signal, clock::now());
                 }
             })
         });
@@ -101,41 +101,41 @@ impl Endpoint {
     }
 }
 
-/// An attempt in flight. Dropped before its end, it was given up by its caller, who may have waited
-/// in vain.
+/// An attempt in flight. Dropping it unfinished means the caller gave up, which may count as a
+/// timeout.
 #[derive(Debug)]
 pub(super) struct Attempt<'a> {
     endpoint: &'a Endpoint,
     subject: Option<&'a Subject>,
     /// When its call began, maybe with another attempt.
-    since: Instant,
-    began: Instant,
-    place: Option<InFlight<'a>>,
+    call_start: Instant,
+    started_at: Instant,
+    guard: Option<InFlightGuard<'a>>,
 }
 
 impl Attempt<'_> {
-    /// Notes what its end says of the endpoint.
-    pub(super) fn end(mut self, failure: Option<&Failure>) {
-        self.place = None;
-        match failure.map_or(Sign::Works, |failure| failure.sign) {
-            Sign::Works => self.endpoint.health.answered(clock::now()),
-            Sign::Fails => self.ejects(self.endpoint.health.failed(clock::now())),
-            Sign::Silent => self.unanswered(),
+    /// Records the outcome in the endpoint's health.
+    pub(super) fn finish(mut self, failure: Option<&Failure>) {
+        self.guard = None;
+        match failure.map_or(Signal::Healthy, |failure| failure.signal) {
+            Signal::Healthy => self.endpoint.health.on_success(clock::now()),
+            Signal::Unhealthy => self.note_ejection(self.endpoint.health.on_failure(clock::now())),
+            Signal::Timeout => self.on_timeout(),
         }
     }
 
-    fn unanswered(&self) {
+    fn on_timeout(&self) {
         let now = clock::now();
-        let waited = now.saturating_duration_since(self.began);
-        // One that got the rest of a call's time had too little to tell.
-        let had_time = waited >= now.saturating_duration_since(self.since) / 2;
+        let waited = now.saturating_duration_since(self.started_at);
+        // An attempt that got only the tail of the call's time is inconclusive.
+        let had_time = waited >= now.saturating_duration_since(self.call_start) / 2;
         if had_time && waited >= SILENCE_MIN {
-            self.ejects(self.endpoint.health.unanswered(self.began, now));
+            self.note_ejection(self.endpoint.health.on_timeout(self.started_at, now));
         }
     }
 
-    fn ejects(&self, is_ejected: bool) {
-        // A call that does not say leaves what an earlier one was about.
+    fn note_ejection(&self, is_ejected: bool) {
+        // A call without a subject keeps the earlier one.
         if is_ejected && self.subject.is_some() {
             *self.endpoint.subject() = self.subject.cloned();
         }
@@ -144,25 +144,25 @@ impl Attempt<'_> {
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
-        if self.place.is_some() {
-            self.unanswered();
+        if self.guard.is_some() {
+            self.on_timeout();
         }
     }
 }
 
-/// A place among those in flight.
+/// Counts as in flight until dropped.
 #[derive(Debug)]
-pub(super) struct InFlight<'a>(&'a AtomicUsize);
+pub(super) struct InFlightGuard<'a>(&'a AtomicUsize);
 
-impl<'a> InFlight<'a> {
-    /// Also tells how many there were before.
+impl<'a> InFlightGuard<'a> {
+    /// Also returns the previous count.
     pub(super) fn enter(count: &'a AtomicUsize) -> (Self, usize) {
         let before = count.fetch_add(1, Ordering::Relaxed);
         (Self(count), before)
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

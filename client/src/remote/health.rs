@@ -1,7 +1,7 @@
-//! Whether an endpoint is used: one that fails is ejected until a probe is answered.
+//! Endpoint health: a failing endpoint is ejected until a probe succeeds.
 //!
-//! Two kinds of trouble eject it at once: it cannot be reached or says that it cannot decide, and it
-//! says nothing. A single silent call is enough, because a mistake costs one probe.
+//! An endpoint is ejected at once if it is unreachable, reports that it cannot decide, or times
+//! out. One timeout is enough, because a mistake costs one probe.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,58 +10,58 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::jitter;
-use super::outcome::Sign;
+use super::backoff;
+use super::failure::Signal;
 
-/// From the second failure in a row on, how long an endpoint rests before it is probed; doubles with
-/// each further one.
-const REST_FIRST: Duration = Duration::from_millis(50);
+/// The base delay before a probe, from the second consecutive failure on; doubles with each further
+/// one.
+const BACKOFF_BASE: Duration = Duration::from_millis(50);
 
-/// The longest rest: whoever is back is used again within a second, probe included.
-const REST_MAX: Duration = Duration::from_millis(500);
+/// The longest delay: a recovered node is used again within a second, probe included.
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// How long a probe may take; one that takes longer is in a runtime that nobody runs.
+/// How long a probe may take; a slower one is stuck in an idle runtime.
 const PROBE_MAX: Duration = Duration::from_secs(2);
 
-/// What is known of an endpoint.
+/// The health of an endpoint.
 #[derive(Debug)]
 pub(super) struct Health {
     since: Instant,
     /// When the last answer came to a call or a probe, in microseconds from `since`.
-    last_answer: AtomicU64,
-    /// Whether there is anything to look up in `trouble`; false on the hot path.
-    is_troubled: AtomicBool,
-    trouble: Mutex<Trouble>,
+    last_response: AtomicU64,
+    /// Whether there is anything to look up in `state`; false on the hot path.
+    has_failures: AtomicBool,
+    state: Mutex<FailureState>,
 }
 
 #[derive(Debug, Default)]
-struct Trouble {
-    /// In a row.
+struct FailureState {
+    /// Consecutive failures.
     failures: u32,
-    /// Absent while it is used.
-    ejected: Option<Ejected>,
+    /// `None` while healthy.
+    ejection: Option<Ejection>,
     probe: Option<Probe>,
 }
 
-/// How an endpoint is out of use.
+/// The state of an ejected endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ejected {
+pub(super) struct Ejection {
     /// When it is probed next.
     pub(super) until: Instant,
-    /// It gives no answer, so that a call to it takes all of its time.
+    /// It does not respond, so a call to it uses its whole timeout.
     pub(super) is_silent: bool,
 }
 
-/// A probe that is on its way; dropped, it ends.
+/// A probe in flight; aborted on drop.
 #[derive(Debug)]
 struct Probe {
     task: JoinHandle<()>,
-    began: Instant,
+    started_at: Instant,
 }
 
 impl Probe {
-    fn is_over(&self, now: Instant) -> bool {
-        self.task.is_finished() || now.saturating_duration_since(self.began) > PROBE_MAX
+    fn is_finished(&self, now: Instant) -> bool {
+        self.task.is_finished() || now.saturating_duration_since(self.started_at) > PROBE_MAX
     }
 }
 
@@ -73,93 +73,93 @@ impl Drop for Probe {
 
 impl Health {
     pub(super) fn new(now: Instant) -> Self {
-        let (last_answer, is_troubled) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self { since: now, last_answer, is_troubled, trouble: Mutex::default() }
+        let (last_response, has_failures) = (AtomicU64::new(0), AtomicBool::new(false));
+        Self { since: now, last_response, has_failures, state: Mutex::default() }
     }
 
-    fn note_answer(&self, now: Instant) {
+    fn record_response(&self, now: Instant) {
         let micros = now.saturating_duration_since(self.since).as_micros();
-        self.last_answer.store(u64::try_from(micros).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.last_response.store(u64::try_from(micros).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// A call was answered by a node that can decide.
-    pub(super) fn answered(&self, now: Instant) {
-        self.note_answer(now);
-        if self.is_troubled.load(Ordering::Relaxed) {
-            let mut trouble = self.trouble();
-            *trouble = Trouble::default();
+    pub(super) fn on_success(&self, now: Instant) {
+        self.record_response(now);
+        if self.has_failures.load(Ordering::Relaxed) {
+            let mut state = self.state();
+            *state = FailureState::default();
             // Under the lock, as where it is set.
-            self.is_troubled.store(false, Ordering::Relaxed);
+            self.has_failures.store(false, Ordering::Relaxed);
         }
     }
 
-    /// A call that began then had no answer, and no other had one in the later half of that time:
-    /// what came earlier may have been the last word. True if that ejects the endpoint.
-    pub(super) fn unanswered(&self, began: Instant, now: Instant) -> bool {
-        let last_answer = Duration::from_micros(self.last_answer.load(Ordering::Relaxed));
-        let half_time = began + now.saturating_duration_since(began) / 2;
-        let is_silent = last_answer <= half_time.saturating_duration_since(self.since);
+    /// Records a timeout. It counts only if no other call got a response in the later half of the
+    /// wait, as the node may have died since. True if that ejects the endpoint.
+    pub(super) fn on_timeout(&self, started_at: Instant, now: Instant) -> bool {
+        let last_response = Duration::from_micros(self.last_response.load(Ordering::Relaxed));
+        let half_time = started_at + now.saturating_duration_since(started_at) / 2;
+        let is_silent = last_response <= half_time.saturating_duration_since(self.since);
         is_silent && self.eject(now, Duration::ZERO, true)
     }
 
     /// It cannot be reached, or says that it cannot decide now. True if that ejects it.
-    pub(super) fn failed(&self, now: Instant) -> bool {
-        self.eject(now, REST_FIRST, false)
+    pub(super) fn on_failure(&self, now: Instant) -> bool {
+        self.eject(now, BACKOFF_BASE, false)
     }
 
-    fn eject(&self, now: Instant, rest: Duration, is_silent: bool) -> bool {
-        let mut trouble = self.trouble();
+    fn eject(&self, now: Instant, delay: Duration, is_silent: bool) -> bool {
+        let mut state = self.state();
         // Calls that were in flight together fail together: that is one failure.
-        if trouble.ejected.is_some() {
+        if state.ejection.is_some() {
             return false;
         }
-        trouble.rest(now, rest, is_silent);
-        self.is_troubled.store(true, Ordering::Relaxed);
+        state.back_off(now, delay, is_silent);
+        self.has_failures.store(true, Ordering::Relaxed);
         true
     }
 
     /// Whether and how it is ejected.
-    pub(super) fn ejected(&self) -> Option<Ejected> {
-        if self.is_troubled.load(Ordering::Relaxed) { self.trouble().ejected } else { None }
+    pub(super) fn ejection(&self) -> Option<Ejection> {
+        if self.has_failures.load(Ordering::Relaxed) { self.state().ejection } else { None }
     }
 
     /// Starts a probe if it is time for one and none is on its way.
     pub(super) fn probe(&self, now: Instant, start: impl FnOnce() -> JoinHandle<()>) {
-        let mut trouble = self.trouble();
-        let is_due = trouble.ejected.is_some_and(|ejected| ejected.until <= now);
-        let is_probed = trouble.probe.as_ref().is_some_and(|probe| !probe.is_over(now));
+        let mut state = self.state();
+        let is_due = state.ejection.is_some_and(|ejection| ejection.until <= now);
+        let is_probed = state.probe.as_ref().is_some_and(|probe| !probe.is_finished(now));
         if is_due && !is_probed {
-            trouble.probe = Some(Probe { task: start(), began: now });
+            state.probe = Some(Probe { task: start(), started_at: now });
         }
     }
 
     /// A probe has ended. Failures count on until a call is answered.
-    pub(super) fn probed(&self, sign: Sign, now: Instant) {
-        let mut trouble = self.trouble();
-        if sign == Sign::Works {
-            self.note_answer(now);
-            trouble.ejected = None;
-        } else if trouble.ejected.is_some() {
-            trouble.rest(now, REST_FIRST, sign == Sign::Silent);
+    pub(super) fn on_probe(&self, signal: Signal, now: Instant) {
+        let mut state = self.state();
+        if signal == Signal::Healthy {
+            self.record_response(now);
+            state.ejection = None;
+        } else if state.ejection.is_some() {
+            state.back_off(now, BACKOFF_BASE, signal == Signal::Timeout);
         }
-        // Else a call was answered in the meantime, which says more.
+        // Otherwise a call succeeded meanwhile, which takes precedence.
     }
 
-    fn trouble(&self) -> MutexGuard<'_, Trouble> {
-        // Nothing panics while it is held; if it did, what is known is still so.
-        self.trouble.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, FailureState> {
+        // Nothing panics under the lock, and the state would stay valid anyway.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Trouble {
-    /// One failure more: it rests for `first`, or longer after others.
-    fn rest(&mut self, now: Instant, first: Duration, is_silent: bool) {
+impl FailureState {
+    /// Counts a failure and backs off for `first`, or longer after repeated ones.
+    fn back_off(&mut self, now: Instant, first: Duration, is_silent: bool) {
         self.failures = self.failures.saturating_add(1);
-        let rest = match self.failures {
+        let delay = match self.failures {
             1 => first,
-            more => jitter::wait(REST_FIRST, REST_MAX, more),
+            more => backoff::delay(BACKOFF_BASE, BACKOFF_MAX, more),
         };
-        self.ejected = now.checked_add(rest).map(|until| Ejected { until, is_silent });
+        self.ejection = now.checked_add(delay).map(|until| Ejection { until, is_silent });
     }
 }
 
@@ -180,57 +180,57 @@ mod tests {
         is_due
     }
 
-    fn rest(health: &Health) -> Duration {
-        health.ejected().unwrap().until - clock::now()
+    fn delay(health: &Health) -> Duration {
+        health.ejection().unwrap().until - clock::now()
     }
 
     #[tokio::test(start_paused = true)]
     async fn first_silence_ejects_and_is_probed() {
         let health = Health::new(clock::now());
-        let began = clock::now();
+        let started_at = clock::now();
         tokio::time::advance(SECOND).await;
-        assert!(health.unanswered(began, clock::now()) && is_due(&health));
-        health.probed(Sign::Works, clock::now());
-        assert!(health.ejected().is_none());
+        assert!(health.on_timeout(started_at, clock::now()) && is_due(&health));
+        health.on_probe(Signal::Healthy, clock::now());
+        assert!(health.ejection().is_none());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_answers_others_is_not_silent() {
+    async fn other_responses_prevent_timeout_ejection() {
         let health = Health::new(clock::now());
-        let began = clock::now();
+        let started_at = clock::now();
         tokio::time::advance(SECOND).await;
-        health.answered(clock::now());
+        health.on_success(clock::now());
         tokio::time::advance(SECOND / 2).await;
-        assert!(!health.unanswered(began, clock::now()));
+        assert!(!health.on_timeout(started_at, clock::now()));
         tokio::time::advance(SECOND).await;
-        assert!(health.unanswered(began, clock::now()), "that was its last word");
+        assert!(health.on_timeout(started_at, clock::now()), "that was its last word");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rests_grow_until_a_call_is_answered() {
+    async fn backoff_grows_until_call_succeeds() {
         let health = Health::new(clock::now());
-        health.failed(clock::now());
-        let first = rest(&health);
-        assert_eq!(first, REST_FIRST);
+        health.on_failure(clock::now());
+        let first = delay(&health);
+        assert_eq!(first, BACKOFF_BASE);
         assert!(!is_due(&health));
         for _ in 0..10 {
-            health.probed(Sign::Fails, clock::now());
+            health.on_probe(Signal::Unhealthy, clock::now());
         }
-        let last = rest(&health);
-        assert!((REST_MAX / 2..=REST_MAX).contains(&last), "{last:?}");
-        health.probed(Sign::Works, clock::now());
-        health.failed(clock::now());
-        assert!(rest(&health) > REST_FIRST);
-        health.answered(clock::now());
-        health.failed(clock::now());
-        assert_eq!(rest(&health), REST_FIRST);
+        let last = delay(&health);
+        assert!((BACKOFF_MAX / 2..=BACKOFF_MAX).contains(&last), "{last:?}");
+        health.on_probe(Signal::Healthy, clock::now());
+        health.on_failure(clock::now());
+        assert!(delay(&health) > BACKOFF_BASE);
+        health.on_success(clock::now());
+        health.on_failure(clock::now());
+        assert_eq!(delay(&health), BACKOFF_BASE);
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_probe_is_enough() {
         let health = Health::new(clock::now());
-        health.failed(clock::now());
-        tokio::time::advance(REST_FIRST).await;
+        health.on_failure(clock::now());
+        tokio::time::advance(BACKOFF_BASE).await;
         let silence = || tokio::spawn(std::future::pending());
         health.probe(clock::now(), silence);
         assert!(!is_due(&health));
@@ -239,12 +239,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_outdoes_a_failed_probe() {
+    async fn successful_call_overrides_failed_probe() {
         let health = Health::new(clock::now());
-        health.failed(clock::now());
-        health.answered(clock::now());
-        health.probed(Sign::Fails, clock::now());
-        assert!(health.ejected().is_none());
-        assert!(health.failed(clock::now()), "it can be ejected again");
+        health.on_failure(clock::now());
+        health.on_success(clock::now());
+        health.on_probe(Signal::Unhealthy, clock::now());
+        assert!(health.ejection().is_none());
+        assert!(health.on_failure(clock::now()), "it can be ejected again");
     }
 }

@@ -1,16 +1,16 @@
 //! A client of one or several nodes, over gRPC.
 
-mod attempts;
+mod backoff;
+mod balancer;
 mod batch;
-mod budget;
 mod builder;
 mod connection;
 mod endpoint;
-mod fleet;
+mod failure;
 mod health;
-mod jitter;
-mod other_protocol;
-mod outcome;
+mod protocol_mismatch;
+mod retry;
+mod retry_budget;
 mod stream;
 mod telemetry;
 #[cfg(feature = "tls")]
@@ -21,13 +21,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use attempts::Call;
+use balancer::Balancer;
 use batch::Batch;
-use budget::Budget;
 pub use builder::{Builder, OnUnavailable, Transport};
 use endpoint::Endpoint;
-use fleet::Fleet;
-use outcome::Failure;
+use failure::Failure;
+use retry::Call;
+use retry_budget::SharedRetryBudget;
 #[cfg(feature = "tls")]
 pub use tls::Tls;
 use tollgate_proto::v1::CheckBatchRequest;
@@ -38,18 +38,19 @@ use tonic::transport::Channel;
 
 use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock, wire};
 
-/// Asks nodes over the network. A clone is another handle to the same connections.
+/// A gRPC client for Tollgate nodes. Clones share the same connections.
 ///
 /// - **Endpoints** are the nodes of one cluster. A call goes to the one with the fewest calls in
-///   flight; one that fails or says nothing is ejected until a probe is answered. Connections are made
-///   when they are first needed, and again when they broke.
-/// - **Runtimes**: connections live in the runtime of the first call; where that has ended, they are
-///   made again in the next caller's. So a client may outlive a runtime, and be shared by several.
-/// - **Deadlines**: every call has one ([`Builder::timeout`], [`Check::timeout`]); the node is told,
-///   and nothing is sent after it.
-/// - **Sent again** is only what surely was not executed, or what has an idempotency key; see
-///   `docs/client.md`. Commits and cancellations have a key of their own.
-/// - **Too much** is shed at once ([`Builder::in_flight_max`]).
+///   flight; one that fails or times out is ejected until a probe succeeds. Connections are opened
+///   lazily and reopened when they break.
+/// - **Runtimes**: connections live in the runtime of the first call; where that has ended, they
+///   are made again in the next caller's. So a client may outlive a runtime, and be shared by
+///   several.
+/// - **Deadlines**: every call has one ([`Builder::timeout`], [`Check::timeout`]); it is propagated
+///   to the node, and nothing is sent after it.
+/// - **Retries** are limited to calls that were certainly not executed or that have an idempotency
+///   key; see `docs/client.md`. Commits and cancellations have a key of their own.
+/// - **Excess load** is shed at once ([`Builder::in_flight_max`]).
 ///
 /// ```no_run
 /// use tollgate_client::{Check, Client, Decide as _, OnUnavailable};
@@ -72,8 +73,8 @@ pub struct Client(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    fleet: Fleet,
-    budget: Budget,
+    balancer: Balancer,
+    budget: SharedRetryBudget,
     timeout: Duration,
     in_flight: AtomicUsize,
     in_flight_max: usize,
@@ -84,12 +85,12 @@ struct Inner {
 }
 
 impl Client {
-    /// A client in the making.
+    /// Returns a builder with default settings.
     pub fn builder() -> Builder {
         Builder::default()
     }
 
-    /// A client of one endpoint, all else as [`Builder`] has it.
+    /// Creates a client for one endpoint with the [`Builder`] defaults.
     ///
     /// # Errors
     /// As of [`Builder::build`].
@@ -97,7 +98,7 @@ impl Client {
         Self::builder().endpoint(endpoint).build()
     }
 
-    /// Decisions that no node made, since the client was made: see [`Builder::on_unavailable`].
+    /// The number of local fallback decisions so far: see [`Builder::on_unavailable`].
     pub fn local_answers(&self) -> u64 {
         self.0.local_answers.load(Ordering::Relaxed)
     }
@@ -110,52 +111,54 @@ impl Client {
 
 impl Decide for Client {
     async fn check(&self, check: &Check) -> Result<Decision, Error> {
-        let call = Call::of("check", check);
-        let answer = match self.0.transport {
+        let call = Call::for_check("check", check);
+        let response = match self.0.transport {
             Transport::Calls => {
                 let message = wire::check_request(check, None);
-                let ask = unary(message, |mut client: Decisions, request| async move {
+                let send = unary(message, |mut client: Decisions, request| async move {
                     client.check(request).await
                 });
-                self.0.call(call, ask).await.and_then(|(answer, _)| wire::decision(answer))
+                self.0.call(call, send).await.and_then(|(response, _)| wire::decision(response))
             }
             Transport::Stream => {
-                // The whole time, not what is left of it: the same request with the same key has to
-                // stay the same.
+                // Send the full timeout, not the remainder: a retry with the same key must be
+                // identical.
                 let message = wire::check_request(check, Some(self.timeout_of(check)));
-                let ask = move |endpoint: Arc<Endpoint>, _| {
+                let send = move |endpoint: Arc<Endpoint>, _| {
                     let message = message.clone();
                     async move {
                         let result = endpoint.connection().stream.check(message).await?;
                         match &result.outcome {
-                            Some(Outcome::Error(error)) => Err(Failure::of_check(error)),
+                            Some(Outcome::Error(error)) => Err(Failure::from_check_error(error)),
                             _ => Ok(result),
                         }
                     }
                 };
-                self.0.call(call, ask).await.and_then(|(answer, _)| wire::result(answer))
+                self.0.call(call, send).await.and_then(|(response, _)| wire::result(response))
             }
         };
-        answer.or_else(|error| self.locally(error))
+        response.or_else(|error| self.fallback(error))
     }
 
     async fn check_batch(&self, checks: &[Check]) -> Result<Vec<Result<Decision, Error>>, Error> {
         let timeout = checks.iter().map(|check| self.timeout_of(check)).max().unwrap_or_default();
         let deadline = clock::now() + timeout;
-        // Each check has its own time at the node, and the batch as long as the longest.
+        // Each check has its own timeout at the node; the batch uses the longest.
         let requests =
             checks.iter().map(|check| wire::check_request(check, Some(self.timeout_of(check))));
         let calls = batch::split(requests);
-        let is_one = calls.len() == 1;
+        let is_single_call = calls.len() == 1;
         let mut results = Vec::with_capacity(checks.len());
         let mut left = timeout;
         for message in calls {
             let count = message.checks.len();
             match self.batch(message, left).await {
                 Ok(decided) => results.extend(decided),
-                Err(error) if is_one && self.allows(&error).is_none() => return Err(error),
-                // Where there are several calls, the answers to the others are not lost.
-                Err(error) => results.extend((0..count).map(|_| self.locally(error.clone()))),
+                Err(error) if is_single_call && self.fallback_verdict(&error).is_none() => {
+                    return Err(error);
+                }
+                // With several calls, keep the results of the others.
+                Err(error) => results.extend((0..count).map(|_| self.fallback(error.clone()))),
             }
             left = clock::left_until(deadline);
         }
@@ -163,58 +166,61 @@ impl Decide for Client {
     }
 
     async fn peek(&self, check: &Check) -> Result<Decision, Error> {
-        let call = Call { has_key: true, ..Call::of("peek", check) };
-        let ask = unary(wire::peek_request(check), |mut client: Decisions, request| async move {
+        let call = Call { has_key: true, ..Call::for_check("peek", check) };
+        let send = unary(wire::peek_request(check), |mut client: Decisions, request| async move {
             client.peek(request).await
         });
-        let answer = self.0.call(call, ask).await;
-        answer.and_then(|(answer, _)| wire::decision(answer)).or_else(|error| self.locally(error))
+        let response = self.0.call(call, send).await;
+        response
+            .and_then(|(response, _)| wire::decision(response))
+            .or_else(|error| self.fallback(error))
     }
 
     async fn reserve(&self, check: &Check) -> Result<Reservation<Self>, Error> {
-        let call = Call::of("reserve", check);
+        let call = Call::for_check("reserve", check);
         let message = wire::reserve_request(check);
-        let ask = unary(message, |mut client: Decisions, request| async move {
+        let send = unary(message, |mut client: Decisions, request| async move {
             client.reserve(request).await
         });
-        let answer = self.0.call(call, ask).await.and_then(|(answer, endpoint)| {
-            let (decision, ticket) = wire::reserved(answer)?;
-            Ok((decision, ticket.map(|ticket| ticket.made_by(endpoint, call.subject))))
+        let response = self.0.call(call, send).await.and_then(|(response, endpoint)| {
+            let (decision, ticket) = wire::reserved(response)?;
+            Ok((decision, ticket.map(|ticket| ticket.with_origin(endpoint, call.subject))))
         });
         let (decision, ticket) =
-            answer.or_else(|error| self.locally(error).map(|decision| (decision, None)))?;
+            response.or_else(|error| self.fallback(error).map(|decision| (decision, None)))?;
         Ok(Reservation::new(self.clone(), decision, ticket))
     }
 
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
         let message = wire::commit_request(ticket, hits);
-        let ask =
+        let send =
             unary(
                 message,
                 |mut client: Decisions, request| async move { client.commit(request).await },
             );
-        let (answer, _) = self.0.call(Call::settling("commit", ticket), ask).await?;
-        wire::committed(answer)
+        let (response, _) = self.0.call(Call::for_ticket("commit", ticket), send).await?;
+        wire::committed(response)
     }
 
     async fn cancel(&self, ticket: &Ticket) -> Result<Settled, Error> {
         let message = wire::cancel_request(ticket);
-        let ask =
+        let send =
             unary(
                 message,
                 |mut client: Decisions, request| async move { client.cancel(request).await },
             );
-        let (answer, _) = self.0.call(Call::settling("cancel", ticket), ask).await?;
-        wire::cancelled(answer)
+        let (response, _) = self.0.call(Call::for_ticket("cancel", ticket), send).await?;
+        wire::cancelled(response)
     }
 
     async fn refund(&self, check: &Check) -> Result<Decision, Error> {
-        let call = Call::of("refund", check);
-        let ask = unary(wire::refund_request(check), |mut client: Decisions, request| async move {
-            client.refund(request).await
-        });
-        let (answer, _) = self.0.call(call, ask).await?;
-        wire::decision(answer)
+        let call = Call::for_check("refund", check);
+        let send =
+            unary(wire::refund_request(check), |mut client: Decisions, request| async move {
+                client.refund(request).await
+            });
+        let (response, _) = self.0.call(call, send).await?;
+        wire::decision(response)
     }
 }
 
@@ -222,10 +228,10 @@ type Decisions = DecisionsClient<Channel>;
 
 impl Client {
     fn timeout_of(&self, check: &Check) -> Duration {
-        builder::bounded(check.timeout.unwrap_or(self.0.timeout))
+        builder::clamp_timeout(check.timeout.unwrap_or(self.0.timeout))
     }
 
-    /// The checks of one call.
+    /// Sends one batch call.
     async fn batch(
         &self,
         message: CheckBatchRequest,
@@ -243,29 +249,31 @@ impl Client {
             let batch = &batch;
             async move {
                 let request = endpoint.request(batch.undecided(), left);
-                let answer = endpoint.client().check_batch(request).await;
-                let failed = |status| batch.failed(Failure::of(&status, endpoint.address(), left));
-                batch.decide(answer.map_err(failed)?.into_inner())
+                let response = endpoint.client().check_batch(request).await;
+                let failed = |status| {
+                    batch.on_failure(Failure::from_status(&status, endpoint.address(), left))
+                };
+                batch.on_response(response.map_err(failed)?.into_inner())
             }
         };
         let error = self.0.call(call, attempt).await.err();
         let results = batch.results(error)?.into_iter();
-        Ok(results.map(|result| result.or_else(|error| self.locally(error))).collect())
+        Ok(results.map(|result| result.or_else(|error| self.fallback(error))).collect())
     }
 
-    /// Whether a check passes that no node has decided; absent where that is an error.
-    fn allows(&self, error: &Error) -> Option<bool> {
+    /// Whether to allow a check that no node decided; `None` to return the error.
+    fn fallback_verdict(&self, error: &Error) -> Option<bool> {
         match self.0.on_unavailable {
-            // The client's own overload opens no limit.
+            // Client-side overload never fails open.
             OnUnavailable::Allow => error.is_outage().then_some(true),
             OnUnavailable::Deny => error.is_unavailable().then_some(false),
             OnUnavailable::Error => None,
         }
     }
 
-    /// What the client answers where no node could decide.
-    fn locally(&self, error: Error) -> Result<Decision, Error> {
-        let Some(allowed) = self.allows(&error) else { return Err(error) };
+    /// The local fallback decision when no node could decide.
+    fn fallback(&self, error: Error) -> Result<Decision, Error> {
+        let Some(allowed) = self.fallback_verdict(&error) else { return Err(error) };
         self.0.local_answers.fetch_add(1, Ordering::Relaxed);
         telemetry::local_answer(allowed);
         Ok(Decision::local(allowed, error))
@@ -273,22 +281,22 @@ impl Client {
 }
 
 impl<'a> Call<'a> {
-    fn of(operation: &'static str, check: &'a Check) -> Self {
+    fn for_check(operation: &'static str, check: &'a Check) -> Self {
         let (subject, timeout) = (check.request.subject.as_ref(), check.timeout);
         Self { operation, subject, has_key: check.has_key(), timeout, preferred: None }
     }
 
-    /// A reservation's own name is the key.
-    fn settling(operation: &'static str, ticket: &'a Ticket) -> Self {
+    /// The reservation id serves as the idempotency key.
+    fn for_ticket(operation: &'static str, ticket: &'a Ticket) -> Self {
         let (subject, timeout) = (ticket.subject.as_deref(), ticket.timeout);
         Self { operation, subject, has_key: true, timeout, preferred: ticket.endpoint }
     }
 }
 
-/// An attempt that is one call of gRPC.
+/// Wraps a unary gRPC call as an attempt.
 fn unary<M, R, F, A>(
     message: M,
-    ask: F,
+    send: F,
 ) -> impl Fn(Arc<Endpoint>, Duration) -> UnaryFuture<R> + Send
 where
     M: Clone + Send + Sync + 'static,
@@ -298,10 +306,10 @@ where
 {
     move |endpoint, left| {
         let request = endpoint.request(message.clone(), left);
-        let answer = ask(endpoint.client(), request);
+        let response = send(endpoint.client(), request);
         Box::pin(async move {
-            let failed = |status| Failure::of(&status, endpoint.address(), left);
-            answer.await.map(Response::into_inner).map_err(failed)
+            let failed = |status| Failure::from_status(&status, endpoint.address(), left);
+            response.await.map(Response::into_inner).map_err(failed)
         })
     }
 }

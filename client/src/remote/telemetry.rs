@@ -1,4 +1,4 @@
-//! What the client counts, through the `metrics` facade where the feature of that name is on:
+//! Client metrics, through the `metrics` facade where the feature of that name is on:
 //!
 //! | metric | kind | labels | meaning |
 //! |---|---|---|---|
@@ -8,8 +8,7 @@
 //! | `tollgate_client_in_flight` | gauge | | calls in flight |
 //! | `tollgate_client_unavailable_answers_total` | counter | `answer` | decisions that no node made: `allow` or `deny` |
 //!
-//! Words of errors that this version does not know are counted as `other`: no label comes from a
-//! peer.
+//! Unknown error codes are counted as `other`, so no label comes from a peer.
 
 #[cfg(feature = "metrics")]
 mod counted {

@@ -1,19 +1,19 @@
-//! Whom a client trusts on `https://` endpoints, and who it is.
+//! Client TLS settings for `https://` endpoints.
 
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
-/// Whom to trust, and who to be.
+/// Trust roots and client identity.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Tls(ClientTlsConfig);
 
 impl Tls {
-    /// Trusts whoever has a certificate of one of these authorities (PEM).
+    /// Trusts certificates issued by one of these CAs (PEM).
     pub fn trusting(authorities_pem: impl AsRef<[u8]>) -> Self {
         Self(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(authorities_pem)))
     }
 
-    /// Shows a certificate of its own: the chain and its key (PEM).
+    /// Presents a client certificate: the chain and its key (PEM).
     pub fn identity(self, chain_pem: impl AsRef<[u8]>, key_pem: impl AsRef<[u8]>) -> Self {
         Self(self.0.identity(Identity::from_pem(chain_pem, key_pem)))
     }

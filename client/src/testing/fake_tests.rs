@@ -1,4 +1,4 @@
-//! The fake against what a node would answer, and its own clock, failures and memory.
+//! Tests that the fake matches a node, and its clock, injected failures and call log.
 
 use super::*;
 use crate::{Descriptor, Executed, Inline};
@@ -9,12 +9,12 @@ fn login() -> Check {
     Check::limit("login").value("client", "alice")
 }
 
-fn word<T: std::fmt::Debug>(answer: Result<T, Error>) -> String {
-    answer.unwrap_err().word().to_owned()
+fn error_code<T: std::fmt::Debug>(result: Result<T, Error>) -> String {
+    result.unwrap_err().word().to_owned()
 }
 
 #[tokio::test]
-async fn the_hit_after_the_last_allowed_one_is_denied_until_the_window_turns() {
+async fn denies_until_the_window_resets() {
     let fake = Fake::new().limit("login", 2, MINUTE);
     fake.advance(Duration::from_secs(20));
     for left in [1, 0] {
@@ -29,7 +29,7 @@ async fn the_hit_after_the_last_allowed_one_is_denied_until_the_window_turns() {
 }
 
 #[tokio::test]
-async fn a_peek_tells_what_a_check_would_be_told_and_spends_nothing() {
+async fn peek_previews_without_spending() {
     let fake = Fake::new().limit("login", 5, MINUTE);
     for _ in 0..3 {
         assert_eq!(fake.peek(&login().hits(2)).await.unwrap().remaining(), Some(3));
@@ -39,7 +39,7 @@ async fn a_peek_tells_what_a_check_would_be_told_and_spends_nothing() {
 }
 
 #[tokio::test]
-async fn of_a_reservation_only_what_was_needed_is_spent() {
+async fn commit_spends_only_used_hits() {
     let fake = Fake::new().limit("tokens", 100, MINUTE);
     let all = Check::limit("tokens").hits(100);
     let one = Check::limit("tokens");
@@ -50,8 +50,8 @@ async fn of_a_reservation_only_what_was_needed_is_spent() {
     assert_eq!((settled.charged, settled.uncharged), (37, 0));
     assert_eq!(fake.check(&one).await.unwrap().remaining(), Some(62));
     assert_eq!(fake.commit(&ticket, 37).await.unwrap(), settled);
-    assert_eq!(word(fake.commit(&ticket, 1).await), "idempotency_conflict");
-    assert_eq!(word(fake.cancel(&ticket).await), "unknown_reservation");
+    assert_eq!(error_code(fake.commit(&ticket, 1).await), "idempotency_conflict");
+    assert_eq!(error_code(fake.cancel(&ticket).await), "unknown_reservation");
 
     let cancelled = fake.reserve(&Check::limit("tokens").hits(62)).await.unwrap();
     cancelled.cancel().await.unwrap();
@@ -59,7 +59,7 @@ async fn of_a_reservation_only_what_was_needed_is_spent() {
 }
 
 #[tokio::test]
-async fn a_reservation_that_nobody_settles_ends_by_itself() {
+async fn unsettled_reservation_expires_by_itself() {
     let fake = Fake::new().limit("tokens", 10, Duration::from_secs(3600));
     let check = Check::limit("tokens").hits(10).hold_for(Duration::from_secs(5));
     let ticket = fake.reserve(&check).await.unwrap().ticket().unwrap().clone();
@@ -67,24 +67,24 @@ async fn a_reservation_that_nobody_settles_ends_by_itself() {
     assert!(!denied.allowed() && denied.ticket().is_none());
     assert_eq!(denied.commit(3).await.unwrap().uncharged, 3);
     fake.advance(Duration::from_secs(5));
-    assert_eq!(word(fake.commit(&ticket, 1).await), "unknown_reservation");
+    assert_eq!(error_code(fake.commit(&ticket, 1).await), "unknown_reservation");
     assert_eq!(fake.check(&Check::limit("tokens")).await.unwrap().remaining(), Some(9));
 }
 
 #[tokio::test]
-async fn the_same_check_with_the_same_key_counts_once_for_ten_seconds() {
+async fn idempotency_key_lasts_ten_seconds() {
     let fake = Fake::new().limit("login", 5, MINUTE);
     let keyed = login().idempotency_key("one");
     let first = fake.check(&keyed).await.unwrap();
     assert_eq!(fake.check(&keyed).await.unwrap(), first);
     assert_eq!(fake.peek(&login().hits(0)).await.unwrap().remaining(), Some(4));
-    assert_eq!(word(fake.check(&keyed.clone().hits(2)).await), "idempotency_conflict");
+    assert_eq!(error_code(fake.check(&keyed.clone().hits(2)).await), "idempotency_conflict");
     fake.advance(Duration::from_secs(10));
     assert_eq!(fake.check(&keyed).await.unwrap().remaining(), Some(3));
 }
 
 #[tokio::test]
-async fn refunds_inline_limits_and_descriptors_count_as_a_nodes_do() {
+async fn counts_refunds_inline_limits_and_descriptors() {
     let fake = Fake::new().limit("login", 2, MINUTE).rule("api", &["user"], 1, MINUTE);
     let _ = fake.check(&login().hits(2)).await.unwrap();
     let _ = fake.refund(&login()).await.unwrap();
@@ -103,7 +103,7 @@ async fn refunds_inline_limits_and_descriptors_count_as_a_nodes_do() {
 }
 
 #[tokio::test]
-async fn a_denial_tells_the_hits_left() {
+async fn denial_reports_remaining_hits() {
     let fake = Fake::new().limit("login", 5, MINUTE);
     assert!(fake.check(&login().hits(3)).await.unwrap().allowed());
     let denied = fake.check(&login().hits(3)).await.unwrap();
@@ -111,7 +111,7 @@ async fn a_denial_tells_the_hits_left() {
 }
 
 #[tokio::test]
-async fn keys_of_a_limit_are_expected_once_given() {
+async fn declared_limit_keys_are_required() {
     let fake = Fake::new().limit("login", 2, MINUTE);
     let others = [Check::limit("login"), login().value("path", "/"), login()];
     for check in &others {
@@ -119,35 +119,35 @@ async fn keys_of_a_limit_are_expected_once_given() {
     }
     let fake = fake.counts_by("login", &["client"]);
     for check in &others[..2] {
-        assert_eq!(word(fake.check(check).await), "bad_request", "{check:?}");
+        assert_eq!(error_code(fake.check(check).await), "bad_request", "{check:?}");
     }
     assert_eq!(fake.check(&login()).await.unwrap().remaining(), Some(0));
 }
 
 #[tokio::test]
-async fn commit_of_too_many_hits_is_refused() {
+async fn oversized_commit_is_refused() {
     let fake = Fake::new().limit("tokens", 100, MINUTE);
     let reservation = fake.reserve(&Check::limit("tokens")).await.unwrap();
     let ticket = reservation.ticket().unwrap().clone();
-    assert_eq!(word(reservation.commit(1_000_000_001).await), "bad_request");
+    assert_eq!(error_code(reservation.commit(1_000_000_001).await), "bad_request");
     assert_eq!(fake.commit(&ticket, 1).await.unwrap().charged, 1);
 }
 
 #[tokio::test]
-async fn what_a_node_refuses_is_refused() {
+async fn invalid_checks_are_refused() {
     let fake = Fake::new().limit("login", 2, MINUTE);
-    assert_eq!(word(fake.check(&Check::limit("none")).await), "unknown_limit");
-    assert_eq!(word(fake.check(&login().hits(1_000_000_001)).await), "bad_request");
-    assert_eq!(word(fake.check(&login().idempotency_key("ä")).await), "bad_request");
-    assert_eq!(word(fake.reserve(&login().hold_for(Duration::ZERO)).await), "bad_request");
+    assert_eq!(error_code(fake.check(&Check::limit("none")).await), "unknown_limit");
+    assert_eq!(error_code(fake.check(&login().hits(1_000_000_001)).await), "bad_request");
+    assert_eq!(error_code(fake.check(&login().idempotency_key("ä")).await), "bad_request");
+    assert_eq!(error_code(fake.reserve(&login().hold_for(Duration::ZERO)).await), "bad_request");
     assert_eq!(
-        word(fake.check(&Check::inline(Inline::new("i", 1, Duration::ZERO))).await),
+        error_code(fake.check(&Check::inline(Inline::new("i", 1, Duration::ZERO))).await),
         "bad_request"
     );
 }
 
 #[tokio::test]
-async fn it_fails_when_told_to_and_remembers_what_it_was_asked() {
+async fn injects_failures_and_records_calls() {
     let fake = Fake::new().limit("login", 2, MINUTE);
     fake.fail_next(Error::Overloaded { in_flight_max: 1 });
     let error = fake.check(&login()).await.unwrap_err();
@@ -155,6 +155,6 @@ async fn it_fails_when_told_to_and_remembers_what_it_was_asked() {
     let batch = fake.check_batch(&[login(), Check::limit("none")]).await.unwrap();
     assert_eq!(batch[0].as_ref().unwrap().remaining(), Some(1));
     assert!(batch[1].is_err());
-    let asked = [login(), login(), Check::limit("none")].map(Asked::Check);
-    assert_eq!(fake.calls(), asked);
+    let expected = [login(), login(), Check::limit("none")].map(RecordedCall::Check);
+    assert_eq!(fake.calls(), expected);
 }

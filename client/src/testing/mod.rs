@@ -1,7 +1,7 @@
-//! For the tests of services: a decider in the test's own process, with a clock that the test turns.
+//! An in-process fake decider with a manual clock, for testing services.
 //!
-//! It reads and decides with the node's own code, so that what passes here passes there, and what a
-//! node refuses is refused here; only what a node is configured with is told by the test.
+//! It parses and decides with the node's own code, so it allows and refuses what a node would; the
+//! test supplies only the configuration.
 //!
 //! ```
 //! use std::time::Duration;
@@ -26,9 +26,9 @@
 //! # }
 //! ```
 
-mod known;
+mod config;
 mod ledger;
-mod question;
+mod parsed_check;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,7 +40,7 @@ use tollgate_proto::{Bounds, v1};
 
 use crate::{Algorithm, Check, Decide, Decision, Error, Reason, Reservation, Settled, Ticket};
 
-/// Calls that are remembered: the latest of them.
+/// How many of the latest calls are recorded.
 const CALLS_MAX: usize = 10_000;
 
 /// What one check may hold: a node's defaults.
@@ -61,13 +61,18 @@ pub struct Fake(Arc<Mutex<State>>);
 struct State {
     ledger: Ledger,
     failures: VecDeque<Error>,
-    calls: VecDeque<Asked>,
+    calls: VecDeque<RecordedCall>,
 }
 
-/// A call that a [`Fake`] was asked.
+/// The earlier name of [`RecordedCall`].
+// A re-export and not a type alias, so that `use Asked::Check` keeps compiling.
+#[deprecated(note = "renamed to `RecordedCall`")]
+pub use self::RecordedCall as Asked;
+
+/// A call that a [`Fake`] received.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub enum Asked {
+pub enum RecordedCall {
     /// [`Decide::check`], alone or in a batch.
     Check(Check),
     /// [`Decide::peek`].
@@ -83,7 +88,7 @@ pub enum Asked {
 }
 
 impl Fake {
-    /// One without limits, at the start of a day: windows that fit into a day begin now.
+    /// Creates a fake without limits, at the start of a day: windows that fit into a day begin now.
     pub fn new() -> Self {
         Self::default()
     }
@@ -101,7 +106,7 @@ impl Fake {
     #[must_use]
     pub fn limit_by(self, name: &str, limit: u32, window: Duration, algorithm: Algorithm) -> Self {
         let quota = quota(limit, window, algorithm, limit);
-        self.lock().ledger.known.limits.insert(name.into(), quota);
+        self.lock().ledger.config.limits.insert(name.into(), quota);
         self
     }
 
@@ -122,34 +127,34 @@ impl Fake {
     #[must_use]
     pub fn counts_by(self, name: &str, keys: &[&str]) -> Self {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        self.lock().ledger.known.by.insert(name.to_owned(), keys);
+        self.lock().ledger.config.by.insert(name.to_owned(), keys);
         self
     }
 
     /// Adds a rule for descriptors of exactly these keys in this order, whatever their values; hits
-    /// are counted in fixed windows, each limit by itself. Descriptors that meet no rule pass.
+    /// are counted in fixed windows, each limit by itself. Descriptors that match no rule pass.
     #[must_use]
     pub fn rule(self, domain: &str, keys: &[&str], limit: u32, window: Duration) -> Self {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
         let quota = quota(limit, window, Algorithm::FixedWindow, limit);
         let quota = Quota { counts_refused: true, ..quota };
-        self.lock().ledger.known.rules.insert((domain.to_owned(), keys), quota);
+        self.lock().ledger.config.rules.insert((domain.to_owned(), keys), quota);
         self
     }
 
-    /// Turns the clock forward.
+    /// Advances the clock.
     pub fn advance(&self, by: Duration) {
         self.lock().ledger.advance(by);
     }
 
-    /// Has the next call fail with this error, executing nothing; several are used in their order. A
-    /// batch takes one for all of it.
+    /// Has the next call fail with this error, executing nothing; several are used in their order.
+    /// A batch takes one for all of it.
     pub fn fail_next(&self, error: Error) {
         self.lock().failures.push_back(error);
     }
 
-    /// What it was asked, oldest first: failed calls too, at most the latest 10 000.
-    pub fn calls(&self) -> Vec<Asked> {
+    /// The recorded calls, oldest first: failed calls too, at most the latest 10 000.
+    pub fn calls(&self) -> Vec<RecordedCall> {
         self.lock().calls.iter().cloned().collect()
     }
 
@@ -158,37 +163,37 @@ impl Fake {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn ask<T>(
+    fn execute<T>(
         &self,
-        asked: Asked,
-        answer: impl FnOnce(&mut Ledger) -> Result<T, Error>,
+        call: RecordedCall,
+        run: impl FnOnce(&mut Ledger) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut state = self.lock();
-        state.record(asked);
+        state.record(call);
         match state.failures.pop_front() {
             Some(error) => Err(error),
-            None => answer(&mut state.ledger),
+            None => run(&mut state.ledger),
         }
     }
 }
 
 impl State {
-    fn record(&mut self, asked: Asked) {
+    fn record(&mut self, call: RecordedCall) {
         if self.calls.len() == CALLS_MAX {
             self.calls.pop_front();
         }
-        self.calls.push_back(asked);
+        self.calls.push_back(call);
     }
 }
 
 impl Decide for Fake {
     async fn check(&self, check: &Check) -> Result<Decision, Error> {
-        self.ask(Asked::Check(check.clone()), |ledger| ledger.check(check))
+        self.execute(RecordedCall::Check(check.clone()), |ledger| ledger.check(check))
     }
 
     async fn check_batch(&self, checks: &[Check]) -> Result<Vec<Result<Decision, Error>>, Error> {
         let mut state = self.lock();
-        checks.iter().for_each(|check| state.record(Asked::Check(check.clone())));
+        checks.iter().for_each(|check| state.record(RecordedCall::Check(check.clone())));
         if let Some(error) = state.failures.pop_front() {
             return Err(error);
         }
@@ -196,34 +201,36 @@ impl Decide for Fake {
     }
 
     async fn peek(&self, check: &Check) -> Result<Decision, Error> {
-        self.ask(Asked::Peek(check.clone()), |ledger| ledger.peek(check))
+        self.execute(RecordedCall::Peek(check.clone()), |ledger| ledger.peek(check))
     }
 
     async fn reserve(&self, check: &Check) -> Result<Reservation<Self>, Error> {
         let reserve = |ledger: &mut Ledger| ledger.reserve(check);
-        let (decision, ticket) = self.ask(Asked::Reserve(check.clone()), reserve)?;
+        let (decision, ticket) = self.execute(RecordedCall::Reserve(check.clone()), reserve)?;
         Ok(Reservation::new(self.clone(), decision, ticket))
     }
 
     async fn commit(&self, ticket: &Ticket, hits: u64) -> Result<Settled, Error> {
-        self.ask(Asked::Commit(ticket.clone(), hits), |ledger| ledger.commit(ticket, hits))
+        self.execute(RecordedCall::Commit(ticket.clone(), hits), |ledger| {
+            ledger.commit(ticket, hits)
+        })
     }
 
     async fn cancel(&self, ticket: &Ticket) -> Result<Settled, Error> {
-        self.ask(Asked::Cancel(ticket.clone()), |ledger| ledger.cancel(ticket))
+        self.execute(RecordedCall::Cancel(ticket.clone()), |ledger| ledger.cancel(ticket))
     }
 
     async fn refund(&self, check: &Check) -> Result<Decision, Error> {
-        self.ask(Asked::Refund(check.clone()), |ledger| ledger.refund(check))
+        self.execute(RecordedCall::Refund(check.clone()), |ledger| ledger.refund(check))
     }
 }
 
-/// The shortest window there is stands for all that are shorter.
+/// Shorter windows are rounded up to this.
 const WINDOW_MIN: Duration = Duration::from_millis(1);
 
 fn quota(limit: u32, window: Duration, algorithm: Algorithm, burst: u32) -> Quota {
     let unit = tollgate_core::limit::Unit::Second;
-    let window = Window::of_length(window.max(WINDOW_MIN)).unwrap_or(Window::of_unit(unit));
+    let window = Window::from_duration(window.max(WINDOW_MIN)).unwrap_or(Window::from_unit(unit));
     let algorithm = match algorithm {
         Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
@@ -237,11 +244,11 @@ fn bad_request(message: impl Into<String>) -> Error {
     Error::refused(Reason::BadRequest, message)
 }
 
-fn refused(refused: impl Into<v1::Refused>) -> Error {
+fn refused(refused: impl Into<v1::RequestError>) -> Error {
     let refused = refused.into();
     let reason = match refused {
-        v1::Refused::Malformed(_) => Reason::BadRequest,
-        v1::Refused::UnknownLimit(_) => Reason::UnknownLimit,
+        v1::RequestError::Malformed(_) => Reason::BadRequest,
+        v1::RequestError::UnknownLimit(_) => Reason::UnknownLimit,
     };
     Error::refused(reason, refused.to_string())
 }

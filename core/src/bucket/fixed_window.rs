@@ -2,14 +2,14 @@
 //!
 //! The reference service's rules: a hit is over if the count *with it* exceeds the limit; refused
 //! hits stay counted, so an oversized charge closes the window for everyone behind it; zero hits
-//! look without spending. A refund never goes below zero and is never over. Where a domain charges
-//! all limits or none, refused hits are not counted.
+//! are a peek. A refund never goes below zero and is never over. Where a domain charges all limits
+//! or none, refused hits are not counted.
 //!
-//! What a changed rule does to a live window: a new number acts with the next hit and the count
-//! stays; a new length is another bucket.
+//! On a rule change, a new limit applies from the next hit and keeps the count; a new length uses
+//! another bucket.
 
 use super::Outcome;
-use super::compact::{Ago, Compact, Kind};
+use super::compact::{Compact, Kind, PackedDuration};
 use crate::descriptor::Charge;
 use crate::limit::{Quota, Window};
 use crate::time::{Now, Wall};
@@ -18,31 +18,31 @@ use crate::time::{Now, Wall};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FixedWindow {
     ends: Wall,
-    /// Stops at the greatest number, which is never below a limit, so a full count stays over.
+    /// Saturates at the maximum, which is never below a limit, so a full count stays over.
     hits: u32,
 }
 
 impl FixedWindow {
     /// The empty window that contains `now`.
-    pub fn fresh(window: Window, now: Now) -> Self {
+    pub fn new(window: Window, now: Now) -> Self {
         let number = now.epoch.as_nanos() / window.nanos();
         let ends = number.saturating_add(1).saturating_mul(window.nanos());
         Self { ends: Wall::from_nanos(ends), hits: 0 }
     }
 
-    /// Applies `charge`. A `now` before this window's start is taken for its start: what was spent
-    /// is not given back because a clock was set.
+    /// Applies `charge`. A `now` before the window is clamped to its start, so setting the clock
+    /// back frees nothing.
     pub fn charge(&mut self, quota: &Quota, charge: Charge, now: Now) -> Outcome {
-        if self.is_over(now) {
-            *self = Self::fresh(quota.window, now);
+        if self.is_expired(now) {
+            *self = Self::new(quota.window, now);
         }
         let before = u64::from(self.hits);
         let limit = u64::from(quota.limit);
         let (after, over) = match charge {
             Charge::Hits(hits) => {
-                let with = before.saturating_add(hits);
-                let over = with > limit;
-                (if over && !quota.counts_refused { before } else { with }, over)
+                let total = before.saturating_add(hits);
+                let over = total > limit;
+                (if over && !quota.counts_refused { before } else { total }, over)
             }
             Charge::Refund(hits) => (before.saturating_sub(hits), false),
         };
@@ -59,20 +59,20 @@ impl FixedWindow {
         }
     }
 
-    /// Takes back hits that were admitted at `charged_at`: all of them if that was in the window that
-    /// is live now, else none, because they left with theirs.
-    pub fn withdraw(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
+    /// Rolls back hits admitted at `charged_at` if that lies in the current window; otherwise they
+    /// have already expired.
+    pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
         let ends = self.ends.as_nanos();
         let starts = ends.saturating_sub(quota.window.nanos());
         let in_window = (starts..ends).contains(&charged_at.epoch.as_nanos());
-        // A count that stopped does not know how much more there was.
-        if in_window && !self.is_over(now) && self.hits < u32::MAX {
+        // A saturated count has lost the true total.
+        if in_window && !self.is_expired(now) && self.hits < u32::MAX {
             self.hits = self.hits.saturating_sub(u32::try_from(hits).unwrap_or(u32::MAX));
         }
     }
 
     /// Whether this window ended.
-    pub fn is_over(&self, now: Now) -> bool {
+    pub fn is_expired(&self, now: Now) -> bool {
         now.epoch >= self.ends
     }
 }
@@ -80,7 +80,7 @@ impl FixedWindow {
 impl From<FixedWindow> for Compact {
     fn from(window: FixedWindow) -> Self {
         let (at, number) = (window.ends.as_nanos(), window.hits);
-        Self { at, number, full_after: Ago::default(), kind: Kind::FixedWindow }
+        Self { at, number, full_after: PackedDuration::default(), kind: Kind::FixedWindow }
     }
 }
 
@@ -114,9 +114,9 @@ mod tests {
     }
 
     #[test]
-    fn the_hit_after_the_last_allowed_one_is_over() {
+    fn hit_beyond_limit_is_over() {
         let quota = Quota::per_unit(2, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(1)), Some(1));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(2)), Some(0));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(3)), None);
@@ -126,16 +126,16 @@ mod tests {
     #[test]
     fn an_oversized_charge_closes_the_window() {
         let quota = Quota::per_unit(10, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         let outcome = window.charge(&quota, Charge::Hits(15), at_second(0));
         assert_eq!((outcome.over, outcome.before, outcome.after), (true, 0, 15));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(1)), None);
     }
 
     #[test]
-    fn refused_hits_spend_nothing_where_the_quota_says_so() {
+    fn refused_hits_can_go_uncounted() {
         let quota = Quota { counts_refused: false, ..Quota::per_unit(10, Unit::Minute) };
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         assert_eq!(remaining(&mut window, &quota, 15, at_second(0)), None);
         assert_eq!(remaining(&mut window, &quota, 10, at_second(0)), Some(0));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(0)), None);
@@ -143,9 +143,9 @@ mod tests {
     }
 
     #[test]
-    fn a_peek_spends_nothing_and_is_over_only_beyond_the_limit() {
+    fn peek_is_over_only_beyond_limit() {
         let quota = Quota::per_unit(10, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         let steps = [(9, Some(1)), (0, Some(1)), (1, Some(0)), (0, Some(0)), (1, None), (0, None)];
         for (hits, expected) in steps {
             assert_eq!(remaining(&mut window, &quota, hits, at_second(1)), expected);
@@ -153,9 +153,9 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_of_zero_refuses_a_hit_and_allows_a_peek() {
+    fn zero_limit_allows_only_peeks() {
         let quota = Quota::per_unit(0, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         assert_eq!(remaining(&mut window, &quota, 0, at_second(0)), Some(0));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(0)), None);
     }
@@ -164,7 +164,7 @@ mod tests {
     fn windows_are_aligned_with_the_epoch() {
         let quota = Quota::per_unit(1, Unit::Minute);
         let now = at_second(1_700_000_003);
-        let mut window = FixedWindow::fresh(quota.window, now);
+        let mut window = FixedWindow::new(quota.window, now);
         let outcome = window.charge(&quota, Charge::Hits(1), now);
         assert_eq!(outcome.reset_after, Duration::from_secs(37));
     }
@@ -172,16 +172,16 @@ mod tests {
     #[test]
     fn a_clock_set_back_reopens_nothing() {
         let quota = Quota::per_unit(1, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(600));
+        let mut window = FixedWindow::new(quota.window, at_second(600));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(600)), Some(0));
         assert_eq!(remaining(&mut window, &quota, 1, at_second(599)), None);
         assert_eq!(remaining(&mut window, &quota, 1, at_second(0)), None);
     }
 
     #[test]
-    fn a_refund_gives_back_but_never_below_zero() {
+    fn refund_saturates_at_zero() {
         let quota = Quota::per_unit(5, Unit::Minute);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         window.charge(&quota, Charge::Hits(9), at_second(0));
         let outcome = window.charge(&quota, Charge::Refund(6), at_second(0));
         assert_eq!((outcome.over, outcome.after, outcome.remaining), (false, 3, 2));
@@ -190,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_number_acts_at_once_and_keeps_the_count() {
-        let mut window = FixedWindow::fresh(Window::of_unit(Unit::Hour), at_second(0));
+    fn limit_change_keeps_the_count() {
+        let mut window = FixedWindow::new(Window::from_unit(Unit::Hour), at_second(0));
         let (five, two, nine) = (
             Quota::per_unit(5, Unit::Hour),
             Quota::per_unit(2, Unit::Hour),
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn the_greatest_limit_is_enforced_too() {
         let quota = Quota::per_unit(u32::MAX, Unit::Year);
-        let mut window = FixedWindow::fresh(quota.window, at_second(0));
+        let mut window = FixedWindow::new(quota.window, at_second(0));
         for _ in 0..4 {
             assert!(remaining(&mut window, &quota, 1_000_000_000, at_second(0)).is_some());
         }
@@ -215,16 +215,16 @@ mod tests {
     }
 
     proptest! {
-        /// Against a list of every hit ever made: times go anywhere, the limit changes at will.
+        /// Compares with a model under arbitrary times and limit changes.
         #[test]
-        fn agrees_with_a_list_of_all_hits(
+        fn fixed_window_agrees_with_model(
             steps in proptest::collection::vec((0..200_u64, 0..6_u64, 0..8_u32, any::<bool>()), 1..60)
         ) {
             let window_nanos = 10;
             let mut quota = Quota::per_unit(0, Unit::Second);
-            quota.window = Window::of_length(Duration::from_millis(1)).unwrap();
+            quota.window = Window::from_duration(Duration::from_millis(1)).unwrap();
             let scale = quota.window.nanos() / window_nanos;
-            let mut window = FixedWindow::fresh(quota.window, at(0));
+            let mut window = FixedWindow::new(quota.window, at(0));
             let (mut latest, mut count) = (0, 0_u64);
             for (time, hits, limit, refund) in steps {
                 quota.limit = limit;

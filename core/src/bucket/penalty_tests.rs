@@ -1,4 +1,4 @@
-//! Impatience costs, patience does not.
+//! Tests of penalties for early retries.
 
 use super::*;
 use crate::bucket::Bucket;
@@ -20,56 +20,56 @@ fn second(second: u64) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-fn bucket() -> Penalised {
-    Penalised::around(Plain::fresh(&quota(), second(0)), &quota(), second(0))
+fn bucket() -> PenaltyBucket {
+    PenaltyBucket::new(PlainBucket::new(&quota(), second(0)), &quota(), second(0))
 }
 
 /// Charges one hit; the seconds to wait if it is refused.
-fn wait(bucket: &mut Penalised, at: u64) -> Option<u64> {
+fn wait(bucket: &mut PenaltyBucket, at: u64) -> Option<u64> {
     let outcome = bucket.charge(&quota(), MAX, Charge::Hits(1), second(at));
     assert_eq!(outcome.over, outcome.retry_after.is_some());
     outcome.retry_after.map(|wait| wait.as_secs())
 }
 
 #[test]
-fn a_client_that_retries_at_once_waits_longer_each_time_up_to_the_bound() {
+fn early_retries_double_wait_until_cap() {
     let mut bucket = bucket();
     assert_eq!(wait(&mut bucket, 0), None);
     let waits: Vec<_> = (0..6).map(|_| wait(&mut bucket, 0).unwrap()).collect();
     assert_eq!(waits, [60, 120, 240, 300, 300, 300]);
-    // Even when the algorithm would admit it again, it is held to what it was told.
+    // The wait applies even once the algorithm would admit the hit.
     assert_eq!(wait(&mut bucket, 61), Some(300));
     assert_eq!(wait(&mut bucket, 361), None);
 }
 
 #[test]
-fn a_wait_of_nothing_leaves_what_is_left() {
+fn zero_wait_preserves_remaining_hits() {
     let mut bucket = bucket();
     let outcome = bucket.charge(&quota(), MAX, Charge::Hits(2), second(0));
     assert_eq!((outcome.over, outcome.remaining), (true, 1));
     assert_eq!(wait(&mut bucket, 0), None);
 }
 
-/// Replicas run out of room by what buckets account for: every version has to count alike.
+/// Accounted size decides when a replica is full, so all versions must agree on it.
 #[test]
-fn a_memory_for_impatience_accounts_for_72_bytes() {
-    assert_eq!(size_of::<Penalised>(), 72);
+fn penalty_bucket_is_72_bytes() {
+    assert_eq!(size_of::<PenaltyBucket>(), 72);
 }
 
 #[test]
-fn a_client_that_waits_as_told_is_never_penalised() {
+fn respecting_retry_after_avoids_penalty() {
     let mut bucket = bucket();
     let mut now = 0;
     for _ in 0..50 {
         assert_eq!(wait(&mut bucket, now), None);
-        let told = wait(&mut bucket, now).unwrap();
-        assert_eq!(told, 60);
-        now += told;
+        let retry_after = wait(&mut bucket, now).unwrap();
+        assert_eq!(retry_after, 60);
+        now += retry_after;
     }
 }
 
 #[test]
-fn each_quiet_window_takes_one_doubling_back() {
+fn each_idle_window_undoes_one_doubling() {
     let mut bucket = bucket();
     wait(&mut bucket, 0);
     for expected in [60, 120, 240] {
@@ -88,7 +88,7 @@ fn each_quiet_window_takes_one_doubling_back() {
 }
 
 #[test]
-fn looking_is_not_impatience() {
+fn peeks_are_not_penalised() {
     let mut bucket = bucket();
     wait(&mut bucket, 0);
     assert_eq!(wait(&mut bucket, 0), Some(60));
@@ -100,10 +100,10 @@ fn looking_is_not_impatience() {
 }
 
 #[test]
-fn a_bound_below_the_algorithms_own_wait_adds_at_most_itself() {
+fn short_cap_bounds_the_extra_wait() {
     let mut bucket = bucket();
     wait(&mut bucket, 0);
-    let hit = |bucket: &mut Penalised, at| {
+    let hit = |bucket: &mut PenaltyBucket, at| {
         let max = Duration::from_secs(5);
         bucket.charge(&quota(), max, Charge::Hits(1), second(at)).retry_after
     };
@@ -114,18 +114,18 @@ fn a_bound_below_the_algorithms_own_wait_adds_at_most_itself() {
 }
 
 #[test]
-fn an_override_of_the_same_bucket_does_not_wipe_the_memory() {
-    let mut shared = Bucket::fresh(&quota(), second(0));
-    let brought = Quota { penalty_max: None, ..quota() };
+fn override_preserves_penalty_state() {
+    let mut shared = Bucket::new(&quota(), second(0));
+    let custom = Quota { penalty_max: None, ..quota() };
     for _ in 0..4 {
         shared.charge(&quota(), Charge::Hits(1), second(0));
     }
-    shared.charge(&brought, Charge::Hits(0), second(0));
+    shared.charge(&custom, Charge::Hits(0), second(0));
     assert!(shared.charge(&quota(), Charge::Hits(1), second(61)).over, "it came back too early");
 }
 
 #[test]
-fn it_is_kept_until_its_doublings_are_forgiven() {
+fn bucket_lives_until_penalty_decays() {
     let mut bucket = bucket();
     wait(&mut bucket, 0);
     for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! The seed traces, and the promise held against a list of every admission.
+//! Example traces, and the window guarantee checked against all admissions.
 
 use proptest::prelude::*;
 
@@ -20,8 +20,8 @@ fn hit(window: &mut SlidingWindow, quota: &Quota, second: u64) -> bool {
 
 #[test]
 fn a_hundred_in_any_sixty_seconds() {
-    let quota = quota(100, Window::of_unit(Unit::Minute));
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+    let quota = quota(100, Window::from_unit(Unit::Minute));
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     for i in 0..100 {
         assert!(hit(&mut window, &quota, 1_000 + i / 2));
     }
@@ -33,9 +33,9 @@ fn a_hundred_in_any_sixty_seconds() {
 }
 
 #[test]
-fn a_refused_hit_spends_nothing_and_is_told_when_to_come_back() {
-    let quota = quota(2, Window::of_unit(Unit::Minute));
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+fn refusal_is_free_with_retry_after() {
+    let quota = quota(2, Window::from_unit(Unit::Minute));
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     assert!(hit(&mut window, &quota, 10));
     assert!(hit(&mut window, &quota, 30));
     for _ in 0..5 {
@@ -49,18 +49,18 @@ fn a_refused_hit_spends_nothing_and_is_told_when_to_come_back() {
 }
 
 #[test]
-fn a_peek_says_whether_a_hit_would_pass() {
-    let quota = quota(1, Window::of_unit(Unit::Minute));
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+fn peek_predicts_the_next_hit() {
+    let quota = quota(1, Window::from_unit(Unit::Minute));
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     assert!(!window.charge(&quota, Charge::Hits(0), at(0)).over);
     assert!(hit(&mut window, &quota, 0));
     assert!(window.charge(&quota, Charge::Hits(0), at(0)).over);
 }
 
 #[test]
-fn a_refund_takes_back_the_latest_hits() {
-    let quota = quota(3, Window::of_unit(Unit::Minute));
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+fn refund_removes_the_latest_hits() {
+    let quota = quota(3, Window::from_unit(Unit::Minute));
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     for second in [10, 20, 30] {
         assert!(hit(&mut window, &quota, second));
     }
@@ -71,9 +71,9 @@ fn a_refund_takes_back_the_latest_hits() {
 }
 
 #[test]
-fn a_changed_number_acts_at_once_and_keeps_the_runs() {
-    let minute = Window::of_unit(Unit::Minute);
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+fn limit_change_keeps_the_runs() {
+    let minute = Window::from_unit(Unit::Minute);
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     assert!(!window.charge(&quota(1_000, minute), Charge::Hits(500), at(0)).over);
     let lowered = window.charge(&quota(100, minute), Charge::Hits(1), at(1));
     assert_eq!((lowered.over, lowered.before), (true, 500));
@@ -82,13 +82,13 @@ fn a_changed_number_acts_at_once_and_keeps_the_runs() {
 }
 
 #[test]
-fn above_the_exact_bound_memory_stays_bounded() {
-    let quota = quota(1_000_000, Window::of_unit(Unit::Minute));
-    let mut window = SlidingWindow::fresh(Window::of_unit(Unit::Minute));
+fn large_limits_use_bounded_memory() {
+    let quota = quota(1_000_000, Window::from_unit(Unit::Minute));
+    let mut window = SlidingWindow::new(Window::from_unit(Unit::Minute));
     for i in 0..200_000 {
         window.charge(&quota, Charge::Hits(1), at(i * 1_000_000));
     }
-    assert!(window.runs.len() as u64 <= PARTS + 2, "{} runs", window.runs.len());
+    assert!(window.runs.len() as u64 <= SUB_WINDOWS + 2, "{} runs", window.runs.len());
 }
 
 /// The most hits in any half-open window of `length`, over all admissions.
@@ -104,13 +104,13 @@ proptest! {
     /// Sweeps every window over all admissions: never more than the limit, exact or in parts, at
     /// any resolution of times, with the number changing to no more than the greatest one used.
     #[test]
-    fn never_more_than_the_limit_in_any_window(
+    fn no_window_exceeds_the_limit(
         limit in prop_oneof![1..10_u32, 120..140_u32, 500..600_u32],
         steps in proptest::collection::vec((0..3_000_000_u64, 1..60_u64), 1..200),
     ) {
         let length = 10_000_000;
-        let quota = quota(limit, Window::of_length(Duration::from_nanos(length)).unwrap());
-        let mut window = SlidingWindow::fresh(quota.window);
+        let quota = quota(limit, Window::from_duration(Duration::from_nanos(length)).unwrap());
+        let mut window = SlidingWindow::new(quota.window);
         let (mut now, mut admitted) = (0, Vec::new());
         for (pause, hits) in steps {
             now += pause;
@@ -121,15 +121,15 @@ proptest! {
         prop_assert!(most_in_any_window(&admitted, length) <= u64::from(limit));
     }
 
-    /// Up to the exact bound, every answer is that of the list of admitted hits.
+    /// Up to the exact bound, every outcome matches a list of admitted hits.
     #[test]
-    fn the_exact_window_agrees_with_a_list(
+    fn exact_window_agrees_with_model(
         limit in 0..12_u32,
         steps in proptest::collection::vec((0..4_000_000_u64, 0..4_u64, any::<bool>()), 1..120),
     ) {
         let length = 10_000_000;
-        let quota = quota(limit, Window::of_length(Duration::from_nanos(length)).unwrap());
-        let mut window = SlidingWindow::fresh(quota.window);
+        let quota = quota(limit, Window::from_duration(Duration::from_nanos(length)).unwrap());
+        let mut window = SlidingWindow::new(quota.window);
         let (mut now, mut list) = (0_u64, Vec::<u64>::new());
         for (pause, hits, refund) in steps {
             now += pause;

@@ -1,4 +1,4 @@
-//! The seed trace, and GCRA held against a bucket of exact fractions.
+//! An example trace, and GCRA checked against an exact-fraction model.
 
 use proptest::prelude::*;
 
@@ -23,9 +23,9 @@ fn seconds(second: u64) -> Now {
 }
 
 #[test]
-fn a_bucket_of_ten_refilled_at_one_a_second() {
-    let quota = quota(1, Window::of_unit(Unit::Second));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(100));
+fn bucket_bursts_then_refills_steadily() {
+    let quota = quota(1, Window::from_unit(Unit::Second));
+    let mut bucket = TokenBucket::new(&quota, seconds(100));
     for left in (0..10).rev() {
         let outcome = bucket.charge(&quota, 10, Charge::Hits(1), seconds(100));
         assert_eq!((outcome.over, outcome.remaining), (false, left));
@@ -39,9 +39,9 @@ fn a_bucket_of_ten_refilled_at_one_a_second() {
 }
 
 #[test]
-fn idle_time_never_saves_up_more_than_the_burst() {
-    let quota = quota(10, Window::of_length(Duration::from_secs(10)).unwrap());
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+fn idle_refill_is_capped_at_burst() {
+    let quota = quota(10, Window::from_duration(Duration::from_secs(10)).unwrap());
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     for _ in 0..10 {
         assert!(!bucket.charge(&quota, 10, Charge::Hits(1), seconds(0)).over);
     }
@@ -51,18 +51,18 @@ fn idle_time_never_saves_up_more_than_the_burst() {
 }
 
 #[test]
-fn a_charge_larger_than_the_burst_never_passes_and_spends_nothing() {
-    let quota = quota(10, Window::of_unit(Unit::Minute));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+fn oversized_charge_fails_without_spending() {
+    let quota = quota(10, Window::from_unit(Unit::Minute));
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     assert!(bucket.charge(&quota, 10, Charge::Hits(11), seconds(0)).over);
     assert!(bucket.charge(&quota, 10, Charge::Hits(1_000_000_000), seconds(0)).over);
     assert!(!bucket.charge(&quota, 10, Charge::Hits(10), seconds(0)).over);
 }
 
 #[test]
-fn a_bucket_that_takes_longer_to_fill_than_time_can_say_still_ends() {
-    let quota = quota(1, Window::of_unit(Unit::Year));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+fn refill_time_overflow_still_limits() {
+    let quota = quota(1, Window::from_unit(Unit::Year));
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     let admitted = (0..2_000)
         .filter(|_| !bucket.charge(&quota, u32::MAX, Charge::Hits(1_000_000_000), seconds(0)).over);
     assert!(admitted.count() < 5);
@@ -70,16 +70,16 @@ fn a_bucket_that_takes_longer_to_fill_than_time_can_say_still_ends() {
 
 #[test]
 fn a_limit_of_zero_refuses_everything() {
-    let quota = quota(0, Window::of_unit(Unit::Minute));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+    let quota = quota(0, Window::from_unit(Unit::Minute));
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     assert!(bucket.charge(&quota, 5, Charge::Hits(1), seconds(0)).over);
     assert!(bucket.charge(&quota, 0, Charge::Hits(1), seconds(900)).over);
 }
 
 #[test]
-fn a_refund_fills_the_bucket_but_never_beyond_its_size() {
-    let quota = quota(10, Window::of_unit(Unit::Minute));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+fn refund_is_capped_at_burst() {
+    let quota = quota(10, Window::from_unit(Unit::Minute));
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     bucket.charge(&quota, 10, Charge::Hits(8), seconds(0));
     let outcome = bucket.charge(&quota, 10, Charge::Refund(3), seconds(0));
     assert_eq!((outcome.after, outcome.remaining), (5, 5));
@@ -88,24 +88,25 @@ fn a_refund_fills_the_bucket_but_never_beyond_its_size() {
 }
 
 #[test]
-fn a_peek_says_whether_a_hit_would_pass() {
-    let quota = quota(1, Window::of_unit(Unit::Minute));
-    let mut bucket = TokenBucket::fresh(&quota, seconds(0));
+fn peek_predicts_the_next_hit() {
+    let quota = quota(1, Window::from_unit(Unit::Minute));
+    let mut bucket = TokenBucket::new(&quota, seconds(0));
     assert!(!bucket.charge(&quota, 1, Charge::Hits(0), seconds(0)).over);
     assert!(!bucket.charge(&quota, 1, Charge::Hits(1), seconds(0)).over);
     assert!(bucket.charge(&quota, 1, Charge::Hits(0), seconds(0)).over);
 }
 
 #[test]
-fn a_changed_rate_keeps_the_missing_hits_and_a_new_burst_acts_at_once() {
-    let hour = Window::of_unit(Unit::Hour);
+fn rate_and_burst_changes_keep_deficit() {
+    let hour = Window::from_unit(Unit::Hour);
     let (fast, slow) = (quota(1_000, hour), quota(10, hour));
     let drain = |quota: &Quota| {
-        let mut bucket = TokenBucket::fresh(quota, seconds(0));
+        let mut bucket = TokenBucket::new(quota, seconds(0));
         assert!(!bucket.charge(quota, 5, Charge::Hits(5), seconds(0)).over);
         bucket
     };
-    // Lowered: what was handed out is not handed out again, and the first hit slows the refill down.
+    // Lowered: what was handed out is not handed out again, and the first hit slows the refill
+    // down.
     let mut lowered = drain(&fast);
     let outcome = lowered.charge(&slow, 5, Charge::Hits(1), seconds(0));
     assert_eq!((outcome.over, outcome.retry_after), (true, Some(Duration::from_millis(3_600))));
@@ -125,30 +126,30 @@ fn a_changed_rate_keeps_the_missing_hits_and_a_new_burst_acts_at_once() {
 }
 
 #[test]
-fn a_second_smaller_number_gives_back_nothing_that_was_spent_by_the_first() {
-    let minute = Window::of_unit(Unit::Minute);
+fn alternating_limits_recover_no_hits() {
+    let minute = Window::from_unit(Unit::Minute);
     let (large, small) = (quota(10_000, minute), quota(100, minute));
-    let mut bucket = TokenBucket::fresh(&large, seconds(0));
+    let mut bucket = TokenBucket::new(&large, seconds(0));
     assert!(!bucket.charge(&large, 10_000, Charge::Hits(10_000), seconds(0)).over);
     for hits in [0, 1, 100] {
         assert!(bucket.charge(&small, 100, Charge::Hits(hits), seconds(0)).over);
         assert!(bucket.charge(&large, 10_000, Charge::Hits(1), seconds(0)).over);
     }
-    // Whoever is refused does not slow down what the other one gets back.
+    // Refused requests do not slow the refill for the other limit.
     assert_eq!(bucket.charge(&large, 10_000, Charge::Hits(0), seconds(30)).remaining, 5_000);
 }
 
 proptest! {
-    /// Whatever numbers its hits come with: no more than the largest of them allows.
+    /// With mixed limits, the bucket admits no more than the largest allows.
     #[test]
-    fn several_numbers_together_admit_no_more_than_the_largest(
+    fn mixed_limits_never_exceed_the_largest(
         limits in proptest::collection::vec(1..50_u32, 1..4),
         steps in proptest::collection::vec((0..400_000_u64, 0..4_usize, 0..6_u64), 1..150),
     ) {
         let length = 3_000_000_u64;
-        let window = Window::of_length(Duration::from_nanos(length)).unwrap();
-        let most = u64::from(limits.iter().copied().max().unwrap());
-        let mut bucket = TokenBucket::fresh(&quota(limits[0], window), at(0));
+        let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
+        let max = u64::from(limits.iter().copied().max().unwrap());
+        let mut bucket = TokenBucket::new(&quota(limits[0], window), at(0));
         let (mut now, mut admitted) = (0, 0);
         for (pause, which, hits) in steps {
             now += pause;
@@ -156,23 +157,23 @@ proptest! {
             if !bucket.charge(&quota(limit, window), limit, Charge::Hits(hits), at(now)).over {
                 admitted += hits;
             }
-            prop_assert!(admitted <= most + now * most / length);
+            prop_assert!(admitted <= max + now * max / length);
         }
     }
 
     /// Against a bucket that counts in exact fractions: the same answers where a hit's share of
     /// the window is a whole number of nanoseconds, and never more where it is not.
     #[test]
-    fn agrees_with_a_bucket_of_exact_fractions(
+    fn gcra_agrees_with_exact_model(
         limit in 1..12_u64,
         burst in 0..20_u32,
         steps in proptest::collection::vec((0..4_000_000_u64, 0..6_u64, any::<bool>()), 1..120),
     ) {
         let length = 3_000_000_u64;
         let exact = length.is_multiple_of(limit);
-        let window = Window::of_length(Duration::from_nanos(length)).unwrap();
+        let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
         let quota = quota(u32::try_from(limit).unwrap(), window);
-        let mut bucket = TokenBucket::fresh(&quota, at(0));
+        let mut bucket = TokenBucket::new(&quota, at(0));
         // Tokens in units of 1/length, so that a nanosecond adds `limit` of them.
         let size = u64::from(burst) * length;
         let (mut tokens, mut now, mut admitted, mut allowance) = (size, 0, 0_u64, 0_u64);
@@ -204,13 +205,13 @@ proptest! {
         prop_assert!(admitted <= allowance);
     }
 
-    /// A refused charge passes exactly when it was told to come back.
+    /// A refused charge passes exactly at its retry-after time.
     #[test]
-    fn retry_after_is_the_first_moment_that_works(
+    fn retry_after_is_exact(
         limit in 1..1_000_u32, burst in 1..50_u32, spent in 1..50_u64, hits in 1..50_u64,
     ) {
-        let quota = quota(limit, Window::of_unit(Unit::Second));
-        let mut bucket = TokenBucket::fresh(&quota, at(5));
+        let quota = quota(limit, Window::from_unit(Unit::Second));
+        let mut bucket = TokenBucket::new(&quota, at(5));
         bucket.charge(&quota, burst, Charge::Hits(spent), at(5));
         let outcome = bucket.charge(&quota, burst, Charge::Hits(hits), at(5));
         let Some(retry) = outcome.retry_after.filter(|_| hits <= u64::from(burst)) else {
@@ -225,20 +226,20 @@ proptest! {
     /// Decisions of several threads may be applied a little out of order: what is admitted up to
     /// any moment never exceeds the burst and the refill until the latest time seen.
     #[test]
-    fn times_out_of_order_admit_no_more(
+    fn reordered_times_admit_no_extra_hits(
         limit in 1..50_u64,
         burst in 1..20_u32,
         steps in proptest::collection::vec((0..400_000_u64, 0..300_000_u64, 1..6_u64), 1..150),
     ) {
         let length = 3_000_000_u64;
-        let window = Window::of_length(Duration::from_nanos(length)).unwrap();
+        let window = Window::from_duration(Duration::from_nanos(length)).unwrap();
         let quota = quota(u32::try_from(limit).unwrap(), window);
         let start = 1_000_000;
-        let mut bucket = TokenBucket::fresh(&quota, at(start));
+        let mut bucket = TokenBucket::new(&quota, at(start));
         let (mut clock, mut latest, mut admitted) = (start, start, 0);
-        for (pause, behind, hits) in steps {
+        for (pause, lag, hits) in steps {
             clock += pause;
-            let now = clock.saturating_sub(behind).max(start);
+            let now = clock.saturating_sub(lag).max(start);
             latest = latest.max(now);
             if !bucket.charge(&quota, burst, Charge::Hits(hits), at(now)).over {
                 admitted += hits;

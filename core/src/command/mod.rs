@@ -1,111 +1,111 @@
-//! What a replicated ledger is asked to do, whole.
+//! Self-contained commands for a replicated ledger, and their replies.
 //!
-//! A command carries everything that its answer depends on beside the state and the time: the keys,
-//! the numbers that judge them, how the outcomes combine. It names no configuration, so replicas whose
-//! files differ still agree. The local ledger takes the same operations from a [`Plan`](crate::plan)
-//! without owning them.
+//! A command carries everything that its reply depends on besides state and time: the keys, their
+//! quotas, and how the outcomes combine. It names no configuration, so replicas whose files differ
+//! still agree. The local ledger takes the same operations from a [`Plan`](crate::plan) without
+//! owning them.
 
-mod combining;
-mod planned;
+mod combiner;
+mod from_plan;
 
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-pub use crate::decision::Shown;
+pub use crate::decision::DescriptorMatch;
 use crate::key::{Fingerprint, Key, ReservationId};
-pub use crate::key::{KeySlot, SLOTS};
+pub use crate::key::{HashSlot, SLOTS};
 use crate::limit::Quota;
-pub use crate::operands::{Charging, Combining, Holding};
+pub use crate::operands::{ChargeOp, Combiner, HoldOp};
 use crate::reservation::Reservation;
-use crate::store::{Part, Settled};
+use crate::store::{Part, SettleOutcome};
 use crate::time::Now;
 
-/// What the charges of a request have to do with each other.
+/// How the charges of a request depend on each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rule {
-    /// Nothing: each counts by itself, in order. A store that is full ends it where it is.
-    Each,
-    /// All are charged whatever their outcomes are, or none if there is no room for one of them.
+pub enum Atomicity {
+    /// Each is charged separately, in order. A full store stops the command at that point.
+    Independent,
+    /// All are charged whatever their outcomes are, or none if there is no capacity for one of
+    /// them.
     All,
-    /// All are charged if the request passes by this, else none.
-    AllOrNone(Combining),
+    /// All are charged if the request passes, else none.
+    AllOrNone(Combiner),
 }
 
-/// What is to be done. All keys of a command belong to the group that executes it.
+/// A ledger operation. All keys of a command belong to the group that executes it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// Charges of a request; refunds too. Answered with [`Answer::Outcomes`].
+    /// Charges of a request; refunds too. Returns [`Reply::Outcomes`].
     Charge {
         /// In the request's order.
-        charges: Vec<Charging>,
-        /// What they have to do with each other.
-        rule: Rule,
+        charges: Vec<ChargeOp>,
+        /// How the charges depend on each other.
+        atomicity: Atomicity,
     },
-    /// What a [`Command::Charge`] would be answered, charging nothing: [`Answer::Previewed`].
+    /// A dry run of [`Command::Charge`]. Returns [`Reply::Previewed`].
     Preview {
         /// In the request's order.
-        charges: Vec<Charging>,
-        /// What they have to do with each other.
-        rule: Rule,
+        charges: Vec<ChargeOp>,
+        /// How the charges depend on each other.
+        atomicity: Atomicity,
     },
-    /// Takes back what a charge spent that was admitted at `charged_at` and is not to count after
-    /// all, as far as no window or bucket opens wider for it than without the charge. Answered with
-    /// [`Answer::Done`].
-    TakeBack {
+    /// Rolls back a charge admitted at `charged_at`, never leaving more capacity than if it had not
+    /// been made. Returns [`Reply::Done`].
+    RollBack {
         /// The charges as they were made.
-        charges: Vec<Charging>,
-        /// The time that their outcomes were told with.
+        charges: Vec<ChargeOp>,
+        /// The time at which they were executed.
         charged_at: Now,
     },
-    /// Hits that a node refused from its memory of denials: they spend nothing, and count as one early
-    /// hit of each penalised bucket. Answered with [`Answer::Done`].
-    Impatient {
+    /// Hits that a node refused from its denial cache: they spend nothing, and count as one early
+    /// hit of each penalised bucket. Returns [`Reply::Done`].
+    Penalize {
         /// The charges that were refused.
-        charges: Vec<Charging>,
+        charges: Vec<ChargeOp>,
     },
-    /// Holds the hits of all limits or of none: [`Answer::Held`].
+    /// Holds the hits of all limits or of none: [`Reply::Held`].
     Hold {
-        /// Chosen by whoever asks, and never twice.
+        /// A unique id chosen by the sender.
         id: ReservationId,
         /// How long, from the time of execution.
         hold_for: Duration,
         /// In the request's order.
-        holdings: Vec<Holding>,
+        holds: Vec<HoldOp>,
         /// Whether the request passes.
-        combining: Combining,
+        combiner: Combiner,
     },
-    /// What a reservation holds: [`Answer::Described`].
+    /// What a reservation holds: [`Reply::Described`].
     Describe {
-        /// Its name.
+        /// The reservation.
         id: ReservationId,
     },
-    /// Spends what a reservation needed and frees the rest: [`Answer::Settled`].
+    /// Spends what a reservation needed and frees the rest: [`Reply::Settled`].
     Settle {
-        /// Its name.
+        /// The reservation.
         id: ReservationId,
-        /// What it needed.
+        /// The actual cost.
         hits: u64,
-        /// The numbers of now, where they are known, for its parts.
+        /// The current quotas of its parts, where known.
         quotas: Vec<(Key, Quota)>,
     },
-    /// Frees all that a reservation held: [`Answer::Settled`].
+    /// Frees all that a reservation held: [`Reply::Settled`].
     Release {
-        /// Its name.
+        /// The reservation.
         id: ReservationId,
     },
-    /// Forgets what was spent: [`Answer::Forgotten`].
-    Forget {
+    /// Resets buckets: [`Reply::Reset`].
+    Reset {
         /// The buckets, each once.
         keys: Vec<Key>,
     },
-    /// Bounds what a group may hold. The first command of every group; a later one changes the
-    /// bounds and nothing else. Answered with [`Answer::Done`].
-    Bound(Bounds),
-    /// Nothing but time: ended buckets, holds and answers go. Answered with [`Answer::Done`].
+    /// Sets a group's capacity. The first command of every group; a later one changes the bounds
+    /// and nothing else. Returns [`Reply::Done`].
+    SetBounds(Bounds),
+    /// Advances time, expiring buckets, holds and replies. Returns [`Reply::Done`].
     Tick,
 }
 
-/// What a group may hold.
+/// A group's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// Keys.
@@ -116,42 +116,41 @@ pub struct Bounds {
     pub reservations_max: usize,
 }
 
-/// By what a command is known when it comes again.
+/// Identifies a repeated command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Once {
-    /// The caller's word: see [`IdempotencyKey`](crate::idempotency::IdempotencyKey).
+pub struct Idempotency {
+    /// The caller's key: see [`IdempotencyKey`](crate::idempotency::IdempotencyKey).
     pub key: Box<str>,
-    /// Tells its request from others.
+    /// The fingerprint of the request.
     pub fingerprint: Fingerprint,
 }
 
-/// A command as it stands in the log.
+/// A command as stored in the log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
-    /// Executed once for this key; always, without one.
-    pub once: Option<Once>,
-    /// What is to be done.
+    /// If set, the command is executed only once for this key.
+    pub idempotency: Option<Idempotency>,
+    /// The command.
     pub command: Command,
 }
 
-/// What became of a command. Which one answers which stands with [`Command`]; every command can be
-/// answered with [`Answer::NotDone`].
+/// The result of a command. Each [`Command`] documents its reply; any may return [`Reply::Failed`].
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
+pub enum Reply {
     /// One for each charge, in order.
     Outcomes(Vec<Outcome>),
-    /// What each charge found, and what it would have been told.
+    /// The result of a dry run.
     Previewed {
         /// A peek at each bucket.
-        found: Vec<Outcome>,
-        /// What the charges would be told.
+        peeked: Vec<Outcome>,
+        /// The outcomes the charges would have.
         outcomes: Vec<Outcome>,
     },
     /// One for each charge, in order.
     Held {
-        /// The reservation's name: that of the first time, where the command came again.
+        /// The reservation's id; the original one for a repeated command.
         id: ReservationId,
-        /// What each charge was told.
+        /// The outcome of each charge.
         outcomes: Vec<Outcome>,
         /// Whether the request passed; it holds nothing otherwise.
         is_held: bool,
@@ -161,47 +160,47 @@ pub enum Answer {
     /// What a reservation spent, and the reservation, which is closed.
     Settled {
         /// What became of its hits.
-        settled: Settled,
-        /// To tell the statuses of its descriptors.
+        settled: SettleOutcome,
+        /// Needed to report its descriptors' statuses.
         reservation: Box<Reservation>,
     },
     /// The bucket of each key as it was, with its text; absent where there was none.
-    Forgotten(Vec<Option<(crate::bucket::Bucket, Box<str>)>>),
-    /// There is nothing to tell.
+    Reset(Vec<Option<(crate::bucket::Bucket, Box<str>)>>),
+    /// Success without a result.
     Done,
     /// It was not executed.
-    NotDone(NotDone),
+    Failed(CommandError),
 }
 
 /// Why a command was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotDone {
-    /// A bucket had no room; where each charge counts by itself, those before it were charged.
+pub enum CommandError {
+    /// No capacity for a bucket. If charges are independent, the earlier ones were applied.
     #[error("the ledger is full")]
     Full,
-    /// As many reservations are open as may be.
+    /// The reservation table is full.
     #[error("too many open reservations")]
     ReservationsFull,
-    /// There is no open reservation of this name.
+    /// No open reservation has this id.
     #[error("there is no open reservation of this name")]
     UnknownReservation,
     /// The idempotency key was used for another request.
     #[error("the idempotency key was used for another request")]
     Conflict,
-    /// No more idempotency keys can be remembered.
+    /// The idempotency cache is full.
     #[error("no more idempotency keys can be remembered")]
-    OnceFull,
+    IdempotencyFull,
     /// The group does not know its bounds yet.
     #[error("the group is not ready")]
-    Unbounded,
-    /// The command came again after its answer was forgotten.
+    NotReady,
+    /// The command was resent after its reply was dropped.
     #[error("the answer is not remembered any more")]
-    AnswerForgotten,
+    ReplyExpired,
     /// The command cannot be read, or contradicts itself.
     #[error("the command is invalid")]
     Malformed,
-    /// The answers to the calls before it in its batch leave no room for its own. Asked again, it
-    /// has the room of another batch.
+    /// Earlier replies in the batch used up the size budget. A retry gets the budget of another
+    /// batch.
     #[error("the responses of its batch are too long")]
-    AnswersFull,
+    RepliesFull,
 }

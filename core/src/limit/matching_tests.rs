@@ -1,5 +1,5 @@
-//! The lookup held against the meaning that the reference gives it, spelled as simply as it can be:
-//! every sibling's text is put together and compared, wildcards by the textbook.
+//! Checks the lookup against a naive model of the reference service, which concatenates and
+//! compares every sibling's text.
 
 use std::sync::Arc;
 
@@ -10,62 +10,64 @@ use crate::limit::Bound;
 
 /// A rule as the tests write it.
 #[derive(Clone, Debug)]
-struct Plant {
+struct RuleSpec {
     key: String,
     value: String,
     share: bool,
-    below: Vec<Plant>,
+    children: Vec<RuleSpec>,
 }
 
 fn text(key: &str, value: &str) -> String {
     if value.is_empty() { key.to_owned() } else { format!("{key}_{value}") }
 }
 
-fn fits(pattern: &[u8], text: &[u8]) -> bool {
+fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
     match pattern.split_first() {
         None => text.is_empty(),
-        Some((b'*', rest)) => (0..=text.len()).any(|skip| fits(rest, &text[skip..])),
-        Some((c, rest)) => text.first() == Some(c) && fits(rest, &text[1..]),
+        Some((b'*', rest)) => (0..=text.len()).any(|skip| glob_matches(rest, &text[skip..])),
+        Some((c, rest)) => text.first() == Some(c) && glob_matches(rest, &text[1..]),
     }
 }
 
 /// The path of the rule that a descriptor ends at, and each entry as the bucket's identity has it.
-type Met = (String, Vec<(String, String)>);
+type Match = (String, Vec<(String, String)>);
 
-fn naive(plants: &[Plant], entries: &[(String, String)], path: &str) -> Option<Met> {
+fn naive(specs: &[RuleSpec], entries: &[(String, String)], path: &str) -> Option<Match> {
     let ((key, value), rest) = entries.split_first()?;
     let full = format!("{key}_{value}");
-    let texts: Vec<_> = plants.iter().map(|plant| text(&plant.key, &plant.value)).collect();
+    let texts: Vec<_> = specs.iter().map(|spec| text(&spec.key, &spec.value)).collect();
     let exact = texts.iter().position(|text| *text == full);
     let wildcard = || {
-        texts.iter().position(|text| text.contains('*') && fits(text.as_bytes(), full.as_bytes()))
+        texts
+            .iter()
+            .position(|text| text.contains('*') && glob_matches(text.as_bytes(), full.as_bytes()))
     };
     let plain = || texts.iter().position(|text| text == key);
     let at = exact.or_else(wildcard).or_else(plain)?;
-    let Plant { value: pattern, share, below, .. } = &plants[at];
-    let shown = if *share { pattern } else { value };
+    let RuleSpec { value: pattern, share, children, .. } = &specs[at];
+    let effective = if *share { pattern } else { value };
     let (path, mut identity) =
-        (format!("{path}.{}", texts[at]), vec![(key.clone(), shown.clone())]);
+        (format!("{path}.{}", texts[at]), vec![(key.clone(), effective.clone())]);
     if rest.is_empty() {
         return Some((path, identity));
     }
-    let (path, below) = naive(below, rest, &path)?;
-    identity.extend(below);
+    let (path, children) = naive(children, rest, &path)?;
+    identity.extend(children);
     Some((path, identity))
 }
 
-/// The same rules as a tree; siblings of one text stay out of both.
-fn grown(plants: &mut Vec<Plant>, path: &str) -> Rules {
+/// Builds the tree; duplicate siblings are dropped from tree and model.
+fn build_tree(specs: &mut Vec<RuleSpec>, path: &str) -> Rules {
     let mut rules = Rules::default();
-    plants.retain_mut(|plant| {
-        let path = format!("{path}.{}", text(&plant.key, &plant.value));
-        let below = grown(&mut plant.below, &path);
+    specs.retain_mut(|spec| {
+        let path = format!("{path}.{}", text(&spec.key, &spec.value));
+        let children = build_tree(&mut spec.children, &path);
         let node = Node {
-            key: plant.key.as_str().into(),
-            value: plant.value.as_str().into(),
+            key: spec.key.as_str().into(),
+            value: spec.value.as_str().into(),
             limits: Box::new([Limit::new(Bound::Unlimited, Arc::from(path))]),
-            share_threshold: plant.share,
-            rules: below,
+            share_threshold: spec.share,
+            rules: children,
             ..Node::default()
         };
         rules.add(node).is_ok()
@@ -73,35 +75,35 @@ fn grown(plants: &mut Vec<Plant>, path: &str) -> Rules {
     rules
 }
 
-fn plant(below: impl Strategy<Value = Vec<Plant>>) -> impl Strategy<Value = Plant> {
+fn spec(children: impl Strategy<Value = Vec<RuleSpec>>) -> impl Strategy<Value = RuleSpec> {
     let has_star = |key: &str, value: &str| key.contains('*') || value.contains('*');
-    ("[a_*]{1,3}", "[ab_*]{0,3}", any::<bool>(), below).prop_map(
-        move |(key, value, share, below)| Plant {
+    ("[a_*]{1,3}", "[ab_*]{0,3}", any::<bool>(), children).prop_map(
+        move |(key, value, share, children)| RuleSpec {
             share: share && has_star(&key, &value),
             key,
             value,
-            below,
+            children,
         },
     )
 }
 
-fn plants() -> impl Strategy<Value = Vec<Plant>> {
-    let leaves = proptest::collection::vec(plant(Just(Vec::new())), 0..6);
-    proptest::collection::vec(plant(leaves), 0..8)
+fn specs() -> impl Strategy<Value = Vec<RuleSpec>> {
+    let leaves = proptest::collection::vec(spec(Just(Vec::new())), 0..6);
+    proptest::collection::vec(spec(leaves), 0..8)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
-    /// Few letters, so that `a` with `b_c` meets `a_b` with `c`, patterns stand for themselves, and
-    /// several siblings fit.
+    /// A small alphabet, so that `a` + `b_c` collides with `a_b` + `c`, patterns match literally,
+    /// and several siblings match.
     #[test]
-    fn the_tree_finds_what_the_plain_meaning_finds(
-        mut plants in plants(),
+    fn tree_agrees_with_naive_model(
+        mut specs in specs(),
         descriptors in proptest::collection::vec(
             proptest::collection::vec(("[a_*]{0,3}", "[ab_*]{0,3}"), 0..3), 1..12),
     ) {
-        let rules = grown(&mut plants, "d");
+        let rules = build_tree(&mut specs, "d");
         for descriptor in descriptors {
             let entries: Vec<_> =
                 descriptor.iter().map(|(key, value)| Entry { key, value }).collect();
@@ -112,7 +114,7 @@ proptest! {
                 });
                 (found.node.limits[0].path.to_string(), identity.collect())
             });
-            prop_assert_eq!(found, naive(&plants, &descriptor, "d"));
+            prop_assert_eq!(found, naive(&specs, &descriptor, "d"));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is configured: limits, and the descriptor tree that says which of them a request meets.
+//! Configured limits, and the descriptor tree that matches requests to them.
 //!
 //! Every value here is valid by construction; reading files and explaining what is wrong with them
 //! belongs to the server's configuration.
@@ -13,9 +13,9 @@ mod unit;
 use std::sync::Arc;
 
 pub use pattern::Pattern;
-pub use quota::{Algorithm, ColdStart, Quota, Window};
+pub use quota::{Algorithm, ColdStartMode, Quota, Window};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
-pub use tree::{DuplicateKey, Found, Node, Rules, level};
+pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
 pub use unit::Unit;
 
 use crate::entry::Entry;
@@ -26,26 +26,26 @@ use crate::metadata::Map;
 pub struct Limit {
     /// How much is allowed.
     pub bound: Bound,
-    /// The name that answers carry and that other limits may replace.
+    /// The name that responses carry and that other limits may replace.
     pub name: Option<Arc<str>>,
-    /// Where the limit stands: `domain.key_value.key`. Also its name in statistics.
+    /// The limit's position: `domain.key_value.key`. Also its name in statistics.
     pub path: Arc<str>,
     /// Counted and reported, never enforced.
     pub shadow: bool,
     /// Denies only together with every other quota descriptor of the request.
     pub quota_mode: bool,
-    /// Names of limits that do not count when this one is met.
+    /// Names of limits that do not count when this one matches.
     pub replaces: Box<[Arc<str>]>,
-    /// What answers carry when this limit lets a request pass.
+    /// What responses carry when this limit lets a request pass.
     pub metadata: Option<Arc<Map>>,
-    /// What is answered where a replicated ledger is out of reach.
+    /// The behaviour when a replicated ledger is unavailable.
     pub on_unavailable: OnUnavailable,
     /// Counts in the buckets of a named limit instead of its own.
-    pub named: Option<Named>,
+    pub named: Option<NamedLimitRef>,
     /// Its name in statistics depends on the request: see [`Rules::statistics_name`]. Given by the
     /// set.
-    pub shows_request: bool,
-    /// A number that is this limit's alone in its [`LimitSet`], from zero; given by the set.
+    pub has_dynamic_stats: bool,
+    /// A unique zero-based index, assigned by its [`LimitSet`].
     pub id: u32,
 }
 
@@ -58,14 +58,14 @@ pub const NAMED_KEY: &str = "limit";
 /// Which named limit's buckets a rule counts in: those of the descriptor `limit=NAME` followed by
 /// the entries of these keys, wherever the rule's own descriptor has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct NamedLimitRef {
     /// The limit's name.
     pub name: Arc<str>,
-    /// The keys by which it counts, each of which every descriptor that meets the rule has.
+    /// The keys it counts by. Every descriptor that matches the rule has them.
     pub by: Box<[Arc<str>]>,
 }
 
-impl Named {
+impl NamedLimitRef {
     /// The entries of the named limit's own descriptor. A key that the descriptor lacks counts as
     /// empty; the configuration refuses such rules.
     pub fn entries<'a>(
@@ -94,13 +94,13 @@ impl Limit {
             metadata: None,
             on_unavailable: OnUnavailable::default(),
             named: None,
-            shows_request: false,
+            has_dynamic_stats: false,
             id: 0,
         }
     }
 }
 
-/// What a limit wants where a replicated ledger cannot be asked.
+/// A limit's behaviour when a replicated ledger is unavailable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnUnavailable {
     /// An error, so that the caller's own failure mode decides.
@@ -135,6 +135,6 @@ pub enum Bound {
     Limited(Quota),
 }
 
-/// The domain of requests with inline limits. No configured domain is called so, and every wire
-/// refuses a request that calls its own domain so.
+/// The domain of requests with inline limits. No configured domain has this name, and every
+/// protocol refuses requests that use it.
 pub const INLINE_DOMAIN: &str = "";

@@ -9,7 +9,7 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// The pattern that `text` spells, or `None` if it has no `*` and so stands for itself.
+    /// Parses a wildcard. Returns `None` if `text` has no `*`.
     pub fn parse(text: &str) -> Option<Self> {
         let (prefix, rest) = text.split_once('*')?;
         let mut literals: Vec<&str> = rest.split('*').collect();
@@ -18,21 +18,21 @@ impl Pattern {
         Some(Self { prefix: prefix.into(), middles, suffix: suffix.into() })
     }
 
-    /// Whether the text that `parts` make together begins with the pattern's first literal; one that
-    /// does not cannot fit.
-    pub fn begins(&self, parts: &[&str]) -> bool {
-        let mut wanted = self.prefix.as_bytes();
+    /// Whether the concatenation of `parts` starts with the pattern's first literal, as any match
+    /// must.
+    pub fn matches_prefix(&self, parts: &[&str]) -> bool {
+        let mut expected = self.prefix.as_bytes();
         for part in parts {
-            let compared = wanted.len().min(part.len());
-            if wanted[..compared] != part.as_bytes()[..compared] {
+            let compared = expected.len().min(part.len());
+            if expected[..compared] != part.as_bytes()[..compared] {
                 return false;
             }
-            wanted = &wanted[compared..];
+            expected = &expected[compared..];
         }
-        wanted.is_empty()
+        expected.is_empty()
     }
 
-    /// Whether the whole of `text` fits: the first literal is a prefix, the last a suffix, the
+    /// Whether the whole of `text` matches: the first literal is a prefix, the last a suffix, the
     /// others follow in order between them, and none overlaps another.
     ///
     /// Each middle takes its leftmost place, which leaves the most room for the rest, so one pass
@@ -60,32 +60,32 @@ mod tests {
 
     use super::*;
 
-    fn fits(pattern: &str, text: &str) -> bool {
+    fn is_match(pattern: &str, text: &str) -> bool {
         Pattern::parse(pattern).unwrap().matches(text)
     }
 
     #[test]
-    fn text_without_a_star_is_no_pattern() {
+    fn literal_text_is_not_a_pattern() {
         assert_eq!(Pattern::parse("a_b"), None);
     }
 
     #[test]
-    fn a_star_stands_for_any_number_of_characters() {
-        assert!(fits("k_v*", "k_v"));
-        assert!(fits("k_v*", "k_vx"));
-        assert!(!fits("k_v*", "k_"));
-        assert!(fits("k_*/b", "k_a/b"));
-        assert!(!fits("k_*/b", "k_a/b/c"));
-        assert!(fits("*", ""));
+    fn star_matches_any_characters() {
+        assert!(is_match("k_v*", "k_v"));
+        assert!(is_match("k_v*", "k_vx"));
+        assert!(!is_match("k_v*", "k_"));
+        assert!(is_match("k_*/b", "k_a/b"));
+        assert!(!is_match("k_*/b", "k_a/b/c"));
+        assert!(is_match("*", ""));
     }
 
     #[test]
     fn literals_follow_in_order_without_overlap() {
-        assert!(fits("a*b*c", "abc"));
-        assert!(!fits("a*b*c", "acb"));
-        assert!(!fits("aa*aa", "aaa"));
-        assert!(fits("aa*aa", "aaaa"));
-        assert!(!fits("a*bb*bb", "abbb"));
+        assert!(is_match("a*b*c", "abc"));
+        assert!(!is_match("a*b*c", "acb"));
+        assert!(!is_match("aa*aa", "aaa"));
+        assert!(is_match("aa*aa", "aaaa"));
+        assert!(!is_match("a*bb*bb", "abbb"));
     }
 
     /// The textbook matcher: exponential, obviously right.
@@ -101,18 +101,18 @@ mod tests {
         #[test]
         fn agrees_with_the_textbook_matcher(pattern in "[ab*]{0,6}\\*[ab*]{0,6}", text in "[ab]{0,10}") {
             let (p, t): (Vec<_>, Vec<_>) = (pattern.chars().collect(), text.chars().collect());
-            prop_assert_eq!(fits(&pattern, &text), naive(&p, &t));
+            prop_assert_eq!(is_match(&pattern, &text), naive(&p, &t));
         }
 
         #[test]
-        fn what_fits_begins_as_the_pattern_does_wherever_it_is_split(
+        fn prefix_check_ignores_part_boundaries(
             pattern in "[ab_]{0,4}\\*[ab_]{0,3}", key in "[ab]{0,4}", value in "[ab]{0,4}",
         ) {
             let (text, parts) = (format!("{key}_{value}"), [&*key, "_", &*value]);
-            let begins = Pattern::parse(&pattern).unwrap().begins(&parts);
+            let matches_prefix = Pattern::parse(&pattern).unwrap().matches_prefix(&parts);
             let (prefix, _) = pattern.split_once('*').unwrap();
-            prop_assert_eq!(begins, text.starts_with(prefix));
-            prop_assert!(begins || !fits(&pattern, &text));
+            prop_assert_eq!(matches_prefix, text.starts_with(prefix));
+            prop_assert!(matches_prefix || !is_match(&pattern, &text));
         }
     }
 }

@@ -21,19 +21,19 @@ pub enum Algorithm {
     },
 }
 
-/// What a key begins with that a ledger does not know, because the ledger is younger than what may
-/// have been spent.
+/// The initial state of a key unknown to the ledger, which may have been charged before the ledger
+/// started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum ColdStart {
+pub enum ColdStartMode {
     /// Nothing is spent.
     #[default]
     Fresh,
-    /// The whole limit was spent when the ledger began. So no window and no bucket that reaches back
-    /// over the beginning admits more than the limit, whatever was admitted before.
+    /// The whole limit counts as spent at the ledger's start, so no window or bucket spanning the
+    /// start exceeds the limit, whatever was admitted before.
     Spent,
 }
 
-impl ColdStart {
+impl ColdStartMode {
     /// Its name in configuration and tables.
     pub const fn name(self) -> &'static str {
         match self {
@@ -52,12 +52,12 @@ pub struct Window {
 
 impl Window {
     /// One whole unit.
-    pub fn of_unit(unit: Unit) -> Self {
+    pub fn from_unit(unit: Unit) -> Self {
         Self { unit, nanos: u64::from(unit.seconds()) * NANOS_PER_SECOND }
     }
 
     /// A window of any length of at least one millisecond; `None` for a shorter one.
-    pub fn of_length(length: Duration) -> Option<Self> {
+    pub fn from_duration(length: Duration) -> Option<Self> {
         let nanos = saturating_nanos(length);
         if nanos < 1_000_000 {
             return None;
@@ -67,14 +67,15 @@ impl Window {
         Some(Self { unit, nanos })
     }
 
-    /// The longest unit that is not longer than this window; a second where it is shorter than that.
+    /// The longest unit that is not longer than this window; a second where it is shorter than
+    /// that.
     pub const fn unit(self) -> Unit {
         self.unit
     }
 
     /// The unit that is exactly this window, if one is: Envoy's protocol has no other windows.
     pub fn whole_unit(self) -> Option<Unit> {
-        (self == Self::of_unit(self.unit)).then_some(self.unit)
+        (self == Self::from_unit(self.unit)).then_some(self.unit)
     }
 
     /// The length in nanoseconds; never zero.
@@ -95,34 +96,33 @@ pub struct Quota {
     /// Whether hits that a fixed window refuses stay counted, as the reference service has it.
     /// Other algorithms never count them.
     pub counts_refused: bool,
-    /// The longest wait of a client that comes back before the time it was told; without it, no
-    /// wait grows.
+    /// The cap on back-off for clients that retry early. `None` disables penalties.
     pub penalty_max: Option<Duration>,
-    /// What a key begins with that may have been charged before the ledger began.
-    pub cold_start: ColdStart,
-    /// Whether buckets note the time and the limit of their last request. A limit that is raised
-    /// then acts since that request; without it, from the next one on.
-    pub notes_requests: bool,
+    /// The initial state of a key that may predate the ledger.
+    pub cold_start: ColdStartMode,
+    /// Whether buckets track the time and limit of their last request. If so, a raised limit
+    /// applies from that request, otherwise from the next.
+    pub tracks_last_request: bool,
 }
 
 impl Quota {
     /// `limit` hits in each `unit`, counted in fixed windows: the protocol's own kind of limit.
     pub fn per_unit(limit: u32, unit: Unit) -> Self {
-        let window = Window::of_unit(unit);
+        let window = Window::from_unit(unit);
         Self {
             limit,
             window,
             algorithm: Algorithm::FixedWindow,
             counts_refused: true,
             penalty_max: None,
-            cold_start: ColdStart::default(),
-            notes_requests: true,
+            cold_start: ColdStartMode::default(),
+            tracks_last_request: true,
         }
     }
 
-    /// The same with another number. A burst that is the number itself stays that. Nothing, if no bucket
-    /// can be refilled so fast.
-    pub fn allowing(self, limit: u32) -> Option<Self> {
+    /// Replaces the limit, and the burst if it equalled the limit. Returns `None` if no bucket can
+    /// refill that fast.
+    pub fn with_limit(self, limit: u32) -> Option<Self> {
         let algorithm = match self.algorithm {
             Algorithm::TokenBucket { burst } if burst == self.limit => {
                 Algorithm::TokenBucket { burst: limit }
@@ -137,10 +137,10 @@ impl Quota {
     }
 
     /// Whether each limit has a share of a full ledger; otherwise each domain has one, as in
-    /// earlier versions. The feature level that brought shares of limits also brought noted
-    /// requests, so one field of the log stands for both.
+    /// earlier versions. The feature level that added per-limit shares also added last-request
+    /// tracking, so one field of the log stands for both.
     pub const fn has_share_per_limit(&self) -> bool {
-        self.notes_requests
+        self.tracks_last_request
     }
 
     /// The most hits that can pass at once.
@@ -151,8 +151,7 @@ impl Quota {
         }
     }
 
-    /// Whether a charge asks for more hits than can ever pass at once, however long it waits. One
-    /// of no hits asks whether a hit would pass.
+    /// Whether a charge needs more hits than can ever pass at once. A peek counts as one hit.
     pub fn is_exceeded_by(&self, charge: Charge) -> bool {
         match charge {
             Charge::Hits(hits) => self.limit == 0 || hits.max(1) > u64::from(self.burst()),
@@ -160,17 +159,16 @@ impl Quota {
         }
     }
 
-    /// What each of so many nodes may allow that do not know of each other: the number and a token
-    /// bucket's burst divided by it, rounded down, but one hit at least of a limit that allows any.
-    /// A limit smaller than the number of nodes is therefore exceeded if all of them are asked. Their
-    /// counts begin with nothing spent, whatever the quota says: else none would allow anything.
+    /// The quota for each of `nodes` independent nodes: limit and burst are divided and rounded
+    /// down, but a non-zero one stays at least one. The nodes together can therefore exceed a limit
+    /// smaller than their number. Buckets always start fresh, or no node would allow anything.
     pub fn shared_by(self, nodes: u32) -> Self {
         let share = |number: u32| (number / nodes.max(1)).max(number.min(1));
         let algorithm = match self.algorithm {
             Algorithm::TokenBucket { burst } => Algorithm::TokenBucket { burst: share(burst) },
             other => other,
         };
-        let cold_start = ColdStart::Fresh;
+        let cold_start = ColdStartMode::Fresh;
         Self { limit: share(self.limit), algorithm, cold_start, ..self }
     }
 
@@ -190,35 +188,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_has_the_longest_unit_that_fits_in_it() {
-        let unit = |seconds| Window::of_length(Duration::from_secs(seconds)).unwrap().unit();
+    fn window_uses_longest_fitting_unit() {
+        let unit = |seconds| Window::from_duration(Duration::from_secs(seconds)).unwrap().unit();
         assert_eq!(unit(15), Unit::Second);
         assert_eq!(unit(60), Unit::Minute);
         assert_eq!(unit(300), Unit::Minute);
         assert_eq!(unit(86_400 * 31), Unit::Month);
-        assert_eq!(Window::of_length(Duration::from_millis(1)).unwrap().unit(), Unit::Second);
+        assert_eq!(Window::from_duration(Duration::from_millis(1)).unwrap().unit(), Unit::Second);
     }
 
     #[test]
-    fn a_window_too_short_to_mean_anything_is_refused() {
-        assert_eq!(Window::of_length(Duration::ZERO), None);
-        assert_eq!(Window::of_length(Duration::from_micros(999)), None);
+    fn sub_millisecond_window_is_refused() {
+        assert_eq!(Window::from_duration(Duration::ZERO), None);
+        assert_eq!(Window::from_duration(Duration::from_micros(999)), None);
     }
 
     #[test]
-    fn a_share_is_rounded_down_and_leaves_one_hit_of_any() {
-        let of = |limit| Quota::per_unit(limit, Unit::Minute).shared_by(3).limit;
-        assert_eq!([0, 1, 2, 3, 5, 6, 100].map(of), [0, 1, 1, 1, 1, 2, 33]);
+    fn share_rounds_down_but_stays_positive() {
+        let share = |limit| Quota::per_unit(limit, Unit::Minute).shared_by(3).limit;
+        assert_eq!([0, 1, 2, 3, 5, 6, 100].map(share), [0, 1, 1, 1, 1, 2, 33]);
         let algorithm = Algorithm::TokenBucket { burst: 10 };
         let bucket = Quota { algorithm, ..Quota::per_unit(100, Unit::Minute) };
         assert_eq!((bucket.shared_by(3).limit, bucket.shared_by(3).burst()), (33, 3));
         assert_eq!(bucket.shared_by(1), bucket.shared_by(0));
-        let spent = Quota { cold_start: ColdStart::Spent, ..bucket };
+        let spent = Quota { cold_start: ColdStartMode::Spent, ..bucket };
         assert_eq!(spent.shared_by(3), bucket.shared_by(3));
     }
 
     #[test]
-    fn the_number_is_not_part_of_the_identity_and_the_window_is() {
+    fn shape_includes_window_but_not_limit() {
         let ten = Quota::per_unit(10, Unit::Minute);
         assert_eq!(ten.shape(0), Quota::per_unit(20, Unit::Minute).shape(0));
         assert_ne!(ten.shape(0), Quota::per_unit(10, Unit::Hour).shape(0));

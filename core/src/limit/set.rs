@@ -8,17 +8,17 @@ use crate::entry::Entry;
 use crate::key::{DomainTag, KeyHasher, KeySecret};
 use crate::limit::INLINE_DOMAIN;
 
-/// How a domain answers, beside its rules.
+/// Per-domain options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// A request charges all of its limits or, if it is denied, none; otherwise each limit counts
     /// by itself, as the reference service does.
     pub atomic: bool,
-    /// Which headers answers carry; the node's default where it is absent.
+    /// Which headers responses carry; the node's default where it is absent.
     pub headers: Option<HeaderStyle>,
 }
 
-/// Which headers tell a client of its limits.
+/// Which rate-limit headers a client receives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HeaderStyle {
     /// None.
@@ -42,7 +42,7 @@ pub struct Domain {
     name: Arc<str>,
     tag: DomainTag,
     key: KeyHasher,
-    /// How it answers.
+    /// Its options.
     pub options: Options,
     /// The first level of the descriptor tree.
     pub rules: Rules,
@@ -54,13 +54,13 @@ impl Domain {
         &self.name
     }
 
-    /// Which share of the store buckets of the domain count against that are of none of its limits.
+    /// The store share for the domain's buckets that belong to no configured limit.
     pub fn tag(&self) -> DomainTag {
         self.tag
     }
 
-    /// A bucket key that has the domain in it already.
-    pub fn begin_key(&self) -> KeyHasher {
+    /// A key hasher seeded with the domain.
+    pub fn key_hasher(&self) -> KeyHasher {
         self.key.clone()
     }
 }
@@ -73,7 +73,7 @@ pub struct LimitSet {
     inline_key: KeyHasher,
     inline_tag: DomainTag,
     limits: u32,
-    /// The share of each limit, by its number.
+    /// The share of each limit, by id.
     tags: Vec<DomainTag>,
 }
 
@@ -85,16 +85,16 @@ impl LimitSet {
     ) -> Self {
         let mut set = Self {
             domains: BTreeMap::new(),
-            named_key: secret.begin(NAMED_DOMAIN),
-            inline_key: secret.begin_inline(),
+            named_key: secret.hasher(NAMED_DOMAIN),
+            inline_key: secret.inline_hasher(),
             inline_tag: secret.domain_tag(INLINE_DOMAIN),
             limits: 0,
             tags: Vec::new(),
         };
         for (name, mut rules, options) in domains {
-            number(&mut rules, &mut set.limits, false);
+            assign_ids(&mut rules, &mut set.limits, false);
             push_tags(&rules, &name, secret, &mut set.tags);
-            let (tag, key) = (secret.domain_tag(&name), secret.begin(&name));
+            let (tag, key) = (secret.domain_tag(&name), secret.hasher(&name));
             let domain = Domain { name: Arc::clone(&name), tag, key, options, rules };
             set.domains.insert(name, domain);
         }
@@ -106,8 +106,8 @@ impl LimitSet {
         self.domains.get(name)
     }
 
-    /// A bucket key in the domain of named limits.
-    pub fn begin_named_key(&self) -> KeyHasher {
+    /// A key hasher for named limits.
+    pub fn named_key_hasher(&self) -> KeyHasher {
         self.named_key.clone()
     }
 
@@ -116,14 +116,13 @@ impl LimitSet {
         self.tags.get(limit.id as usize).copied().unwrap_or(self.inline_tag)
     }
 
-    /// A bucket key for inline limits, whose keys no domain's ever equal, and the share that all of them
-    /// count against.
-    pub fn begin_inline_key(&self) -> (KeyHasher, DomainTag) {
+    /// A key hasher for inline limits, disjoint from every domain, and their common store share.
+    pub fn inline_key_hasher(&self) -> (KeyHasher, DomainTag) {
         (self.inline_key.clone(), self.inline_tag)
     }
 
     /// The keys by which the named limit of this name counts, in their order.
-    pub fn named(&self, name: &str) -> Option<Vec<&str>> {
+    pub fn named_limit_keys(&self, name: &str) -> Option<Vec<&str>> {
         let entry = Entry { key: NAMED_KEY, value: name };
         let mut node = self.domain(NAMED_DOMAIN)?.rules.find(&[entry], |_| ())?.node;
         let mut by = Vec::new();
@@ -155,21 +154,21 @@ impl LimitSet {
     }
 }
 
-/// Gives every limit its number, and tells those whose name in statistics shows the request.
-fn number(rules: &mut Rules, next: &mut u32, above_shows_value: bool) {
+/// Assigns limit ids, and marks limits whose statistics name depends on the request.
+fn assign_ids(rules: &mut Rules, next: &mut u32, above_shows_value: bool) {
     for node in rules.nodes_mut() {
         let shows_value = above_shows_value || node.value_to_metric;
         for limit in &mut node.limits {
             limit.id = *next;
-            limit.shows_request = shows_value || node.detailed_metric;
+            limit.has_dynamic_stats = shows_value || node.detailed_metric;
             *next = next.saturating_add(1);
         }
-        number(&mut node.rules, next, shows_value);
+        assign_ids(&mut node.rules, next, shows_value);
     }
 }
 
-/// The share of every limit, in the order of their numbers. Whoever counts in a named limit's buckets counts
-/// against its share.
+/// Appends each limit's share, in id order. A limit that uses a named limit's buckets gets that
+/// limit's share.
 fn push_tags(rules: &Rules, domain: &str, secret: &KeySecret, tags: &mut Vec<DomainTag>) {
     for Node { limits, rules, .. } in rules.nodes() {
         tags.extend(limits.iter().map(|limit| match (&limit.named, &limit.name) {

@@ -1,10 +1,10 @@
-//! The descriptor tree: which rule a descriptor meets.
+//! The descriptor tree: which rule a descriptor matches.
 //!
 //! A level maps `key` or `key_value` to a node. Each entry of a descriptor goes one level down, to
 //! the first of: the node of exactly `key_value`; the first wildcard, in the order in which the
-//! file has them, that fits the whole of `key_value`; the node of plain `key`. There is no way
-//! back: once a node is taken its siblings are out, even if its subtree then fails. A rule counts
-//! only for descriptors that end at its depth.
+//! file has them, that matches the whole of `key_value`; the node of plain `key`. There is no
+//! backtracking: siblings of a chosen node are never tried, even if its subtree then fails. A rule
+//! counts only for descriptors that end at its depth.
 //!
 //! Source of these rules: the reference rate-limit service of Envoy.
 
@@ -31,9 +31,9 @@ pub struct Node {
     pub key: Box<str>,
     /// The entry's value; empty where the node stands for every value.
     pub value: Box<str>,
-    /// The limits met by a descriptor that ends here; all of them count.
+    /// The limits for a descriptor that ends here; all of them count.
     pub limits: Box<[Limit]>,
-    /// All values that fit this node's wildcard share one bucket.
+    /// All values that match this node's wildcard share one bucket.
     pub share_threshold: bool,
     /// Statistics show the request's own key and value at every level.
     pub detailed_metric: bool,
@@ -44,7 +44,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// The text that the node is found by: `key`, or `key_value`.
+    /// The node's lookup text: `key`, or `key_value`.
     pub fn text(&self) -> String {
         level(&self.key, &self.value)
     }
@@ -53,21 +53,21 @@ impl Node {
 /// Two nodes of one level have the same `key_value` text.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("two rules of one level are both found by `{text}`")]
-pub struct DuplicateKey {
-    /// The text that both are found by.
+pub struct DuplicateKeyError {
+    /// The duplicated text.
     pub text: String,
 }
 
 /// The node that a descriptor ended at.
 #[derive(Clone, Debug)]
-pub struct Found<'a> {
+pub struct RuleMatch<'a> {
     /// The node; it may have no limit.
     pub node: &'a Node,
     /// Entries whose value is replaced by a shared pattern in the bucket's identity.
     shared: Vec<(usize, &'a str)>,
 }
 
-impl<'a> Found<'a> {
+impl<'a> RuleMatch<'a> {
     /// The entry as the bucket's identity has it.
     pub fn identity<'e>(&self, index: usize, entry: Entry<'e>) -> Entry<'e>
     where
@@ -88,8 +88,8 @@ impl<'a> Found<'a> {
 impl Rules {
     /// The name in statistics of the limits that a descriptor of these entries ends at, if it ends
     /// anywhere: `domain.key_value.key`, with the request's own values at the levels that ask for
-    /// it (`value_to_metric`), or at every level (`detailed_metric` of the last one). A value that a
-    /// shared bucket stands for is always shown as the pattern. Limits that ask for neither have
+    /// it (`value_to_metric`), or at every level (`detailed_metric` of the last one). A value that
+    /// a shared bucket stands for is always shown as the pattern. Limits that ask for neither have
     /// their path as their name.
     pub fn statistics_name(&self, domain: &str, entries: &[Entry<'_>]) -> Option<String> {
         let levels = self.statistics_levels(entries)?;
@@ -99,46 +99,46 @@ impl Rules {
     /// The levels of that name, outermost first, without the domain: what stands between the dots,
     /// which may hold dots itself.
     pub fn statistics_levels(&self, entries: &[Entry<'_>]) -> Option<Vec<String>> {
-        let mut way = Vec::with_capacity(entries.len());
-        self.find(entries, |node| way.push(node))?;
-        let detailed = way.last().is_some_and(|node| node.detailed_metric);
+        let mut path = Vec::with_capacity(entries.len());
+        self.find(entries, |node| path.push(node))?;
+        let detailed = path.last().is_some_and(|node| node.detailed_metric);
         let level = |(node, entry): (&&Node, &Entry<'_>)| {
             let shows_request = !node.share_threshold && (detailed || node.value_to_metric);
-            let shown = if shows_request { entry.value } else { &*node.value };
+            let value = if shows_request { entry.value } else { &*node.value };
             let key = if detailed { entry.key } else { &*node.key };
-            level(key, shown)
+            level(key, value)
         };
-        Some(way.iter().zip(entries).map(level).collect())
+        Some(path.iter().zip(entries).map(level).collect())
     }
 
-    /// Adds a node behind its siblings.
+    /// Appends a node to this level.
     ///
     /// # Errors
-    /// [`DuplicateKey`] if a sibling is found by the same text; the level is left as it was.
-    pub fn add(&mut self, node: Node) -> Result<(), DuplicateKey> {
+    /// [`DuplicateKeyError`] if a sibling is found by the same text; the level is left as it was.
+    pub fn add(&mut self, node: Node) -> Result<(), DuplicateKeyError> {
         let text = node.text();
         if self.contains(&text) {
-            return Err(DuplicateKey { text });
+            return Err(DuplicateKeyError { text });
         }
         let index = self.nodes.len();
         if let Some(pattern) = Pattern::parse(&text) {
             self.wildcards.push((pattern, index));
         }
         self.nodes.push(node);
-        let (hash, text) = (Hash::of(&text).finish(), text.into_boxed_str());
-        self.by_text.insert_unique(hash, (text, index), |(text, _)| Hash::of(text).finish());
+        let (hash, text) = (TextHasher::new(&text).finish(), text.into_boxed_str());
+        self.by_text.insert_unique(hash, (text, index), |(text, _)| TextHasher::new(text).finish());
         Ok(())
     }
 
     /// Whether a node is found by exactly this text.
     pub fn contains(&self, text: &str) -> bool {
-        self.exact(Hash::of(text), &[text]).is_some()
+        self.exact(TextHasher::new(text), &[text]).is_some()
     }
 
-    /// The node that is found by exactly this text, to be changed in what it is not found by.
+    /// The node with exactly this text. Its key and value must not be changed.
     pub fn node_mut(&mut self, text: &str) -> Option<&mut Node> {
-        let hash = Hash::of(text).finish();
-        let &(_, at) = self.by_text.find(hash, |(known, _)| **known == *text)?;
+        let hash = TextHasher::new(text).finish();
+        let &(_, at) = self.by_text.find(hash, |(stored, _)| **stored == *text)?;
         self.nodes.get_mut(at)
     }
 
@@ -147,18 +147,18 @@ impl Rules {
         &self.nodes
     }
 
-    /// The nodes, to be changed in what they are not found by.
+    /// The nodes. Their keys and values must not be changed.
     pub(super) fn nodes_mut(&mut self) -> &mut [Node] {
         &mut self.nodes
     }
 
-    /// The node at which a descriptor of these entries ends, if it ends at one. `step` is told each
-    /// node on the way, including those of a walk that fails later.
+    /// The node at which a descriptor of these entries ends, if it ends at one. `step` is called
+    /// with each node on the way, including those of a walk that fails later.
     pub fn find<'a>(
         &'a self,
         entries: &[Entry<'_>],
         mut step: impl FnMut(&'a Node),
-    ) -> Option<Found<'a>> {
+    ) -> Option<RuleMatch<'a>> {
         let mut level = self;
         let mut shared = Vec::new();
         for (index, entry) in entries.iter().enumerate() {
@@ -168,7 +168,7 @@ impl Rules {
                 shared.push((index, &*node.value));
             }
             if index + 1 == entries.len() {
-                return Some(Found { node, shared });
+                return Some(RuleMatch { node, shared });
             }
             level = &node.rules;
         }
@@ -179,25 +179,25 @@ impl Rules {
         if self.nodes.is_empty() {
             return None;
         }
-        let of_key = Hash::of(entry.key);
+        let key_hash = TextHasher::new(entry.key);
         let parts = [entry.key, "_", entry.value];
-        if let Some(node) = self.exact(of_key.and("_").and(entry.value), &parts) {
+        if let Some(node) = self.exact(key_hash.chain("_").chain(entry.value), &parts) {
             return Some(node);
         }
-        // Most descriptors fit no wildcard, and then nothing is put together.
-        let begins = |(pattern, _): &&(Pattern, usize)| pattern.begins(&parts);
-        let mut wildcards = self.wildcards.iter().filter(begins).peekable();
+        // Most descriptors match no wildcard, so concatenate only if needed.
+        let may_match = |(pattern, _): &&(Pattern, usize)| pattern.matches_prefix(&parts);
+        let mut wildcards = self.wildcards.iter().filter(may_match).peekable();
         if wildcards.peek().is_some() {
             let text = parts.concat();
             if let Some((_, at)) = wildcards.find(|(pattern, _)| pattern.matches(&text)) {
                 return Some(&self.nodes[*at]);
             }
         }
-        self.exact(of_key, &[entry.key])
+        self.exact(key_hash, &[entry.key])
     }
 
-    /// The node whose text is the concatenation of `parts`, of which `hash` is, without building it.
-    fn exact(&self, hash: Hash, parts: &[&str]) -> Option<&Node> {
+    /// Looks up the concatenation of `parts` by its `hash`, without building it.
+    fn exact(&self, hash: TextHasher, parts: &[&str]) -> Option<&Node> {
         let same = |(text, _): &(Box<str>, usize)| is_concatenation(text, parts);
         self.by_text.find(hash.finish(), same).map(|&(_, at)| &self.nodes[at])
     }
@@ -208,17 +208,17 @@ pub fn level(key: &str, value: &str) -> String {
     if value.is_empty() { key.to_owned() } else { format!("{key}_{value}") }
 }
 
-/// The hash of a text that may go on. Its key is public: what is stored comes from the operator's
-/// files, and a lookup of a hostile text costs the same as any other.
+/// An incremental hasher. Its key is public: what is stored comes from the operator's files, and a
+/// lookup of a hostile text costs the same as any other.
 #[derive(Clone, Copy)]
-struct Hash(SipHasher13);
+struct TextHasher(SipHasher13);
 
-impl Hash {
-    fn of(text: &str) -> Self {
-        Self(SipHasher13::new()).and(text)
+impl TextHasher {
+    fn new(text: &str) -> Self {
+        Self(SipHasher13::new()).chain(text)
     }
 
-    fn and(mut self, text: &str) -> Self {
+    fn chain(mut self, text: &str) -> Self {
         self.0.write(text.as_bytes());
         self
     }

@@ -1,4 +1,4 @@
-//! The matching rules, one a test, and the ordering vectors of the reference.
+//! Tests of each matching rule, and the reference's ordering vectors.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ fn the_reference_ordering_vectors_hold() {
 }
 
 #[test]
-fn the_first_fitting_wildcard_in_file_order_wins() {
+fn first_matching_wildcard_wins() {
     let rules = rules(vec![
         node("k", "a*", Some(1), vec![]),
         node("k", "ab*", Some(2), vec![]),
@@ -58,7 +58,7 @@ fn the_first_fitting_wildcard_in_file_order_wins() {
 }
 
 #[test]
-fn a_failed_subtree_is_not_left_for_a_sibling() {
+fn lookup_does_not_backtrack() {
     let rules = rules(vec![
         node("k", "v", None, vec![node("x", "1", Some(1), vec![])]),
         node("k", "", None, vec![node("x", "", Some(2), vec![])]),
@@ -69,7 +69,7 @@ fn a_failed_subtree_is_not_left_for_a_sibling() {
 }
 
 #[test]
-fn a_rule_counts_only_at_its_own_depth() {
+fn rule_matches_only_at_its_depth() {
     let rules = rules(vec![node("a", "", Some(1), vec![node("b", "", Some(2), vec![])])]);
     assert_eq!(number(&rules, &[("a", "x")]), Some(1));
     assert_eq!(number(&rules, &[("a", "x"), ("b", "y")]), Some(2));
@@ -77,7 +77,7 @@ fn a_rule_counts_only_at_its_own_depth() {
 }
 
 #[test]
-fn a_joined_key_meets_the_same_node_as_its_parts() {
+fn joined_key_matches_like_its_parts() {
     let by_key = rules(vec![node("a_b", "", Some(1), vec![])]);
     assert_eq!(number(&by_key, &[("a", "b")]), Some(1));
     let by_pair = rules(vec![node("a", "b_c", Some(1), vec![])]);
@@ -85,15 +85,15 @@ fn a_joined_key_meets_the_same_node_as_its_parts() {
 }
 
 #[test]
-fn two_nodes_of_one_text_are_refused_and_change_nothing() {
+fn duplicate_node_is_refused() {
     let mut rules = rules(vec![node("a", "b", Some(1), vec![])]);
     let error = rules.add(node("a_b", "", Some(2), vec![])).unwrap_err();
-    assert_eq!(error, DuplicateKey { text: "a_b".to_owned() });
+    assert_eq!(error, DuplicateKeyError { text: "a_b".to_owned() });
     assert_eq!(rules.nodes().len(), 1);
 }
 
 #[test]
-fn a_shared_wildcard_stands_in_for_the_value() {
+fn shared_wildcard_replaces_the_value() {
     let mut shared = node("k", "files/*", Some(1), vec![]);
     shared.share_threshold = true;
     let rules = rules(vec![shared]);
@@ -103,7 +103,7 @@ fn a_shared_wildcard_stands_in_for_the_value() {
 }
 
 #[test]
-fn a_level_of_many_nodes_finds_each_of_them() {
+fn large_level_finds_every_node() {
     let many = (0..1_000).map(|i| node("k", &i.to_string(), Some(i), vec![])).collect();
     let rules = rules(many);
     for i in 0..1_000 {
@@ -112,21 +112,21 @@ fn a_level_of_many_nodes_finds_each_of_them() {
     assert_eq!(number(&rules, &[("k", "1000")]), None);
 }
 
-fn shown(rules: &Rules, entries: &[(&str, &str)]) -> Option<String> {
+fn stats_name(rules: &Rules, entries: &[(&str, &str)]) -> Option<String> {
     let entries: Vec<_> = entries.iter().map(|&(key, value)| Entry { key, value }).collect();
     rules.statistics_name("d", &entries)
 }
 
 #[test]
-fn statistics_show_the_requests_values_where_the_rule_says_so() {
+fn statistics_include_request_values_when_configured() {
     let with = |key: &str, value: &str, change: fn(&mut Node), children: Vec<Node>| {
         let mut node = node(key, value, Some(1), children);
         change(&mut node);
         node
     };
     let plain = rules(vec![node("a", "", Some(1), vec![])]);
-    assert_eq!(shown(&plain, &[("a", "x")]).as_deref(), Some("d.a"));
-    assert_eq!(shown(&plain, &[("b", "x")]), None);
+    assert_eq!(stats_name(&plain, &[("a", "x")]).as_deref(), Some("d.a"));
+    assert_eq!(stats_name(&plain, &[("b", "x")]), None);
 
     let value = rules(vec![with(
         "a",
@@ -134,8 +134,8 @@ fn statistics_show_the_requests_values_where_the_rule_says_so() {
         |n| n.value_to_metric = true,
         vec![node("b", "y*", Some(1), vec![])],
     )]);
-    assert_eq!(shown(&value, &[("a", "x"), ("b", "yz")]).as_deref(), Some("d.a_x.b_y*"));
-    assert_eq!(shown(&value, &[("a", "")]).as_deref(), Some("d.a"));
+    assert_eq!(stats_name(&value, &[("a", "x"), ("b", "yz")]).as_deref(), Some("d.a_x.b_y*"));
+    assert_eq!(stats_name(&value, &[("a", "")]).as_deref(), Some("d.a"));
 
     let detailed = rules(vec![node(
         "a",
@@ -143,8 +143,8 @@ fn statistics_show_the_requests_values_where_the_rule_says_so() {
         Some(1),
         vec![with("b", "y*", |n| n.detailed_metric = true, vec![])],
     )]);
-    assert_eq!(shown(&detailed, &[("a", "x"), ("b", "yz")]).as_deref(), Some("d.a_x.b_yz"));
-    assert_eq!(shown(&detailed, &[("a", "x")]).as_deref(), Some("d.a"));
+    assert_eq!(stats_name(&detailed, &[("a", "x"), ("b", "yz")]).as_deref(), Some("d.a_x.b_yz"));
+    assert_eq!(stats_name(&detailed, &[("a", "x")]).as_deref(), Some("d.a"));
 
     let shared = rules(vec![with(
         "a",
@@ -155,5 +155,5 @@ fn statistics_show_the_requests_values_where_the_rule_says_so() {
         },
         vec![],
     )]);
-    assert_eq!(shown(&shared, &[("a", "xyz")]).as_deref(), Some("d.a_x*"));
+    assert_eq!(stats_name(&shared, &[("a", "xyz")]).as_deref(), Some("d.a_x*"));
 }

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_read_in_any_case_and_nothing_else_is() {
+    fn unit_names_parse_case_insensitively() {
         assert_eq!(Unit::parse("Minute"), Some(Unit::Minute));
         assert_eq!(Unit::parse("YEAR"), Some(Unit::Year));
         assert_eq!(Unit::parse("minutes"), None);

@@ -1,82 +1,81 @@
-//! The state that every node of a group keeps: buckets, holds, reservations, and what was answered.
+//! The replicated state machine of a group: buckets, holds, reservations and cached replies.
 //!
-//! A [`Replica`] is given [`Batch`]es, in the order of the group's log, and answers them. Its state
-//! and its answers are a function of the batches alone: it reads no clock, draws nothing at random,
-//! and nothing depends on the capacity of an allocation. So replicas that applied the same batches
-//! are equal, also where one of them was taken out of a [`View`] of another.
+//! A [`Replica`] is given [`Batch`]es, in the order of the group's log, and replies to them. Its
+//! state and replies are a function of the batches alone: it reads no clock, draws nothing at
+//! random, and nothing depends on the capacity of an allocation. So replicas that applied the same
+//! batches are equal, also where one of them was restored from a [`View`] of another.
 //!
-//! Everything large is behind an [`Arc`] and copied when it is written while a view
-//! still holds it: a view costs as many counts as there are shards, and later batches pay for the
-//! shards that they touch.
+//! Large structures are copy-on-write behind an [`Arc`]: a view costs one reference count per
+//! shard, and later batches copy only the shards they touch.
 //!
-//! It does not know its log, its peers or how it is written down: see `tollgate-proto` for the last.
+//! It knows nothing of the log, peers or serialization; see `tollgate-proto` for the last.
 
-mod applied;
+mod call_result;
 mod execute;
-mod image;
-mod open;
-mod recents;
+mod idempotency_cache;
+mod reservations;
 mod sessions;
 mod shards;
+mod snapshot;
 
-pub use applied::{ANSWERS_BYTES_MAX, Answered, weight};
-pub use image::{Head, Image, Misfit, SessionImage, View};
-pub use open::CELLS as RESERVATION_PARTS;
-pub use recents::{KEYS_MAX as ONCE_KEYS_MAX, PARTS as ONCE_PARTS};
-pub use sessions::{ANSWERS_MAX, SESSIONS_MAX};
+pub use call_result::{CallResult, REPLIES_BYTES_MAX, weight};
+pub use idempotency_cache::{KEYS_MAX as IDEMPOTENCY_KEYS_MAX, PARTS as IDEMPOTENCY_PARTS};
+pub use reservations::CELLS as RESERVATION_PARTS;
+pub use sessions::{REPLIES_MAX, SESSIONS_MAX};
+pub use snapshot::{ReplicaSnapshot, RestoreError, SessionSnapshot, SnapshotHead, View};
 
 use std::sync::Arc;
 
 use self::execute::State;
-use self::recents::Recents;
+use self::idempotency_cache::IdempotencyCache;
 use self::sessions::Sessions;
 use crate::bucket::Bucket;
-use crate::command::{Bounds, Call, Command, NotDone};
+use crate::command::{Bounds, Call, Command, CommandError};
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::Reservation;
-use crate::store::{Held, Slot, Stats};
+use crate::store::{HeldHits, Slot, Stats};
 use crate::time::Now;
 
 /// Calls that were proposed together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Batch {
-    /// When it was stamped, by its leader's clock. A replica never goes back: what is stamped before
-    /// an earlier batch is executed at the time of that one.
+    /// The leader's timestamp. A replica's time never goes back, so it is clamped to that of
+    /// earlier batches.
     pub at: Now,
-    /// Tells it from others if it comes again; a batch without one is executed whenever it comes.
+    /// Deduplicates resends. A batch without one is executed every time.
     pub session: Option<Session>,
     /// In the order of their execution.
     pub calls: Vec<Call>,
 }
 
-/// Names a batch for as long as its answers are remembered: see [`ANSWERS_MAX`].
+/// Identifies a batch while its replies are cached: see [`REPLIES_MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
-    /// The node that asks: one start of a process.
+    /// The sending node's incarnation.
     pub node: u64,
     /// Grows with each of its batches.
     pub seq: u64,
 }
 
-/// What a replica holds, and what it did since it was made.
+/// A replica's gauges and lifetime counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Keys.
     pub keys: usize,
     /// Bytes that the keys account for.
     pub bytes: usize,
-    /// How buckets left.
+    /// Expiry and eviction counts.
     pub stats: Stats,
-    /// Open reservations, and ended ones that no sweep has met yet.
+    /// Reservations, including expired ones not yet swept.
     pub reservations: usize,
-    /// Reservations that ended without commit or cancellation.
-    pub reservations_ended: u64,
-    /// Idempotency keys that are remembered.
-    pub once_keys: usize,
-    /// Nodes whose last answers are remembered.
+    /// Reservations that expired without commit or cancellation.
+    pub reservations_expired: u64,
+    /// Cached idempotency keys.
+    pub idempotency_keys: usize,
+    /// Nodes with cached replies.
     pub sessions: usize,
-    /// Calls that were executed: not those that were answered from memory.
+    /// Executed calls, excluding those served from a cache.
     pub calls: u64,
 }
 
@@ -84,93 +83,93 @@ pub struct Totals {
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
     state: State,
-    recents: Recents,
+    idempotency: IdempotencyCache,
     sessions: Sessions,
     /// Calls that were executed.
     calls: u64,
 }
 
 impl Replica {
-    /// A replica that was told nothing yet, not even its bounds.
+    /// Creates an empty replica without bounds.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Executes a batch and tells what became of each call, in order. One that was executed before
-    /// is answered as it was then, and changes nothing.
-    pub fn apply(&mut self, batch: &Batch) -> Arc<[Answered]> {
-        let now = self.state.reach(batch.at);
+    /// Executes a batch and returns each call's result, in order. A duplicate gets the original
+    /// results and changes nothing.
+    pub fn apply(&mut self, batch: &Batch) -> Arc<[CallResult]> {
+        let now = self.state.advance_clock(batch.at);
         let Some(session) = batch.session else { return self.execute(batch, now) };
-        if let Some(answers) = self.sessions.answers(session) {
-            return answers;
+        if let Some(replies) = self.sessions.replies(session) {
+            return replies;
         }
-        if self.sessions.is_forgotten(session) {
-            let forgotten = || Answered::not_done(NotDone::AnswerForgotten, now);
-            return batch.calls.iter().map(|_| forgotten()).collect();
+        if self.sessions.is_evicted(session) {
+            let expired = || CallResult::failed(CommandError::ReplyExpired, now);
+            return batch.calls.iter().map(|_| expired()).collect();
         }
-        let answers = self.execute(batch, now);
-        self.sessions.remember(session, Arc::clone(&answers));
-        answers
+        let replies = self.execute(batch, now);
+        self.sessions.insert(session, Arc::clone(&replies));
+        replies
     }
 
-    fn execute(&mut self, batch: &Batch, now: Now) -> Arc<[Answered]> {
-        let mut room = ANSWERS_BYTES_MAX;
-        let mut answers = Vec::with_capacity(batch.calls.len());
+    fn execute(&mut self, batch: &Batch, now: Now) -> Arc<[CallResult]> {
+        let mut budget = REPLIES_BYTES_MAX;
+        let mut replies = Vec::with_capacity(batch.calls.len());
         for call in &batch.calls {
-            let answered = if room == 0 {
-                Answered::not_done(NotDone::AnswersFull, now)
+            let result = if budget == 0 {
+                CallResult::failed(CommandError::RepliesFull, now)
             } else {
                 self.execute_one(call, now)
             };
-            room = room.saturating_sub(weight(&answered));
-            answers.push(answered);
+            budget = budget.saturating_sub(weight(&result));
+            replies.push(result);
         }
-        answers.into()
+        replies.into()
     }
 
-    fn execute_one(&mut self, call: &Call, now: Now) -> Answered {
-        let Self { state, recents, calls, .. } = self;
+    fn execute_one(&mut self, call: &Call, now: Now) -> CallResult {
+        let Self { state, idempotency, calls, .. } = self;
         let mut is_repeated = true;
         let mut run = || {
             *calls += 1;
             is_repeated = false;
-            let answered = |answer| Answered { answer, at: now, is_repeated: false };
-            state.execute(&call.command).map(answered)
+            let result = |reply| CallResult { reply, at: now, is_repeated: false };
+            state.execute(&call.command).map(result)
         };
-        let told = match &call.once {
+        let executed = match &call.idempotency {
             None => run(),
-            Some(once) => recents.once(once, now.log, run),
+            Some(once) => idempotency.get_or_execute(once, now.log, run),
         };
-        let told = told.map(|answered| Answered { is_repeated, ..answered });
+        let executed = executed.map(|result| CallResult { is_repeated, ..result });
         if call.command == Command::Tick {
-            recents.sweep(now);
+            idempotency.sweep(now);
         }
-        told.unwrap_or_else(|not_done| Answered::not_done(not_done, now))
+        executed.unwrap_or_else(|error| CallResult::failed(error, now))
     }
 
-    /// A picture of the whole, which later batches do not change.
+    /// An immutable point-in-time view.
     pub fn view(&self) -> View {
         View(self.clone())
     }
 
-    /// A replica that goes on from a picture.
+    /// Continues from a view.
     pub fn from_view(view: View) -> Self {
         view.0
     }
 
-    /// The latest time that it was told.
+    /// The latest time applied.
     pub fn latest(&self) -> Now {
         self.state.latest
     }
 
-    /// What it may hold; absent before its first command.
+    /// Its capacity; `None` before the first command.
     pub fn bounds(&self) -> Option<Bounds> {
         self.state.bounds
     }
 
     /// The slot of `key`.
     pub fn slot(&self, key: Key) -> Option<Slot<'_>> {
-        self.state.shards.of(key)?.slot(key)
+        self.state.shards.for_key(key)?.slot(key)
     }
 
     /// A copy of a bucket.
@@ -178,27 +177,27 @@ impl Replica {
         self.slot(key).map(|slot| slot.bucket.clone())
     }
 
-    /// A copy of the bucket that a charge of `key` would meet at the latest time, and what is held of
-    /// it.
-    pub fn seen(&self, key: Key, quota: &Quota) -> (Bucket, Held) {
-        self.state.seen(key, quota)
+    /// A copy of the bucket that a charge of `key` would use at the latest time, and what is held
+    /// of it.
+    pub fn inspect(&self, key: Key, quota: &Quota) -> (Bucket, HeldHits) {
+        self.state.inspect(key, quota)
     }
 
     /// What is held of `key` at the latest time.
-    pub fn held(&self, key: Key) -> Held {
+    pub fn held(&self, key: Key) -> HeldHits {
         let now = self.state.latest;
-        self.state.shards.of(key).map_or(Held::NOTHING, |shard| shard.held(key, now))
+        self.state.shards.for_key(key).map_or(HeldHits::NOTHING, |shard| shard.held(key, now))
     }
 
     /// Hits that one reservation holds of `key` at the latest time.
     pub fn held_by(&self, key: Key, hold: HoldKey) -> u64 {
-        let shard = self.state.shards.of(key);
+        let shard = self.state.shards.for_key(key);
         shard.map_or(0, |shard| shard.held_by(key, hold, self.state.latest))
     }
 
-    /// The reservations that hold something of `key` at the latest time, the first to end first.
+    /// The reservations that hold something of `key` at the latest time, by expiry.
     pub fn holders(&self, key: Key) -> impl Iterator<Item = ReservationId> {
-        let shard = self.state.shards.of(key).into_iter();
+        let shard = self.state.shards.for_key(key).into_iter();
         shard.flat_map(move |shard| shard.holders(key, self.state.latest))
     }
 
@@ -210,22 +209,22 @@ impl Replica {
     /// Every reservation that is open, in a fixed order.
     pub fn reservations(&self) -> impl Iterator<Item = &Reservation> {
         let now = self.state.latest.log;
-        self.state.open.iter().filter(move |reservation| reservation.end > now)
+        self.state.open.iter().filter(move |reservation| reservation.expiry > now)
     }
 
-    /// Whether it holds anything that time ends: keys, reservations, idempotency keys. Looks no
-    /// further than it has to.
-    pub fn holds_anything(&self) -> bool {
+    /// Whether it has any keys, reservations or idempotency keys that can expire. Stops at the
+    /// first one.
+    pub fn has_expiring_state(&self) -> bool {
         let State { open, shards, .. } = &self.state;
-        open.len() + self.recents.len() > 0 || shards.iter().any(|shard| shard.keys() > 0)
+        open.len() + self.idempotency.len() > 0 || shards.iter().any(|shard| shard.keys() > 0)
     }
 
-    /// What it holds, and what it did.
+    /// Current gauges and counters.
     pub fn totals(&self) -> Totals {
         let mut totals = Totals {
             reservations: self.state.open.len(),
-            reservations_ended: self.state.open.ended(),
-            once_keys: self.recents.len(),
+            reservations_expired: self.state.open.expired(),
+            idempotency_keys: self.idempotency.len(),
             sessions: self.sessions.len(),
             calls: self.calls,
             ..Totals::default()
@@ -240,19 +239,19 @@ impl Replica {
 }
 
 #[cfg(test)]
-mod rig;
+mod fixtures;
 
 #[cfg(test)]
-#[path = "equal_tests.rs"]
-mod equal_tests;
+#[path = "determinism_tests.rs"]
+mod determinism_tests;
 
 #[cfg(test)]
-#[path = "once_tests.rs"]
-mod once_tests;
+#[path = "dedup_tests.rs"]
+mod dedup_tests;
 
 #[cfg(test)]
-#[path = "shares_tests.rs"]
-mod shares_tests;
+#[path = "eviction_tests.rs"]
+mod eviction_tests;
 
 #[cfg(test)]
 #[path = "model_tests.rs"]

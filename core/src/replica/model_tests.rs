@@ -1,18 +1,18 @@
-//! A group answers as one shard does that is charged without any log: the ledger of a lone node.
+//! Checks a replica against one directly charged shard, as on a single node.
 
 use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::rig::*;
+use super::fixtures::*;
 use super::*;
 use crate::bucket::{Bucket, Outcome};
-use crate::command::{Answer, Command, Rule};
+use crate::command::{Atomicity, Command, Reply};
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, ReservationId};
 use crate::reservation::{HOLD_MAX, HOLD_MIN};
-use crate::store::{self, Part, Refused, Settled, Shard, Unsettled};
+use crate::store::{self, Part, SettleError, SettleOutcome, Shard, StoreFullError};
 
 /// One shard, and the reservations in a map.
 struct Model {
@@ -23,123 +23,121 @@ struct Model {
 impl Model {
     fn new() -> Self {
         let bounds = store::Bounds { keys_max: BOUNDS.keys_max, bytes_max: BOUNDS.bytes_max };
-        Self { shard: Shard::beginning_at(at(0), bounds), open: BTreeMap::new() }
+        Self { shard: Shard::starting_at(at(0), bounds), open: BTreeMap::new() }
     }
 
-    /// What the command is answered; `None` where the model has no opinion.
-    fn answer(&mut self, command: &Command, now: Now) -> Option<Answer> {
-        let refused = |refused: Refused| Answer::NotDone(refused.into());
+    /// The expected reply; `None` if the command is not modelled.
+    fn execute(&mut self, command: &Command, now: Now) -> Option<Reply> {
+        let refused = |refused: StoreFullError| Reply::Failed(refused.into());
         Some(match command {
-            Command::Charge { charges, rule } => {
-                let passes = |outcomes: &[Outcome]| match rule {
-                    Rule::AllOrNone(combining) => combining.passes(charges, outcomes),
-                    Rule::Each | Rule::All => true,
+            Command::Charge { charges, atomicity } => {
+                let passes = |outcomes: &[Outcome]| match atomicity {
+                    Atomicity::AllOrNone(combiner) => combiner.passes(charges, outcomes),
+                    Atomicity::Independent | Atomicity::All => true,
                 };
                 let charged = store::charge_all_or_none(&mut self.shard, charges, now, passes);
-                charged.map_or_else(refused, Answer::Outcomes)
+                charged.map_or_else(refused, Reply::Outcomes)
             }
-            Command::Hold { id, hold_for, holdings, combining } => {
-                self.open.retain(|_, reservation| reservation.end > now.log);
+            Command::Hold { id, hold_for, holds, combiner } => {
+                self.open.retain(|_, reservation| reservation.expiry > now.log);
                 if self.open.contains_key(id) {
-                    return Some(Answer::NotDone(NotDone::Malformed));
+                    return Some(Reply::Failed(CommandError::Malformed));
                 }
-                let counted = self.open.values().map(Reservation::counts_as).sum::<usize>();
+                let counted = self.open.values().map(Reservation::weight).sum::<usize>();
                 let parts_max = BOUNDS.reservations_max * crate::reservation::PARTS_MEAN_MAX;
-                if self.open.len() >= BOUNDS.reservations_max
-                    || counted + holdings.len() > parts_max
-                {
-                    return Some(Answer::NotDone(NotDone::ReservationsFull));
+                if self.open.len() >= BOUNDS.reservations_max || counted + holds.len() > parts_max {
+                    return Some(Reply::Failed(CommandError::ReservationsFull));
                 }
                 let hold =
                     HoldKey { end: now.log.plus((*hold_for).clamp(HOLD_MIN, HOLD_MAX)), id: *id };
-                let passes = |outcomes: &[Outcome]| combining.passes(holdings, outcomes);
+                let passes = |outcomes: &[Outcome]| combiner.passes(holds, outcomes);
                 let held =
-                    store::hold_all_or_none(&mut self.shard, holdings, hold, now, passes).unwrap();
+                    store::hold_all_or_none(&mut self.shard, holds, hold, now, passes).unwrap();
                 let is_held = passes(&held);
                 if is_held {
-                    let of = combining.clone();
-                    let made = Reservation::of_holdings(hold, holdings, &held, of);
-                    self.open.insert(*id, made);
+                    let owned = combiner.clone();
+                    let reservation = Reservation::from_holds(hold, holds, &held, owned);
+                    self.open.insert(*id, reservation);
                 }
-                Answer::Held { id: *id, outcomes: held, is_held }
+                Reply::Held { id: *id, outcomes: held, is_held }
             }
             Command::Settle { id, hits, .. } => {
-                let Some((parts, hold)) = self.standing(*id, now) else {
-                    return Some(Answer::NotDone(NotDone::UnknownReservation));
+                let Some((parts, hold)) = self.find_open(*id, now) else {
+                    return Some(Reply::Failed(CommandError::UnknownReservation));
                 };
                 let settled = store::settle(&mut self.shard, &parts, hold, *hits, now);
-                self.closed(*id, settled)
+                self.close(*id, settled)
             }
             Command::Release { id } => {
-                let Some((parts, hold)) = self.standing(*id, now) else {
-                    return Some(Answer::NotDone(NotDone::UnknownReservation));
+                let Some((parts, hold)) = self.find_open(*id, now) else {
+                    return Some(Reply::Failed(CommandError::UnknownReservation));
                 };
                 let released = store::release(&mut self.shard, &parts, hold, now);
-                self.closed(*id, released)
+                self.close(*id, released)
             }
-            Command::Forget { keys } => {
+            Command::Reset { keys } => {
                 let forgotten = keys.iter().map(|key| {
                     let slot = self.shard.slot(*key)?;
-                    let was = (slot.bucket.clone(), slot.text.into());
-                    self.shard.reset(*key).then_some(was)
+                    let previous = (slot.bucket.clone(), slot.text.into());
+                    self.shard.reset(*key).then_some(previous)
                 });
-                Answer::Forgotten(forgotten.collect())
+                Reply::Reset(forgotten.collect())
             }
             _ => return None,
         })
     }
 
-    fn standing(&self, id: ReservationId, now: Now) -> Option<(Vec<Part>, HoldKey)> {
-        let found = self.open.get(&id).filter(|found| found.end > now.log)?;
-        Some((found.parts.clone(), found.hold()))
+    fn find_open(&self, id: ReservationId, now: Now) -> Option<(Vec<Part>, HoldKey)> {
+        let found = self.open.get(&id).filter(|found| found.expiry > now.log)?;
+        Some((found.parts.clone(), found.hold_key()))
     }
 
-    fn closed(&mut self, id: ReservationId, settled: Result<Settled, Unsettled>) -> Answer {
+    fn close(&mut self, id: ReservationId, settled: Result<SettleOutcome, SettleError>) -> Reply {
         match (settled, self.open.remove(&id)) {
             (Ok(settled), Some(reservation)) => {
-                Answer::Settled { settled, reservation: Box::new(reservation) }
+                Reply::Settled { settled, reservation: Box::new(reservation) }
             }
-            _ => Answer::NotDone(NotDone::UnknownReservation),
+            _ => Reply::Failed(CommandError::UnknownReservation),
         }
     }
 }
 
-/// Commands that a lone node executes, too, without changed numbers.
+/// Commands that a single node also executes, without quota changes.
 fn local() -> impl Strategy<Value = Command> {
     command().prop_filter_map("a lone node executes it", |command| match command {
         Command::Settle { id, hits, .. } => Some(Command::Settle { id, hits, quotas: Vec::new() }),
         Command::Charge { .. } | Command::Hold { .. } | Command::Release { .. } => Some(command),
-        Command::Forget { .. } => Some(command),
+        Command::Reset { .. } => Some(command),
         _ => None,
     })
 }
 
-/// Of buckets that were forgotten, what they told. Those that count nothing are left out: when they
-/// go, and with them what they know of old penalties, depends on which shard they are in.
-fn told(answer: Answer, now: Now) -> Answer {
-    let Answer::Forgotten(all) = answer else { return answer };
+/// Turns reset buckets into peek outcomes. Empty ones are omitted: when they and their old
+/// penalties are swept depends on the shard.
+fn comparable(reply: Reply, now: Now) -> Reply {
+    let Reply::Reset(all) = reply else { return reply };
     let peek = |(mut bucket, text): (Bucket, Box<str>)| {
-        let limit = (0..LIMITS).find(|limit| charging(*limit, Charge::Hits(0)).text == text);
+        let limit = (0..LIMITS).find(|limit| charge_op(*limit, Charge::Hits(0)).text == text);
         bucket.charge(&quota(limit.unwrap()), Charge::Hits(0), now)
     };
     let peeks = all.into_iter().flatten().map(peek);
-    Answer::Outcomes(peeks.filter(|peek| peek.over || peek.before > 0).collect())
+    Reply::Outcomes(peeks.filter(|peek| peek.over || peek.before > 0).collect())
 }
 
 proptest! {
     #[test]
-    fn a_group_answers_as_one_shard_does(steps in vec((pause(), local()), 1..60)) {
+    fn replica_agrees_with_single_shard(steps in vec((pause(), local()), 1..60)) {
         let (mut replica, mut model) = (bounded(), Model::new());
         let mut now = 0;
-        let charges = (0..LIMITS).map(|limit| charging(limit, Charge::Hits(0))).collect();
-        let peek = Command::Charge { charges, rule: Rule::Each };
+        let charges = (0..LIMITS).map(|limit| charge_op(limit, Charge::Hits(0))).collect();
+        let peek = Command::Charge { charges, atomicity: Atomicity::Independent };
         for (pause, command) in steps {
             now += pause;
             for command in [command, peek.clone()] {
-                let answers = replica.apply(&batch(now, vec![call(command.clone())]));
-                let answer = told(answers[0].answer.clone(), at(now));
-                let expected = told(model.answer(&command, at(now)).unwrap(), at(now));
-                prop_assert_eq!(answer, expected, "{:?}", command);
+                let replies = replica.apply(&batch(now, vec![call(command.clone())]));
+                let reply = comparable(replies[0].reply.clone(), at(now));
+                let expected = comparable(model.execute(&command, at(now)).unwrap(), at(now));
+                prop_assert_eq!(reply, expected, "{:?}", command);
             }
         }
     }

@@ -1,128 +1,130 @@
-//! The answers to the last batches of each node, so that a batch that comes again counts once.
+//! Exactly-once sessions: each node's latest replies are cached, so a resent batch counts once.
 //!
-//! A node that does not know whether its batch was executed proposes it again under the same number.
-//! What was dropped from the memory is known by its number and never executed again. Bounded in nodes,
-//! in batches of a node, and in bytes.
+//! A node unsure whether its batch was executed proposes it again with the same sequence number.
+//! Evicted batches are recognized by number and never re-executed. Bounded in nodes, batches per
+//! node, and bytes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::applied::{Answered, weight};
-use super::image::SessionImage;
-use super::{Misfit, Session};
+use super::call_result::{CallResult, weight};
+use super::snapshot::SessionSnapshot;
+use super::{RestoreError, Session};
 
-/// Nodes whose answers are remembered: several for each member of a large group, since a node that
-/// restarts is a new one. Beyond them, the one that asked nothing for longest is forgotten.
+/// Maximum sessions: several per member of a large group, since each restart opens a new one. The
+/// least recently used is evicted.
 pub const SESSIONS_MAX: usize = 64;
 
-/// Batches of a node whose answers are remembered: sixteen times as many as it has in flight.
-pub const ANSWERS_MAX: usize = 64;
+/// Cached batches per node: sixteen times as many as it has in flight.
+pub const REPLIES_MAX: usize = 64;
 
-/// Bytes of a node's answers, beyond which its oldest ones are dropped early.
+/// Bytes of a node's replies, beyond which its oldest ones are dropped early.
 const BYTES_MAX: usize = 4 * 1_024 * 1_024;
 
 /// Batches that are kept whatever they weigh: twice as many as a node has in flight.
-const KEPT_MIN: usize = 8;
+const RETAINED_MIN: usize = 8;
 
-/// The memory of all nodes.
+/// The sessions of all nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
-    nodes: BTreeMap<u64, Arc<OfNode>>,
-    /// Counts what was remembered, to tell which node was silent for longest.
+    nodes: BTreeMap<u64, Arc<NodeSession>>,
+    /// A logical clock for LRU order.
     uses: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct OfNode {
-    used: u64,
-    /// Numbers below this were executed if they ever came, whether or not their answers are here.
+struct NodeSession {
+    last_used: u64,
+    /// Lower sequence numbers count as executed, even if their replies are gone.
     next: u64,
-    answers: BTreeMap<u64, Arc<[Answered]>>,
+    replies: BTreeMap<u64, Arc<[CallResult]>>,
     bytes: usize,
 }
 
 impl Sessions {
-    /// What this batch was answered.
-    pub(super) fn answers(&self, of: Session) -> Option<Arc<[Answered]>> {
-        self.nodes.get(&of.node)?.answers.get(&of.seq).cloned()
+    /// The cached replies to this batch.
+    pub(super) fn replies(&self, session: Session) -> Option<Arc<[CallResult]>> {
+        self.nodes.get(&session.node)?.replies.get(&session.seq).cloned()
     }
 
-    /// Whether this batch may have been answered, and the answers are gone.
-    pub(super) fn is_forgotten(&self, of: Session) -> bool {
-        let known = self.nodes.get(&of.node);
-        known.is_some_and(|known| of.seq < known.next && !known.answers.contains_key(&of.seq))
+    /// Whether this batch may have been executed and its replies evicted.
+    pub(super) fn is_evicted(&self, session: Session) -> bool {
+        let entry = self.nodes.get(&session.node);
+        entry.is_some_and(|entry| {
+            session.seq < entry.next && !entry.replies.contains_key(&session.seq)
+        })
     }
 
-    /// Keeps the answers to a batch.
-    pub(super) fn remember(&mut self, of: Session, answers: Arc<[Answered]>) {
-        if !self.nodes.contains_key(&of.node) && self.nodes.len() >= SESSIONS_MAX {
-            let silent = self.nodes.iter().min_by_key(|(_, known)| known.used);
-            if let Some(node) = silent.map(|(node, _)| *node) {
+    /// Caches the replies to a batch.
+    pub(super) fn insert(&mut self, session: Session, replies: Arc<[CallResult]>) {
+        if !self.nodes.contains_key(&session.node) && self.nodes.len() >= SESSIONS_MAX {
+            let oldest = self.nodes.iter().min_by_key(|(_, entry)| entry.last_used);
+            if let Some(node) = oldest.map(|(node, _)| *node) {
                 self.nodes.remove(&node);
             }
         }
         self.uses += 1;
-        let known = Arc::make_mut(self.nodes.entry(of.node).or_default());
-        known.used = self.uses;
-        known.insert(of.seq, answers);
-        known.drop_oldest();
+        let entry = Arc::make_mut(self.nodes.entry(session.node).or_default());
+        entry.last_used = self.uses;
+        entry.insert(session.seq, replies);
+        entry.drop_oldest();
     }
 
-    /// How many nodes are remembered.
+    /// Number of sessions.
     pub(super) fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Every node's memory, in the order of their numbers.
-    pub(super) fn images(&self) -> impl Iterator<Item = SessionImage> {
-        self.nodes.iter().map(|(&node, known)| SessionImage {
+    /// All sessions, by node id.
+    pub(super) fn snapshots(&self) -> impl Iterator<Item = SessionSnapshot> {
+        self.nodes.iter().map(|(&node, entry)| SessionSnapshot {
             node,
-            used: known.used,
-            next: known.next,
-            answers: known.answers.iter().map(|(&seq, all)| (seq, Arc::clone(all))).collect(),
+            last_used: entry.last_used,
+            next: entry.next,
+            replies: entry.replies.iter().map(|(&seq, all)| (seq, Arc::clone(all))).collect(),
         })
     }
 
-    /// The memory that these are images of.
-    pub(super) fn from_images(images: Vec<SessionImage>) -> Result<Self, Misfit> {
-        if images.len() > SESSIONS_MAX {
-            return Err(Misfit::Sessions { found: images.len() });
+    /// Restores the sessions.
+    pub(super) fn from_snapshots(snapshots: Vec<SessionSnapshot>) -> Result<Self, RestoreError> {
+        if snapshots.len() > SESSIONS_MAX {
+            return Err(RestoreError::Sessions { found: snapshots.len() });
         }
         let mut sessions = Self::default();
-        for SessionImage { node, used, next, answers } in images {
-            if answers.len() > ANSWERS_MAX {
-                return Err(Misfit::Answers { found: answers.len() });
+        for SessionSnapshot { node, last_used, next, replies } in snapshots {
+            if replies.len() > REPLIES_MAX {
+                return Err(RestoreError::Replies { found: replies.len() });
             }
-            let mut known = OfNode { used, next, ..OfNode::default() };
-            answers.into_iter().for_each(|(seq, all)| known.insert(seq, all));
-            sessions.uses = sessions.uses.max(used);
-            if sessions.nodes.insert(node, Arc::new(known)).is_some() {
-                return Err(Misfit::Twice);
+            let mut entry = NodeSession { last_used, next, ..NodeSession::default() };
+            replies.into_iter().for_each(|(seq, all)| entry.insert(seq, all));
+            sessions.uses = sessions.uses.max(last_used);
+            if sessions.nodes.insert(node, Arc::new(entry)).is_some() {
+                return Err(RestoreError::Duplicate);
             }
         }
         Ok(sessions)
     }
 }
 
-impl OfNode {
-    fn insert(&mut self, seq: u64, answers: Arc<[Answered]>) {
-        self.bytes += bytes(&answers);
-        self.answers.insert(seq, answers);
+impl NodeSession {
+    fn insert(&mut self, seq: u64, replies: Arc<[CallResult]>) {
+        self.bytes += bytes(&replies);
+        self.replies.insert(seq, replies);
     }
 
     fn drop_oldest(&mut self) {
-        let is_beyond = |known: &Self| {
-            let count = known.answers.len();
-            count > ANSWERS_MAX || (known.bytes > BYTES_MAX && count > KEPT_MIN)
+        let is_over_budget = |entry: &Self| {
+            let count = entry.replies.len();
+            count > REPLIES_MAX || (entry.bytes > BYTES_MAX && count > RETAINED_MIN)
         };
-        while is_beyond(self) {
-            let Some((seq, answers)) = self.answers.pop_first() else { break };
-            self.bytes = self.bytes.saturating_sub(bytes(&answers));
+        while is_over_budget(self) {
+            let Some((seq, replies)) = self.replies.pop_first() else { break };
+            self.bytes = self.bytes.saturating_sub(bytes(&replies));
             self.next = self.next.max(seq.saturating_add(1));
         }
     }
 }
 
-fn bytes(answers: &[Answered]) -> usize {
-    answers.iter().map(weight).sum()
+fn bytes(replies: &[CallResult]) -> usize {
+    replies.iter().map(weight).sum()
 }

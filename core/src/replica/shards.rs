@@ -1,16 +1,16 @@
-//! The shards of a group, each copied when it is written while a view holds it.
+//! A group's copy-on-write shards.
 
 use std::sync::Arc;
 
-use super::Misfit;
+use super::RestoreError;
 use crate::command::Bounds;
 use crate::key::Key;
 use crate::store::{self, Shard};
 use crate::time::Now;
 
-/// Keys of a full shard. A shard that a view holds is copied whole with the first charge after it, so
-/// small ones keep that charge short.
-const KEYS_EACH: usize = 1_024;
+/// Keys of a full shard. A shard that a view holds is copied whole with the first charge after it,
+/// so small ones keep that charge short.
+const KEYS_PER_SHARD: usize = 1_024;
 
 /// The fewest shards: what a charge copies stays small in a small group.
 const SHARDS_MIN: usize = 64;
@@ -18,9 +18,8 @@ const SHARDS_MIN: usize = 64;
 /// The most shards: memory that an empty group takes.
 const SHARDS_MAX: usize = 16_384;
 
-/// Ticks in which the sweep comes round all shards. Each takes whole ones, so that a view which is
-/// held meanwhile costs copies of few.
-const SWEEP_TURN: usize = 30;
+/// Ticks per full sweep. Each tick sweeps whole shards, so an open view causes few copies.
+const SWEEP_TICKS: usize = 30;
 
 /// The shards; none before the group knows its bounds.
 #[derive(Clone, Debug, Default)]
@@ -31,28 +30,27 @@ pub(super) struct Shards {
 }
 
 impl Shards {
-    /// Bounds what all of them together may hold; makes them the first time, which is when the group
-    /// begins to count.
-    pub(super) fn bound(&mut self, bounds: Bounds, now: Now) {
+    /// Sets the total capacity. The first call creates the shards and marks the group's start time.
+    pub(super) fn set_bounds(&mut self, bounds: Bounds, now: Now) {
         if self.all.is_empty() {
-            let wanted = bounds.keys_max.div_ceil(KEYS_EACH).clamp(SHARDS_MIN, SHARDS_MAX);
-            let count = wanted.next_power_of_two();
-            let empty = Arc::new(Shard::beginning_at(now, each(bounds, count)));
+            let required = bounds.keys_max.div_ceil(KEYS_PER_SHARD).clamp(SHARDS_MIN, SHARDS_MAX);
+            let count = required.next_power_of_two();
+            let empty = Arc::new(Shard::starting_at(now, shard_bounds(bounds, count)));
             self.all = vec![empty; count];
             return;
         }
-        let each = each(bounds, self.all.len());
+        let shard_bounds = shard_bounds(bounds, self.all.len());
         for shard in &mut self.all {
-            Arc::make_mut(shard).set_bounds(each);
+            Arc::make_mut(shard).set_bounds(shard_bounds);
         }
     }
 
     /// The shard of `key`. The low half of a key hashes inside its shard, so the high half chooses.
-    pub(super) fn of(&self, key: Key) -> Option<&Shard> {
+    pub(super) fn for_key(&self, key: Key) -> Option<&Shard> {
         self.all.get(self.index(key)?).map(|shard| &**shard)
     }
 
-    /// The shard at a place.
+    /// The shard at an index.
     pub(super) fn at(&self, at: usize) -> Option<&Shard> {
         self.all.get(at).map(|shard| &**shard)
     }
@@ -72,27 +70,27 @@ impl Shards {
         self.hand
     }
 
-    /// Frees ended buckets in the next few shards.
+    /// Frees expired buckets in the next few shards.
     pub(super) fn sweep(&mut self, now: Now) {
         let count = self.all.len();
-        for _ in 0..count.div_ceil(SWEEP_TURN) {
+        for _ in 0..count.div_ceil(SWEEP_TICKS) {
             let Some(shard) = self.all.get_mut(self.hand) else { return };
             self.hand = (self.hand + 1) % count;
-            // One in which nothing ended is not copied.
-            if shard.holds_ended(now) {
-                let places = shard.places();
-                Arc::make_mut(shard).sweep(places, now);
+            // Avoid copying a shard with nothing expired.
+            if shard.has_expired(now) {
+                let cells = shard.cell_count();
+                Arc::make_mut(shard).sweep(cells, now);
             }
         }
     }
 
-    /// Shards that were made of their images, all of them.
-    pub(super) fn from_parts(all: Vec<Arc<Shard>>, hand: usize) -> Result<Self, Misfit> {
+    /// Assembles a complete set of restored shards.
+    pub(super) fn from_parts(all: Vec<Arc<Shard>>, hand: usize) -> Result<Self, RestoreError> {
         let count = all.len();
-        let is_made = count.is_power_of_two() && (SHARDS_MIN..=SHARDS_MAX).contains(&count);
-        let is_whole = count == 0 || is_made;
-        if !is_whole || hand >= count.max(1) {
-            return Err(Misfit::Shards { found: count });
+        let is_in_range = count.is_power_of_two() && (SHARDS_MIN..=SHARDS_MAX).contains(&count);
+        let is_valid = count == 0 || is_in_range;
+        if !is_valid || hand >= count.max(1) {
+            return Err(RestoreError::Shards { found: count });
         }
         Ok(Self { all, hand })
     }
@@ -109,7 +107,7 @@ impl store::Shards for Shards {
     }
 }
 
-fn each(bounds: Bounds, count: usize) -> store::Bounds {
+fn shard_bounds(bounds: Bounds, count: usize) -> store::Bounds {
     store::Bounds {
         keys_max: bounds.keys_max.div_ceil(count.max(1)),
         bytes_max: bounds.bytes_max.div_ceil(count.max(1)),

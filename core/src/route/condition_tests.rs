@@ -1,4 +1,4 @@
-//! What routes want of headers, cookies, queries and addresses.
+//! Tests of conditions on headers, cookies, queries and addresses.
 
 use std::borrow::Cow;
 
@@ -6,17 +6,17 @@ use super::*;
 
 /// Headers, one line each.
 #[derive(Debug)]
-struct Asked(&'static [(&'static str, &'static str)]);
+struct FakeHeaders(&'static [(&'static str, &'static str)]);
 
-impl Lines for Asked {
-    fn line(&self, name: &str) -> Option<Cow<'_, str>> {
-        let line = self.0.iter().find(|(known, _)| *known == name);
+impl HeaderLookup for FakeHeaders {
+    fn header_value(&self, name: &str) -> Option<Cow<'_, str>> {
+        let line = self.0.iter().find(|(key, _)| *key == name);
         line.map(|(_, value)| Cow::Borrowed(*value))
     }
 }
 
 fn condition(name: &str, value: &str) -> Condition {
-    Condition { name: name.into(), value: Value::parse(value).unwrap() }
+    Condition { name: name.into(), value: ValueMatch::parse(value).unwrap() }
 }
 
 fn route(headers: &[(&str, &str)], query: &[(&str, &str)]) -> Match {
@@ -26,7 +26,7 @@ fn route(headers: &[(&str, &str)], query: &[(&str, &str)]) -> Match {
 }
 
 #[test]
-fn all_conditions_of_a_route_hold_and_the_one_with_more_counts() {
+fn route_with_most_matching_conditions_wins() {
     let routes = Routes::new(vec![
         (route(&[], &[]), "any"),
         (route(&[("version", "two")], &[]), "two"),
@@ -36,8 +36,12 @@ fn all_conditions_of_a_route_hold_and_the_one_with_more_counts() {
     ])
     .unwrap();
     let found = |headers, query| {
-        let wanted = Wanted { query, headers: &Asked(headers), ..Wanted::new("x", "/", "GET") };
-        *routes.find(&wanted).unwrap().1
+        let request = RouteRequest {
+            query,
+            headers: &FakeHeaders(headers),
+            ..RouteRequest::new("x", "/", "GET")
+        };
+        *routes.find(&request).unwrap().1
     };
     assert_eq!(found(&[], ""), "any");
     assert_eq!(found(&[("version", "two")], ""), "two");
@@ -51,26 +55,26 @@ fn all_conditions_of_a_route_hold_and_the_one_with_more_counts() {
 }
 
 #[test]
-fn a_cookie_is_the_first_one_of_its_name() {
+fn first_cookie_of_a_name_counts() {
     let cookies = vec![condition("beta", "1")];
     let routes = Routes::new(vec![(Match { cookies, ..Match::default() }, ())]).unwrap();
-    for (line, fits) in [
+    for (line, expected) in [
         ("beta=1", true),
         ("a=b; beta=1; beta=2", true),
         ("beta=2; beta=1", false),
         ("xbeta=1", false),
     ] {
-        let lines = Asked(Box::leak(Box::new([("cookie", line)])));
-        let wanted = Wanted { headers: &lines, ..Wanted::new("x", "/", "GET") };
-        assert_eq!(routes.find(&wanted).is_some(), fits, "{line}");
+        let lines = FakeHeaders(Box::leak(Box::new([("cookie", line)])));
+        let request = RouteRequest { headers: &lines, ..RouteRequest::new("x", "/", "GET") };
+        assert_eq!(routes.find(&request).is_some(), expected, "{line}");
     }
 }
 
 #[test]
-fn whoever_comes_from_elsewhere_finds_no_internal_route() {
+fn source_networks_restrict_a_route() {
     let sources = vec!["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
     let routes = Routes::new(vec![(Match { sources, ..Match::default() }, ())]).unwrap();
-    for (source, fits) in [
+    for (source, expected) in [
         (Some("10.1.2.3"), true),
         (Some("::ffff:10.1.2.3"), true),
         (Some("fd00::1"), true),
@@ -78,14 +82,14 @@ fn whoever_comes_from_elsewhere_finds_no_internal_route() {
         (None, false),
     ] {
         let source = source.map(|source| source.parse().unwrap());
-        let wanted = Wanted { source, ..Wanted::new("x", "/", "GET") };
-        assert_eq!(routes.find(&wanted).is_some(), fits, "{source:?}");
+        let request = RouteRequest { source, ..RouteRequest::new("x", "/", "GET") };
+        assert_eq!(routes.find(&request).is_some(), expected, "{source:?}");
     }
 }
 
 #[test]
-fn a_segment_can_have_a_kind_and_a_path_a_form() {
-    for (pattern, fit, others) in [
+fn typed_segments_and_regexes_match() {
+    for (pattern, matching, others) in [
         (
             "/u/:id(int)",
             &["/u/7", "/u/007"][..],
@@ -101,20 +105,20 @@ fn a_segment_can_have_a_kind_and_a_path_a_form() {
     ] {
         let parsed = PathPattern::parse(pattern).unwrap();
         assert_eq!(parsed.to_string(), pattern);
-        assert!(fit.iter().all(|path| parsed.fits(path)), "{pattern}");
-        assert!(!others.iter().any(|path| parsed.fits(path)), "{pattern}");
+        assert!(matching.iter().all(|path| parsed.matches(path)), "{pattern}");
+        assert!(!others.iter().any(|path| parsed.matches(path)), "{pattern}");
     }
-    let form = PathPattern::parse("~/(?P<kind>a|b)/.*").unwrap();
-    assert!(form.has_name("kind") && !form.has_name("x"));
-    assert_eq!(form.capture("kind", "/b/1"), Some("b"));
+    let regex = PathPattern::parse("~/(?P<kind>a|b)/.*").unwrap();
+    assert!(regex.has_name("kind") && !regex.has_name("x"));
+    assert_eq!(regex.capture("kind", "/b/1"), Some("b"));
 }
 
-/// Between the longest prefix and what takes every path.
+/// A regex ranks between prefixes and the catch-all.
 #[test]
-fn an_expression_stands_behind_prefixes_and_before_the_rest() {
+fn regex_ranks_below_prefix_routes() {
     let path = |text| Match { path: PathPattern::parse(text).unwrap(), ..Match::default() };
     let routes =
         Routes::new(vec![(path("/*"), 0), (path("~/a/.*"), 1), (path("/a/b/*"), 2)]).unwrap();
-    let found = |path| *routes.find(&Wanted::new("x", path, "GET")).unwrap().1;
+    let found = |path| *routes.find(&RouteRequest::new("x", path, "GET")).unwrap().1;
     assert_eq!([found("/a/b"), found("/a/c"), found("/c")], [2, 1, 0]);
 }

@@ -1,11 +1,11 @@
-//! Rules and paths in every encoding, beside a model that decodes both and compares bytes.
+//! Rules and paths in every encoding, checked against a model that decodes both and compares bytes.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::path::{Tolerated, canonical};
+use crate::path::{PathOptions, normalize};
 
 /// Segments of paths and of rules, decoded.
 const TEXTS: [&str; 12] =
@@ -67,7 +67,7 @@ fn pattern(rule: &Rule) -> PathPattern {
     PathPattern::parse(if text.is_empty() { "/" } else { &text }).unwrap()
 }
 
-fn fits(rule: &Rule, path: &[&str]) -> bool {
+fn matches(rule: &Rule, path: &[&str]) -> bool {
     let Rule { parts, is_prefix, .. } = rule;
     let is_one = |(part, found): (&Part, &&str)| match part {
         Part::Text(text) => text == found,
@@ -108,7 +108,7 @@ fn decoded(path: &str) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn every_encoding_finds_the_route_of_the_model(
+    fn every_encoding_routes_like_the_model(
         rules in rules(),
         path in vec(select(&TEXTS[..]), 0..4),
         how in vec(any::<u8>(), 8),
@@ -119,9 +119,9 @@ proptest! {
         let mut target: String =
             path.iter().map(|one| format!("/{}", encoded(one, &how, is_plain))).collect();
         target += if ends_with_slash || path.is_empty() { "/" } else { "" };
-        let found = canonical(&target, Tolerated::ALL).unwrap();
-        let route = table.find(&Wanted::new("x", found.matched(), "GET")).map(|(one, _)| one);
-        let expected = table.iter().find(|(_, rule)| fits(rule, &path)).map(|(one, _)| one);
+        let found = normalize(&target, PathOptions::ALL).unwrap();
+        let route = table.find(&RouteRequest::new("x", found.matched(), "GET")).map(|(one, _)| one);
+        let expected = table.iter().find(|(_, rule)| matches(rule, &path)).map(|(one, _)| one);
         prop_assert_eq!(route, expected, "{}", target);
 
         // The upstream reads what the client meant, and reserved characters as they came.
@@ -131,28 +131,28 @@ proptest! {
             RESERVED.iter().map(count).collect::<Vec<_>>()
         };
         prop_assert_eq!(reserved(&found.path), reserved(&target));
-        let again = canonical(&found.path, Tolerated::ALL).unwrap();
+        let again = normalize(&found.path, PathOptions::ALL).unwrap();
         prop_assert_eq!(&again, &found);
     }
 
-    /// What an upstream makes of a path that decodes twice or merges slashes is on the same route.
+    /// Decoding twice or merging slashes must lead to the same route.
     #[test]
-    fn no_tolerated_path_is_on_two_routes(
+    fn tolerated_path_has_only_one_route(
         rules in rules(),
         path in vec(select(&TWICE[..]), 1..5),
     ) {
         let Some(table) = table(rules) else { return Ok(()) };
         let target = format!("/{}", path.join("/"));
-        let found = canonical(&target, Tolerated::ALL).unwrap();
-        let Ok(readings) = found.other_readings() else { return Ok(()) };
-        let wanted = Wanted::new("x", found.matched(), "GET");
-        let Ok(Some((route, _))) = table.find_for_all(&wanted, &readings) else { return Ok(()) };
+        let found = normalize(&target, PathOptions::ALL).unwrap();
+        let Ok(alternatives) = found.alternatives() else { return Ok(()) };
+        let request = RouteRequest::new("x", found.matched(), "GET");
+        let Ok(Some((route, _))) = table.find_unambiguous(&request, &alternatives) else { return Ok(()) };
         let once = String::from_utf8(decoded(&target)).unwrap();
         let twice = String::from_utf8(decoded(&once)).unwrap().replace('\\', "/");
         for text in [once, twice] {
             let segments: Vec<_> = text.split('/').filter(|segment| !segment.is_empty()).collect();
             prop_assert!(!segments.contains(&".."), "{}", target);
-            let expected = table.iter().find(|(_, rule)| fits(rule, &segments));
+            let expected = table.iter().find(|(_, rule)| matches(rule, &segments));
             prop_assert_eq!(expected.map(|(one, _)| one), Some(route), "{}", target);
         }
     }
@@ -160,8 +160,8 @@ proptest! {
 
 /// What is encoded in an expression, and what is not, means the same as in other rules.
 #[test]
-fn an_expression_fits_every_encoding_of_a_path() {
-    for (expression, fit, others) in [
+fn regex_matches_every_path_encoding() {
+    for (expression, matching, others) in [
         (r"~/a\+b/(?<x>.*)", &["/a+b/c", "/a%2Bb/c", "/%61%2bb/%2B"][..], &["/a%20b/c"][..]),
         ("~/a%2Bb", &["/a+b", "/a%2bb"], &["/aab"]),
         ("~/a%2bb|/%C3%a9+", &["/a%2Bb", "/%c3%A9"], &["/a"]),
@@ -172,10 +172,10 @@ fn an_expression_fits_every_encoding_of_a_path() {
         (r"~/[]\] é+]x%2Ey", &["/%2Bx.y"], &["/x.y"]),
     ] {
         let pattern = PathPattern::parse(expression).unwrap();
-        let fits =
-            |target: &&str| pattern.fits(canonical(target, Tolerated::ALL).unwrap().matched());
-        assert!(fit.iter().all(fits), "{expression}");
-        assert!(!others.iter().any(fits), "{expression}");
+        let matches =
+            |target: &&str| pattern.matches(normalize(target, PathOptions::ALL).unwrap().matched());
+        assert!(matching.iter().all(matches), "{expression}");
+        assert!(!others.iter().any(matches), "{expression}");
         assert_eq!(PathPattern::parse(&pattern.to_string()), Ok(pattern), "{expression}");
     }
 }

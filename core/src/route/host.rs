@@ -1,23 +1,22 @@
-//! Hosts: one spelling for each, and patterns of them.
+//! Host normalization and host patterns.
 
 use std::borrow::Cow;
 
-/// A host, or all hosts below one.
+/// A host, or all its subdomains.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum HostPattern {
     /// This one.
     Exact(Box<str>),
-    /// Those that end with this, which begins with a dot: `*.shop` fits `a.shop` and `a.b.shop`, not
-    /// `shop`.
-    Below(Box<str>),
+    /// A suffix with a leading dot: `*.shop` matches `a.shop` and `a.b.shop`, not `shop`.
+    Suffix(Box<str>),
 }
 
-/// The one spelling of an authority's host: lower case, without port and without the dot of the root. An
-/// IPv6 address keeps its brackets. Nothing, if it can be no host.
-pub fn host(authority: &str) -> Option<Cow<'_, str>> {
-    // As nearly all are: nothing to be changed, and nothing to be looked for.
-    let is_usual = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    if authority.bytes().all(is_usual) && !authority.is_empty() && !authority.ends_with('.') {
+/// Normalizes an authority's host: lower case, no port, no trailing dot. An IPv6 address keeps its
+/// brackets. Returns `None` if invalid.
+pub fn normalize_host(authority: &str) -> Option<Cow<'_, str>> {
+    // Fast path: nearly all hosts are already normalized.
+    let is_simple = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    if authority.bytes().all(is_simple) && !authority.is_empty() && !authority.ends_with('.') {
         return Some(authority.into());
     }
     let name = match authority.rfind(']') {
@@ -32,8 +31,8 @@ pub fn host(authority: &str) -> Option<Cow<'_, str>> {
         },
     };
     let name = name.strip_suffix('.').unwrap_or(name);
-    let is_of_it = |byte: u8| byte.is_ascii_alphanumeric() || b"-._[]:".contains(&byte);
-    let is_name = !name.is_empty() && !name.ends_with('.') && name.bytes().all(is_of_it);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._[]:".contains(&byte);
+    let is_name = !name.is_empty() && !name.ends_with('.') && name.bytes().all(is_allowed);
     if !is_name {
         return None;
     }
@@ -47,35 +46,35 @@ fn is_port(rest: &str) -> bool {
 }
 
 impl HostPattern {
-    /// A host, or `*.` and a host. Nothing, if it is neither.
+    /// Parses a host, optionally prefixed with `*.`.
     pub fn parse(text: &str) -> Option<Self> {
-        let (is_below, name) = match text.strip_prefix("*.") {
+        let (is_wildcard, name) = match text.strip_prefix("*.") {
             Some(name) => (true, name),
             None => (false, text),
         };
         let has_port = !name.starts_with('[') && name.contains(':') || name.contains("]:");
-        let name = host(name).filter(|_| !has_port)?;
-        Some(if is_below {
-            Self::Below(format!(".{name}").into())
+        let name = normalize_host(name).filter(|_| !has_port)?;
+        Some(if is_wildcard {
+            Self::Suffix(format!(".{name}").into())
         } else {
             Self::Exact(name.into())
         })
     }
 
-    /// Whether a canonical host is meant.
-    pub fn fits(&self, host: &str) -> bool {
+    /// Whether a normalized host matches.
+    pub fn matches(&self, host: &str) -> bool {
         match self {
             Self::Exact(name) => **name == *host,
-            Self::Below(end) => host.len() > end.len() && host.ends_with(&**end),
+            Self::Suffix(suffix) => host.len() > suffix.len() && host.ends_with(&**suffix),
         }
     }
 
-    /// The greater, the more it says.
-    pub(super) fn weight(&self) -> usize {
+    /// Greater is more specific.
+    pub(super) fn specificity(&self) -> usize {
         match self {
-            // Longer than any that only ends so.
+            // Outranks every suffix.
             Self::Exact(_) => usize::MAX,
-            Self::Below(end) => end.len(),
+            Self::Suffix(suffix) => suffix.len(),
         }
     }
 }

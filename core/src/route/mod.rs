@@ -1,12 +1,11 @@
-//! The one table of routes: which rule a request falls under, whoever asks (ext_authz, forward-auth, the
-//! edge).
+//! Route matching, shared by ext_authz, forward-auth and the edge.
 //!
-//! Of all routes that fit, the most specific one counts, whatever their order in the file: the order of
-//! Gateway API's HTTPRoute (host, exact path, longest path, method, headers, query), and between equals the
-//! first one. Hosts and paths are canonical: see [`crate::path`] and [`host`].
+//! Of all routes that match, the most specific one wins, whatever their order in the file: the
+//! order of Gateway API's HTTPRoute (host, exact path, longest path, method, headers, query), and
+//! between equals the first one. Hosts and paths are canonical: see [`crate::path`] and [`host`].
 
+mod anchored_regex;
 mod condition;
-mod expression;
 mod host;
 mod pattern;
 mod segment;
@@ -18,11 +17,11 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-pub use self::condition::{Condition, Lines, Value, cookie};
-pub use self::expression::Expression;
-pub use self::host::{HostPattern, host};
-pub use self::pattern::{BadPattern, PathPattern};
-pub use self::table::{Routes, Unreachable};
+pub use self::anchored_regex::AnchoredRegex;
+pub use self::condition::{Condition, HeaderLookup, ValueMatch, cookie};
+pub use self::host::{HostPattern, normalize_host};
+pub use self::pattern::{PathPattern, PatternError};
+pub use self::table::{Routes, UnreachableRoute};
 
 /// Which requests a route is for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,7 +30,7 @@ pub struct Match {
     pub hosts: Vec<HostPattern>,
     /// The path.
     pub path: PathPattern,
-    /// Any of these methods, to the letter; every method, if there is none.
+    /// Any of these methods, case-sensitive; every method, if there is none.
     pub methods: Vec<Arc<str>>,
     /// All of these headers.
     pub headers: Vec<Condition>,
@@ -39,77 +38,83 @@ pub struct Match {
     pub cookies: Vec<Condition>,
     /// All of these parameters of the query, each by the first of its name.
     pub query: Vec<Condition>,
-    /// Any of these networks that it comes from; every one, if there is none.
+    /// Any of these source networks; all if empty.
     pub sources: Vec<IpNet>,
 }
 
 /// What routes are matched against.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct RouteRequest<'a> {
     /// Canonical: see [`host`].
     pub host: &'a str,
-    /// As [`Canonical::matched`](crate::path::Canonical::matched) has it.
+    /// As [`NormalizedPath::matched`](crate::path::NormalizedPath::matched) has it.
     pub path: &'a str,
-    /// To the letter.
+    /// Case-sensitive.
     pub method: &'a str,
-    /// Behind the `?`; empty, if there is none.
+    /// The text after `?`, or empty.
     pub query: &'a str,
     /// Its headers.
-    pub headers: &'a dyn Lines,
-    /// Whom it comes from, if that is known.
+    pub headers: &'a dyn HeaderLookup,
+    /// The client address, if known.
     pub source: Option<IpAddr>,
 }
 
 /// A condition of a route that a request does not meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unmet<'a> {
+pub enum Mismatch<'a> {
     /// On the header of this name.
     Header(&'a str),
     /// On a cookie or a parameter.
     Other,
 }
 
-impl<'a> Wanted<'a> {
-    /// A request of which nothing else is known.
+impl<'a> RouteRequest<'a> {
+    /// A request without query, headers or source.
     pub fn new(host: &'a str, path: &'a str, method: &'a str) -> Self {
         Self { host, path, method, query: "", headers: &(), source: None }
     }
 }
 
 impl Match {
-    /// Whether a request is meant, whatever its host and method.
-    fn fits_beside_method(&self, wanted: &Wanted<'_>) -> bool {
-        self.path.fits(wanted.path)
-            && self.headers.iter().all(|one| one.fits(wanted.headers.line(&one.name)))
-            && (self.cookies.is_empty() || self.fits_cookies(wanted))
-            && self.query.iter().all(|one| one.fits(condition::parameter(wanted.query, &one.name)))
-            && (self.sources.is_empty() || self.fits_source(wanted))
+    /// Whether a request matches, ignoring host and method.
+    fn matches_except_method(&self, request: &RouteRequest<'_>) -> bool {
+        self.path.matches(request.path)
+            && self.headers.iter().all(|one| one.matches(request.headers.header_value(&one.name)))
+            && (self.cookies.is_empty() || self.matches_cookies(request))
+            && self
+                .query
+                .iter()
+                .all(|one| one.matches(condition::parameter(request.query, &one.name)))
+            && (self.sources.is_empty() || self.matches_source(request))
     }
 
     /// The conditions on headers, cookies and the query that a request does not meet.
-    pub fn unmet<'a>(&'a self, wanted: &Wanted<'_>) -> Vec<Unmet<'a>> {
-        let headers = self.headers.iter().filter(|one| !one.fits(wanted.headers.line(&one.name)));
-        let mut unmet: Vec<_> = headers.map(|one| Unmet::Header(&one.name)).collect();
-        let parameter = |one: &Condition| condition::parameter(wanted.query, &one.name);
-        if !self.fits_cookies(wanted) || !self.query.iter().all(|one| one.fits(parameter(one))) {
-            unmet.push(Unmet::Other);
+    pub fn mismatches<'a>(&'a self, request: &RouteRequest<'_>) -> Vec<Mismatch<'a>> {
+        let headers =
+            self.headers.iter().filter(|one| !one.matches(request.headers.header_value(&one.name)));
+        let mut mismatches: Vec<_> = headers.map(|one| Mismatch::Header(&one.name)).collect();
+        let parameter = |one: &Condition| condition::parameter(request.query, &one.name);
+        if !self.matches_cookies(request)
+            || !self.query.iter().all(|one| one.matches(parameter(one)))
+        {
+            mismatches.push(Mismatch::Other);
         }
-        unmet
+        mismatches
     }
 
-    fn fits_method(&self, method: &str) -> bool {
-        self.methods.is_empty() || self.methods.iter().any(|known| **known == *method)
+    fn matches_method(&self, method: &str) -> bool {
+        self.methods.is_empty() || self.methods.iter().any(|allowed| **allowed == *method)
     }
 
-    fn fits_cookies(&self, wanted: &Wanted<'_>) -> bool {
-        let line = wanted.headers.line("cookie").unwrap_or_default();
+    fn matches_cookies(&self, request: &RouteRequest<'_>) -> bool {
+        let line = request.headers.header_value("cookie").unwrap_or_default();
         self.cookies
             .iter()
-            .all(|one| one.fits(condition::cookie(&line, &one.name).map(Cow::Borrowed)))
+            .all(|one| one.matches(condition::cookie(&line, &one.name).map(Cow::Borrowed)))
     }
 
-    fn fits_source(&self, wanted: &Wanted<'_>) -> bool {
-        let source = wanted.source.map(|source| source.to_canonical());
+    fn matches_source(&self, request: &RouteRequest<'_>) -> bool {
+        let source = request.source.map(|source| source.to_canonical());
         source.is_some_and(|source| self.sources.iter().any(|network| network.contains(&source)))
     }
 }

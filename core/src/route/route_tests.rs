@@ -1,4 +1,4 @@
-//! Which route counts for a request, whatever the order in which routes are written.
+//! Tests of route precedence, independent of declaration order.
 
 use proptest::prelude::*;
 
@@ -13,7 +13,7 @@ fn route(hosts: &[&str], path: &str, methods: &[&str]) -> Match {
     }
 }
 
-fn found(
+fn find(
     routes: &[(&[&str], &str, &[&str])],
     host: &str,
     path: &str,
@@ -22,12 +22,12 @@ fn found(
     let all = routes.iter().enumerate();
     let all = all.map(|(at, (hosts, path, methods))| (route(hosts, path, methods), at));
     let routes = Routes::new(all.collect()).unwrap();
-    routes.find(&Wanted::new(host, path, method)).map(|(_, place)| *place)
+    routes.find(&RouteRequest::new(host, path, method)).map(|(_, index)| *index)
 }
 
 #[test]
-fn patterns_fit_whole_segments() {
-    for (pattern, fit, others) in [
+fn patterns_match_whole_segments() {
+    for (pattern, matching, others) in [
         ("/orders", &["/orders", "/orders/"][..], &["/orders2", "/orders/1", "/", "/Orders"][..]),
         ("/orders/*", &["/orders", "/orders/", "/orders/1/2"], &["/orders2", "/"]),
         ("/users/:id/orders", &["/users/7/orders"], &["/users//orders", "/users/7", "/users/7/x"]),
@@ -36,8 +36,8 @@ fn patterns_fit_whole_segments() {
     ] {
         let parsed = PathPattern::parse(pattern).unwrap();
         assert_eq!(parsed.to_string(), pattern);
-        assert!(fit.iter().all(|path| parsed.fits(path)), "{pattern}");
-        assert!(!others.iter().any(|path| parsed.fits(path)), "{pattern}");
+        assert!(matching.iter().all(|path| parsed.matches(path)), "{pattern}");
+        assert!(!others.iter().any(|path| parsed.matches(path)), "{pattern}");
     }
     let pattern = PathPattern::parse("/users/:id/orders/:order").unwrap();
     let captured = ["id", "order", "x"].map(|name| pattern.capture(name, "/users/7/orders/x%20y"));
@@ -45,28 +45,28 @@ fn patterns_fit_whole_segments() {
 }
 
 #[test]
-fn what_can_be_no_path_of_a_request_is_no_pattern() {
+fn invalid_patterns_are_refused() {
     for (text, why) in [
-        ("orders", BadPattern::NoSlash),
-        ("", BadPattern::NoSlash),
-        ("/a/../b", BadPattern::NotCanonical),
-        ("/a//b", BadPattern::NotCanonical),
-        ("/%zz", BadPattern::NotCanonical),
-        ("/%", BadPattern::NotCanonical),
-        ("/a%00", BadPattern::NotCanonical),
-        ("/{id}", BadPattern::NotCanonical),
-        ("/<id>", BadPattern::NotCanonical),
-        ("/a?b=c", BadPattern::NotCanonical),
-        ("/a*", BadPattern::Star),
-        ("/*/b", BadPattern::Star),
-        ("/:", BadPattern::Name),
-        ("/:a/:a", BadPattern::Name),
-        ("/:a-b", BadPattern::Name),
-        ("/:a(int)/:a", BadPattern::Name),
-        ("/:a(number)", BadPattern::Kind),
-        ("~(", BadPattern::Expression),
-        ("~a)|(b", BadPattern::Expression),
-        ("~((((.{99}){99}){99}){99})", BadPattern::Expression),
+        ("orders", PatternError::NoSlash),
+        ("", PatternError::NoSlash),
+        ("/a/../b", PatternError::NotCanonical),
+        ("/a//b", PatternError::NotCanonical),
+        ("/%zz", PatternError::NotCanonical),
+        ("/%", PatternError::NotCanonical),
+        ("/a%00", PatternError::NotCanonical),
+        ("/{id}", PatternError::NotCanonical),
+        ("/<id>", PatternError::NotCanonical),
+        ("/a?b=c", PatternError::NotCanonical),
+        ("/a*", PatternError::Star),
+        ("/*/b", PatternError::Star),
+        ("/:", PatternError::Name),
+        ("/:a/:a", PatternError::Name),
+        ("/:a-b", PatternError::Name),
+        ("/:a(int)/:a", PatternError::Name),
+        ("/:a(number)", PatternError::Kind),
+        ("~(", PatternError::Regex),
+        ("~a)|(b", PatternError::Regex),
+        ("~((((.{99}){99}){99}){99})", PatternError::Regex),
     ] {
         assert_eq!(PathPattern::parse(text), Err(why), "{text}");
     }
@@ -74,7 +74,7 @@ fn what_can_be_no_path_of_a_request_is_no_pattern() {
 
 /// E11.
 #[test]
-fn a_host_has_one_spelling() {
+fn hosts_normalize_to_one_form() {
     for (authority, name) in [
         ("api.shop", Some("api.shop")),
         ("API.Shop:8443", Some("api.shop")),
@@ -95,17 +95,17 @@ fn a_host_has_one_spelling() {
         ("api.shop/x", None),
         ("api shop", None),
     ] {
-        assert_eq!(host(authority).as_deref(), name, "{authority}");
+        assert_eq!(normalize_host(authority).as_deref(), name, "{authority}");
     }
     let below = HostPattern::parse("*.Shop").unwrap();
-    assert!(below.fits("a.shop") && below.fits("a.b.shop"));
-    assert!(!below.fits("shop") && !below.fits("ashop") && !below.fits(".shop"));
+    assert!(below.matches("a.shop") && below.matches("a.b.shop"));
+    assert!(!below.matches("shop") && !below.matches("ashop") && !below.matches(".shop"));
     assert_eq!(HostPattern::parse("a.shop:80"), None);
     assert_eq!(HostPattern::parse("*"), None);
 }
 
 #[test]
-fn the_most_specific_route_counts_whatever_the_order() {
+fn most_specific_route_wins() {
     let routes: &[(&[&str], &str, &[&str])] = &[
         (&[], "/*", &[]),
         (&[], "/orders/*", &[]),
@@ -116,7 +116,7 @@ fn the_most_specific_route_counts_whatever_the_order() {
         (&["a.shop"], "/*", &[]),
         (&["*.a.shop"], "/*", &[]),
     ];
-    for (asked, place) in [
+    for (request, index) in [
         (("x", "/", "GET"), 0),
         (("x", "/orders", "GET"), 1),
         (("x", "/orders/7", "GET"), 2),
@@ -128,26 +128,26 @@ fn the_most_specific_route_counts_whatever_the_order() {
         (("a.shop", "/orders/new", "POST"), 6),
         (("b.a.shop", "/", "GET"), 7),
     ] {
-        let (host, path, method) = asked;
-        assert_eq!(found(routes, host, path, method), Some(place), "{asked:?}");
+        let (host, path, method) = request;
+        assert_eq!(find(routes, host, path, method), Some(index), "{request:?}");
     }
-    assert_eq!(found(&[(&["a"], "/x", &["GET"])], "a", "/x", "PUT"), None);
+    assert_eq!(find(&[(&["a"], "/x", &["GET"])], "a", "/x", "PUT"), None);
 }
 
 /// A host of a route counts by itself, whatever others the route has.
 #[test]
-fn a_route_of_several_hosts_is_as_specific_as_the_one_that_is_met() {
+fn matched_host_determines_specificity() {
     let routes: &[(&[&str], &str, &[&str])] =
         &[(&["*.shop"], "/a", &[]), (&["a.shop", "*.net"], "/*", &[]), (&["*.b.net"], "/*", &[])];
-    assert_eq!(found(routes, "a.shop", "/a", "GET"), Some(1));
-    assert_eq!(found(routes, "b.shop", "/a", "GET"), Some(0));
-    assert_eq!(found(routes, "a.b.net", "/a", "GET"), Some(2));
+    assert_eq!(find(routes, "a.shop", "/a", "GET"), Some(1));
+    assert_eq!(find(routes, "b.shop", "/a", "GET"), Some(0));
+    assert_eq!(find(routes, "a.b.net", "/a", "GET"), Some(2));
 }
 
 #[test]
-fn a_route_that_can_never_be_met_is_told() {
+fn unreachable_route_is_reported() {
     let check = |one: Match, other| Routes::new(vec![(one, ()), (other, ())]).err();
-    let never = |route, by| Some(Unreachable { route, by });
+    let never = |route, by| Some(UnreachableRoute { route, by });
     let get = &["GET", "PUT"][..];
     let one = route(&["a", "b"], "/x/:id", get);
     assert_eq!(check(one.clone(), route(&["b", "a"], "/x/:name", &["PUT", "GET"])), never(1, 0));
@@ -155,7 +155,7 @@ fn a_route_that_can_never_be_met_is_told() {
     assert_eq!(check(one.clone(), route(&["a", "c"], "/x/:id", get)), None);
     assert_eq!(check(one.clone(), route(&["a", "b"], "/x/:id(int)", get)), None);
     assert_eq!(check(one.clone(), route(&["a", "b"], "/x/:id", &[])), None);
-    let header = Condition { name: "x".into(), value: Value::Any };
+    let header = Condition { name: "x".into(), value: ValueMatch::Any };
     let narrow = Match { headers: vec![header], ..one.clone() };
     assert_eq!(check(one.clone(), narrow.clone()), None);
     assert_eq!(check(narrow.clone(), one), None);
@@ -164,15 +164,15 @@ fn a_route_that_can_never_be_met_is_told() {
 
 proptest! {
     #[test]
-    fn the_table_finds_what_a_look_at_every_route_finds(
+    fn table_agrees_with_linear_scan(
         patterns in proptest::collection::btree_set("(/(a|b|:x)){0,3}(/\\*)?", 1..8),
         path in "(/(a|b|c)){0,4}/?",
     ) {
         let patterns: Vec<_> = patterns.iter().filter_map(|text| PathPattern::parse(text).ok()).collect();
         let all = patterns.iter().map(|path| Match { path: path.clone(), ..Match::default() });
         let Ok(table) = Routes::new(all.map(|one| (one, ())).collect()) else { return Ok(()) };
-        let wanted = Wanted::new("x", if path.is_empty() { "/" } else { &path }, "GET");
-        let by_look = table.iter().find(|(one, ())| one.fits_beside_method(&wanted)).map(|(one, ())| one);
-        prop_assert_eq!(table.find(&wanted).map(|(one, ())| one), by_look);
+        let request = RouteRequest::new("x", if path.is_empty() { "/" } else { &path }, "GET");
+        let by_scan = table.iter().find(|(one, ())| one.matches_except_method(&request)).map(|(one, ())| one);
+        prop_assert_eq!(table.find(&request).map(|(one, ())| one), by_scan);
     }
 }

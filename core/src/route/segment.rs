@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use super::BadPattern;
+use super::PatternError;
 use crate::path;
 
-/// What may stand between two slashes.
+/// A pattern for one path segment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Segment {
-    /// This one, as paths are matched.
+    /// A normalized literal.
     Literal(Box<str>),
-    /// Any one segment of this kind; its name.
+    /// A named parameter of this kind.
     Named(Box<str>, Kind),
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Kind {
 const KINDS: [(&str, Kind); 3] = [("int", Kind::Int), ("uuid", Kind::Uuid), ("slug", Kind::Slug)];
 
 impl Kind {
-    fn fits(self, segment: &str) -> bool {
+    fn matches(self, segment: &str) -> bool {
         let mut bytes = segment.bytes();
         match self {
             Self::Any => true,
@@ -42,41 +42,41 @@ impl Kind {
                     })
             }
             Self::Slug => segment.split('-').all(|word| {
-                let is_of_it = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-                !word.is_empty() && word.bytes().all(is_of_it)
+                let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+                !word.is_empty() && word.bytes().all(is_allowed)
             }),
         }
     }
 }
 
 impl Segment {
-    pub(super) fn parse(text: &str) -> Result<Self, BadPattern> {
+    pub(super) fn parse(text: &str) -> Result<Self, PatternError> {
         if let Some(name) = text.strip_prefix(':') {
             let (name, kind) = match name.strip_suffix(')').and_then(|name| name.split_once('(')) {
                 Some((name, kind)) => {
-                    let known = KINDS.iter().find(|(known, _)| *known == kind);
-                    (name, known.ok_or(BadPattern::Kind)?.1)
+                    let entry = KINDS.iter().find(|(entry, _)| *entry == kind);
+                    (name, entry.ok_or(PatternError::Kind)?.1)
                 }
                 None => (name, Kind::Any),
             };
-            let is_of_it = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-            let is_name = !name.is_empty() && name.bytes().all(is_of_it);
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+            let is_name = !name.is_empty() && name.bytes().all(is_allowed);
             return if is_name {
                 Ok(Self::Named(name.into(), kind))
             } else {
-                Err(BadPattern::Name)
+                Err(PatternError::Name)
             };
         }
         if text.contains('*') {
-            return Err(BadPattern::Star);
+            return Err(PatternError::Star);
         }
-        path::segment(text).map(Self::Literal).ok_or(BadPattern::NotCanonical)
+        path::normalize_segment(text).map(Self::Literal).ok_or(PatternError::NotCanonical)
     }
 
-    pub(super) fn fits(&self, segment: &str) -> bool {
+    pub(super) fn matches(&self, segment: &str) -> bool {
         match self {
             Self::Literal(literal) => **literal == *segment,
-            Self::Named(_, kind) => !segment.is_empty() && kind.fits(segment),
+            Self::Named(_, kind) => !segment.is_empty() && kind.matches(segment),
         }
     }
 
@@ -87,8 +87,8 @@ impl Segment {
         }
     }
 
-    /// The smaller, the more it says.
-    pub(super) const fn weight(&self) -> u8 {
+    /// Smaller is more specific.
+    pub(super) const fn rank(&self) -> u8 {
         match self {
             Self::Literal(_) => 0,
             Self::Named(_, Kind::Any) => 2,
@@ -108,7 +108,7 @@ impl Segment {
 impl fmt::Display for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // Characters by which a rule would say something else.
+            // Escape characters that have a meaning in patterns.
             Self::Literal(literal) => {
                 let rest = literal.strip_prefix(':');
                 f.write_str(if rest.is_some() { "%3A" } else { "" })?;
@@ -116,7 +116,7 @@ impl fmt::Display for Segment {
             }
             Self::Named(name, kind) => {
                 write!(f, ":{name}")?;
-                match KINDS.iter().find(|(_, known)| known == kind) {
+                match KINDS.iter().find(|(_, entry)| entry == kind) {
                     Some((word, _)) => write!(f, "({word})"),
                     None => Ok(()),
                 }

@@ -1,11 +1,10 @@
 //! Hits that reservations hold out of a shard's buckets.
 //!
-//! A hold charges nothing: everybody else is judged as if the held hits were spent, and the holder
-//! spends what it needs when it knows it. So nothing has to be given back into a window that has
-//! passed or a bucket that has refilled. A hold that ended counts no more from its end on, whether
-//! or not somebody came to clear it away.
+//! A hold charges nothing: other requests are evaluated as if the held hits were spent, and the
+//! holder spends its cost once known. So nothing is refunded into a past window or a refilled
+//! bucket. A hold stops counting at its expiry, whether or not it has been cleared.
 //!
-//! Holds do not live in the slots: a slot stays 40 bytes, a bucket that leaves keeps its holds, and a
+//! Holds do not live in the slots: a slot stays 40 bytes, an evicted bucket keeps its holds, and a
 //! shard without any pays one branch.
 
 use std::collections::BTreeMap;
@@ -17,21 +16,21 @@ use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::{Algorithm, Quota};
 use crate::time::{LogTime, Now};
 
-/// Holds of a key that a [`Held`] knows one by one. Whoever has to wait for more of them to end is
-/// told the end of the last.
-const SHOWN_MAX: usize = 8;
+/// Holds that a [`HeldHits`] tracks individually. A wait for more of them is rounded up to the last
+/// expiry.
+const TRACKED_MAX: usize = 8;
 
 /// The holds of one shard.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Holds {
-    by_key: BTreeMap<Key, HoldsOfKey>,
+    by_key: BTreeMap<Key, KeyHolds>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct HoldsOfKey {
+struct KeyHolds {
     /// The sum of all that follow.
     total: u64,
-    by_end: BTreeMap<HoldKey, u64>,
+    by_expiry: BTreeMap<HoldKey, u64>,
 }
 
 impl Holds {
@@ -40,118 +39,122 @@ impl Holds {
         self.by_key.is_empty()
     }
 
-    /// What is held of `key`, after those that ended by `now` are gone.
-    pub(super) fn current(&mut self, key: Key, now: LogTime) -> Held {
-        let Some(of_key) = self.by_key.get_mut(&key) else { return Held::NOTHING };
-        while let Some(first) = of_key.by_end.first_entry() {
+    /// Drops the expired holds of `key` and returns the rest.
+    pub(super) fn current(&mut self, key: Key, now: LogTime) -> HeldHits {
+        let Some(holds) = self.by_key.get_mut(&key) else { return HeldHits::NOTHING };
+        while let Some(first) = holds.by_expiry.first_entry() {
             if first.key().end > now {
                 break;
             }
-            of_key.total = of_key.total.saturating_sub(first.remove());
+            holds.total = holds.total.saturating_sub(first.remove());
         }
-        if of_key.by_end.is_empty() {
+        if holds.by_expiry.is_empty() {
             self.by_key.remove(&key);
-            return Held::NOTHING;
+            return HeldHits::NOTHING;
         }
-        of_key.view(now)
+        holds.view(now)
     }
 
     /// What is held of `key`, changing nothing.
-    pub(super) fn view(&self, key: Key, now: LogTime) -> Held {
-        self.by_key.get(&key).map_or(Held::NOTHING, |of_key| of_key.view(now))
+    pub(super) fn view(&self, key: Key, now: LogTime) -> HeldHits {
+        self.by_key.get(&key).map_or(HeldHits::NOTHING, |holds| holds.view(now))
     }
 
     /// Holds more of `key` for a reservation.
     pub(super) fn add(&mut self, key: Key, hold: HoldKey, hits: u64) {
-        let of_key = self.by_key.entry(key).or_default();
-        let held = of_key.by_end.entry(hold).or_default();
+        let holds = self.by_key.entry(key).or_default();
+        let held = holds.by_expiry.entry(hold).or_default();
         *held = held.saturating_add(hits);
-        of_key.total = of_key.total.saturating_add(hits);
+        holds.total = holds.total.saturating_add(hits);
     }
 
     /// What a reservation holds of `key`.
-    pub(super) fn of(&self, key: Key, hold: HoldKey) -> Option<u64> {
-        self.by_key.get(&key)?.by_end.get(&hold).copied()
+    pub(super) fn get(&self, key: Key, hold: HoldKey) -> Option<u64> {
+        self.by_key.get(&key)?.by_expiry.get(&hold).copied()
     }
 
-    /// Who holds something of `key`, until when and how much, the first to end first.
-    pub(super) fn of_key(&self, key: Key) -> impl Iterator<Item = (LogTime, ReservationId, u64)> {
-        let of_key = self.by_key.get(&key).into_iter();
-        of_key.flat_map(|of_key| {
-            of_key.by_end.iter().map(|(&HoldKey { end, id }, &hits)| (end, id, hits))
+    /// The holds of `key`, by expiry.
+    pub(super) fn for_key(&self, key: Key) -> impl Iterator<Item = (LogTime, ReservationId, u64)> {
+        let holds = self.by_key.get(&key).into_iter();
+        holds.flat_map(|holds| {
+            holds.by_expiry.iter().map(|(&HoldKey { end: expiry, id }, &hits)| (expiry, id, hits))
         })
     }
 
-    /// All holds, by key and end.
+    /// All holds, by key and expiry.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Key, LogTime, ReservationId, u64)> {
-        self.by_key.iter().flat_map(|(&key, of_key)| {
-            of_key.by_end.iter().map(move |(&HoldKey { end, id }, &hits)| (key, end, id, hits))
+        self.by_key.iter().flat_map(|(&key, holds)| {
+            holds
+                .by_expiry
+                .iter()
+                .map(move |(&HoldKey { end: expiry, id }, &hits)| (key, expiry, id, hits))
         })
     }
 
-    /// These holds, in the order of [`Self::iter`]; `None` if they are not, or if one is of no hits.
-    pub(super) fn of_all(
+    /// Restores holds in the order of [`Self::iter`]; `None` if they are unsorted or one is empty.
+    pub(super) fn from_sorted(
         all: impl Iterator<Item = (Key, LogTime, ReservationId, u64)>,
     ) -> Option<Self> {
         let (mut holds, mut last) = (Self::default(), None);
-        for (key, end, id, hits) in all {
-            let at = Some((key, end, id));
+        for (key, expiry, id, hits) in all {
+            let at = Some((key, expiry, id));
             if hits == 0 || last >= at {
                 return None;
             }
             last = at;
-            holds.add(key, HoldKey { end, id }, hits);
+            holds.add(key, HoldKey { end: expiry, id }, hits);
         }
         Some(holds)
     }
 
-    /// Gives up what a reservation holds of `key`, and returns how much that was.
+    /// Releases what a reservation holds of `key`, and returns how much that was.
     pub(super) fn remove(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
-        let of_key = self.by_key.get_mut(&key)?;
-        let hits = of_key.by_end.remove(&hold)?;
-        of_key.total = of_key.total.saturating_sub(hits);
-        if of_key.by_end.is_empty() {
+        let holds = self.by_key.get_mut(&key)?;
+        let hits = holds.by_expiry.remove(&hold)?;
+        holds.total = holds.total.saturating_sub(hits);
+        if holds.by_expiry.is_empty() {
             self.by_key.remove(&key);
         }
         Some(hits)
     }
 }
 
-impl HoldsOfKey {
-    fn view(&self, now: LogTime) -> Held {
-        let mut held = Held { total: self.total, ..Held::NOTHING };
-        for (&HoldKey { end, .. }, &hits) in &self.by_end {
-            if end <= now {
+impl KeyHolds {
+    fn view(&self, now: LogTime) -> HeldHits {
+        let mut held = HeldHits { total: self.total, ..HeldHits::NOTHING };
+        for (&HoldKey { end: expiry, .. }, &hits) in &self.by_expiry {
+            if expiry <= now {
                 held.total = held.total.saturating_sub(hits);
-            } else if let Some(place) = held.first.get_mut(held.shown) {
-                *place = (end, hits);
-                held.shown += 1;
+            } else if let Some(entry) = held.first.get_mut(held.tracked) {
+                *entry = (expiry, hits);
+                held.tracked += 1;
             } else {
                 break;
             }
         }
-        held.last = self.by_end.last_key_value().map_or(now, |(&HoldKey { end, .. }, _)| end);
+        held.last =
+            self.by_expiry.last_key_value().map_or(now, |(&HoldKey { end: expiry, .. }, _)| expiry);
         held
     }
 }
 
-/// What is held of one key at one moment, and how charges are judged beside it.
+/// The holds on one key at one moment; evaluates charges against them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct HeldHits {
     total: u64,
-    /// The first holds to end, in that order.
-    first: [(LogTime, u64); SHOWN_MAX],
-    shown: usize,
-    /// When the last of all ends.
+    /// The earliest holds, by expiry.
+    first: [(LogTime, u64); TRACKED_MAX],
+    tracked: usize,
+    /// The latest expiry.
     last: LogTime,
 }
 
-impl Held {
+impl HeldHits {
     /// No hold.
     pub const NOTHING: Self = Self {
         total: 0,
-        first: [(LogTime::from_nanos(0), 0); SHOWN_MAX],
-        shown: 0,
+        first: [(LogTime::from_nanos(0), 0); TRACKED_MAX],
+        tracked: 0,
         last: LogTime::from_nanos(0),
     };
 
@@ -160,54 +163,53 @@ impl Held {
         self.total
     }
 
-    /// The same without so many of its hits, for the reservation that they belong to.
+    /// Excludes a reservation's own hits.
     pub(super) fn without(self, hits: u64) -> Self {
         Self { total: self.total.saturating_sub(hits), ..self }
     }
 
-    /// Applies `charge` to a bucket of which these hits are held: it passes if the bucket has room
-    /// for it beside them, and spends only itself. Hits that are refused beside a hold are not
-    /// counted, whatever the quota says: they would close the window to those who hold it. Who is
-    /// refused only for what others hold did nothing impatient: no penalty begins.
+    /// Applies `charge`, which passes if the bucket has capacity beyond the holds. While there are
+    /// holds, refused hits are never counted, since they would close the window to the holders. A
+    /// refusal caused only by others' holds starts no penalty.
     pub fn charge(&self, bucket: &mut Bucket, quota: &Quota, charge: Charge, now: Now) -> Outcome {
         if self.total == 0 {
             return bucket.charge(quota, charge, now);
         }
         match charge {
-            Charge::Refund(_) => self.beside(bucket.charge(quota, charge, now)),
+            Charge::Refund(_) => self.deduct_holds(bucket.charge(quota, charge, now)),
             Charge::Hits(0) => self.peek(bucket, quota, now),
             Charge::Hits(hits) => {
-                let found = bucket.charge(quota, Charge::Hits(0), now);
-                if hits.saturating_add(self.total) <= u64::from(found.remaining) {
-                    return self.beside(bucket.charge(quota, charge, now));
+                let peeked = bucket.charge(quota, Charge::Hits(0), now);
+                if hits.saturating_add(self.total) <= u64::from(peeked.remaining) {
+                    return self.deduct_holds(bucket.charge(quota, charge, now));
                 }
                 let quota = Quota { counts_refused: false, ..*quota };
-                let mut alone = bucket.clone();
-                let judged = alone.charge(&quota, charge, now);
-                if judged.over {
-                    *bucket = alone;
-                    return self.refused(self.beside(judged), bucket, &quota, hits, now);
+                let mut unheld = bucket.clone();
+                let trial = unheld.charge(&quota, charge, now);
+                if trial.over {
+                    *bucket = unheld;
+                    return self.refuse(self.deduct_holds(trial), bucket, &quota, hits, now);
                 }
-                self.refused(self.beside(found), bucket, &quota, hits, now)
+                self.refuse(self.deduct_holds(peeked), bucket, &quota, hits, now)
             }
         }
     }
 
     fn peek(&self, bucket: &mut Bucket, quota: &Quota, now: Now) -> Outcome {
-        let found = self.beside(bucket.charge(quota, Charge::Hits(0), now));
+        let peeked = self.deduct_holds(bucket.charge(quota, Charge::Hits(0), now));
         // A fixed window's peek does not ask whether a hit would pass.
-        if found.remaining > 0 || quota.algorithm == Algorithm::FixedWindow {
-            return found;
+        if peeked.remaining > 0 || quota.algorithm == Algorithm::FixedWindow {
+            return peeked;
         }
-        self.refused(Outcome { over: true, ..found }, bucket, quota, 1, now)
+        self.refuse(Outcome { over: true, ..peeked }, bucket, quota, 1, now)
     }
 
-    fn beside(&self, outcome: Outcome) -> Outcome {
+    fn deduct_holds(&self, outcome: Outcome) -> Outcome {
         let left = u64::from(outcome.remaining).saturating_sub(self.total);
         Outcome { remaining: u32::try_from(left).unwrap_or(u32::MAX), ..outcome }
     }
 
-    fn refused(
+    fn refuse(
         &self,
         outcome: Outcome,
         bucket: &Bucket,
@@ -221,39 +223,39 @@ impl Held {
         Outcome { over: true, retry_after, ..outcome }
     }
 
-    /// A time after which `hits` would pass if nobody comes: when the bucket has room for them
-    /// beside all holds, or when enough holds have ended, whichever is first.
+    /// Time until `hits` would pass without other traffic: when the bucket has capacity beyond all
+    /// holds, or enough holds have expired, whichever is first.
     fn wait(&self, bucket: &Bucket, quota: &Quota, hits: u64, now: Now) -> Duration {
         let quota = Quota { counts_refused: false, penalty_max: None, ..*quota };
-        let try_out = |hits| bucket.clone().charge(&quota, Charge::Hits(hits), now);
-        let alone = try_out(hits);
+        let simulate = |hits| bucket.clone().charge(&quota, Charge::Hits(hits), now);
+        let unheld = simulate(hits);
         let burst = u64::from(quota.burst());
         if hits > burst || quota.limit == 0 {
-            return alone.retry_after.unwrap_or_default();
+            return unheld.retry_after.unwrap_or_default();
         }
-        let ended = match alone.retry_after {
+        let until_expiry = match unheld.retry_after {
             Some(wait) => {
                 // A fixed window is empty then; the others have room for these hits and no more.
                 let is_fixed = quota.algorithm == Algorithm::FixedWindow;
-                let room = if is_fixed { burst.saturating_sub(hits) } else { 0 };
-                wait.max(self.leaves_room_at(room).since(now.log))
+                let spare = if is_fixed { burst.saturating_sub(hits) } else { 0 };
+                wait.max(self.drops_to_at(spare).since(now.log))
             }
-            None => self.leaves_room_at(u64::from(alone.remaining)).since(now.log),
+            None => self.drops_to_at(u64::from(unheld.remaining)).since(now.log),
         };
-        let with = hits.saturating_add(self.total);
-        if with > burst {
-            return ended;
+        let combined = hits.saturating_add(self.total);
+        if combined > burst {
+            return until_expiry;
         }
-        ended.min(try_out(with).retry_after.unwrap_or_default())
+        until_expiry.min(simulate(combined).retry_after.unwrap_or_default())
     }
 
-    /// When no more than `room` is held.
-    fn leaves_room_at(&self, room: u64) -> LogTime {
+    /// When the held total drops to the given amount.
+    fn drops_to_at(&self, spare: u64) -> LogTime {
         let mut left = self.total;
-        for (end, hits) in self.first.iter().take(self.shown) {
+        for (expiry, hits) in self.first.iter().take(self.tracked) {
             left = left.saturating_sub(*hits);
-            if left <= room {
-                return *end;
+            if left <= spare {
+                return *expiry;
             }
         }
         self.last

@@ -3,34 +3,34 @@
 //! A [`Shard`] belongs to one thread at a time; ledgers put a lock around many of them. What it
 //! holds depends only on the operations it was given, in their order, so replicas stay equal.
 
-mod asked;
-mod cold;
-mod domains;
+mod atomic;
+mod charge_request;
+mod cold_start;
 mod eviction;
-mod holding;
+#[cfg(test)]
+mod fixtures;
 mod holds;
-mod image;
-mod judged;
+mod last_quota;
+#[cfg(test)]
+mod limit_change_tests;
 mod preview;
-#[cfg(test)]
-mod raised_tests;
-#[cfg(test)]
-mod rig;
-mod saved;
+mod reserve;
+mod rollback;
+mod savepoint;
 mod settle;
 mod shard;
+mod shares;
 mod slots;
-mod taken_back;
-mod texts;
-mod together;
+mod snapshot;
+mod text_arena;
 
-pub use asked::{Asked, Text};
-pub use cold::{Beginning, Standing};
-pub use holds::Held;
-pub use image::{BadImage, HoldImage, ShardImage, SlotImage};
+pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
+pub use charge_request::{ChargeRequest, KeyText};
+pub use cold_start::{ColdStart, SlotOrigin};
+pub use holds::HeldHits;
 pub use preview::{Preview, preview};
-pub use saved::Saved;
-pub use settle::{Cost, Part, Settled, Unsettled, release, settle};
-pub use shard::{Bounds, Refused, Shard, Slot, Stats};
+pub use savepoint::Savepoint;
+pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};
+pub use shard::{Bounds, Shard, Slot, Stats, StoreFullError};
 pub use slots::FULL;
-pub use together::{Shards, charge_all_or_none, hold_all_or_none};
+pub use snapshot::{HoldSnapshot, InvalidShardError, ShardSnapshot, SlotSnapshot};

@@ -1,4 +1,4 @@
-//! Charges that come a little out of order, around buckets that a later charge has freed.
+//! Tests of slightly reordered charges, including to buckets freed in between.
 //!
 //! Threads read the clock before they wait for the shard, so a charge may be applied after one with
 //! a later time, or after a sweep with one. What is left of an earlier time must not open again.
@@ -23,13 +23,13 @@ fn at(nanos: u64) -> Now {
 }
 
 fn quota(limit: u32, algorithm: Algorithm) -> Quota {
-    let window = Window::of_length(Duration::from_nanos(LENGTH)).unwrap();
+    let window = Window::from_duration(Duration::from_nanos(LENGTH)).unwrap();
     Quota { window, algorithm, ..Quota::per_unit(limit, Unit::Second) }
 }
 
 fn hit(shard: &mut Shard, quota: Quota, hits: u64, now: Now) -> Outcome {
     let operation = Operation {
-        key: KeySecret::new([1; 16]).begin("d").finish(quota.shape(0)),
+        key: KeySecret::new([1; 16]).hasher("d").finish(quota.shape(0)),
         quota,
         charge: Charge::Hits(hits),
         domain: DomainTag(1),
@@ -41,15 +41,15 @@ fn hit(shard: &mut Shard, quota: Quota, hits: u64, now: Now) -> Outcome {
 }
 
 #[test]
-fn a_bucket_that_a_later_sweep_freed_is_not_opened_again_for_an_earlier_time() {
+fn late_charge_cannot_reopen_swept_bucket() {
     let burst = Algorithm::TokenBucket { burst: 2 };
     for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow, burst] {
         let (mut shard, quota) = (Shard::new(BOUNDS), quota(2, algorithm));
         assert!(!hit(&mut shard, quota, 2, at(0)).over);
         shard.sweep(u16::MAX, at(LENGTH));
         assert_eq!(shard.keys(), 0);
-        // Read the clock before that sweep, and is answered after it: it passes, and counts from
-        // then on.
+        // This charge read the clock before the sweep but runs after it: it passes and counts from
+        // the sweep.
         let late = hit(&mut shard, quota, 2, at(LENGTH - 1));
         assert!(!late.over, "{algorithm:?}");
         assert_eq!(late.reset_after, Duration::from_nanos(LENGTH), "{algorithm:?}");
@@ -59,13 +59,13 @@ fn a_bucket_that_a_later_sweep_freed_is_not_opened_again_for_an_earlier_time() {
 }
 
 #[test]
-fn a_hit_that_comes_late_is_counted_when_it_comes() {
+fn late_hit_counts_from_arrival() {
     let quota = quota(2, Algorithm::SlidingWindow);
     let mut shard = Shard::new(BOUNDS);
-    // One that is kept, so that the refusal meets a bucket that stays.
+    // Admit one hit, so that the bucket outlives the refusal.
     assert!(!hit(&mut shard, quota, 1, at(0)).over);
     assert!(hit(&mut shard, quota, 2, at(10)).over);
-    // Read the clock before that one, and is answered after it.
+    // This charge read the clock earlier but runs later.
     assert!(!hit(&mut shard, quota, 1, at(5)).over);
     assert!(!hit(&mut shard, quota, 1, at(LENGTH)).over);
     assert!(hit(&mut shard, quota, 1, at(5 + LENGTH)).over);
@@ -73,30 +73,30 @@ fn a_hit_that_comes_late_is_counted_when_it_comes() {
 }
 
 #[test]
-fn a_late_refusal_ends_no_penalty_early() {
+fn late_refusal_never_shortens_penalty() {
     let penalty_max = Some(Duration::from_nanos(100 * LENGTH));
     let quota = Quota { penalty_max, ..quota(1, Algorithm::FixedWindow) };
     let mut shard = Shard::new(BOUNDS);
-    let told = |shard: &mut Shard, now| {
+    let retry_at = |shard: &mut Shard, now| {
         let wait = hit(shard, quota, 1, at(now)).retry_after.unwrap_or_default();
         now + u64::try_from(wait.as_nanos()).unwrap()
     };
     assert!(!hit(&mut shard, quota, 1, at(0)).over);
     // Eight refusals reach the longest wait.
-    let until = (0..8).map(|_| told(&mut shard, 5_000)).last().unwrap();
+    let until = (0..8).map(|_| retry_at(&mut shard, 5_000)).last().unwrap();
     assert_eq!(until, 100 * LENGTH + 5_000);
     hit(&mut shard, quota, 1, at(1_000));
     assert!(hit(&mut shard, quota, 1, at(until - 1)).over);
 }
 
 #[test]
-fn a_refund_that_is_taken_back_is_not_swept_away_in_between() {
+fn bucket_survives_sweep_until_rollback() {
     for algorithm in [Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 3 }] {
         let (mut shard, quota) = (Shard::new(BOUNDS), quota(3, algorithm));
         assert!(!hit(&mut shard, quota, 3, at(0)).over);
         let other = Quota { limit: 0, ..quota };
-        let of = |domain, quota: Quota, charge| Operation {
-            key: KeySecret::new([1; 16]).begin(domain).finish(quota.shape(0)),
+        let operation = |domain, quota: Quota, charge| Operation {
+            key: KeySecret::new([1; 16]).hasher(domain).finish(quota.shape(0)),
             quota,
             charge,
             domain: DomainTag(1),
@@ -104,12 +104,11 @@ fn a_refund_that_is_taken_back_is_not_swept_away_in_between() {
             label: Label { domain, entries: ENTRIES, named: None },
             first_shared: None,
         };
-        // The refund empties the bucket, so that it says no more than none would; a new bucket
-        // makes the hand move.
+        // The refund makes the bucket sweepable, and the new bucket triggers a sweep.
         let request = [
-            of("d", quota, Charge::Refund(3)),
-            of("e", quota, Charge::Hits(1)),
-            of("f", other, Charge::Hits(1)),
+            operation("d", quota, Charge::Refund(3)),
+            operation("e", quota, Charge::Hits(1)),
+            operation("f", other, Charge::Hits(1)),
         ];
         let refuse = |_: &[Outcome]| false;
         super::super::charge_all_or_none(&mut shard, &request, at(0), refuse).unwrap();
@@ -125,8 +124,8 @@ fn algorithms() -> impl Strategy<Value = Algorithm> {
     ]
 }
 
-/// What the algorithm promises of hits that were admitted at these times, in their order.
-fn keeps_its_promise(quota: &Quota, admitted: &[(u64, u64)]) -> bool {
+/// Whether these ordered admissions satisfy the algorithm's guarantee.
+fn is_within_limit(quota: &Quota, admitted: &[(u64, u64)]) -> bool {
     let limit = u64::from(quota.limit);
     let sum = |all: &[(u64, u64)]| all.iter().map(|(_, hits)| hits).sum::<u64>();
     let within = |from: usize, end: u64| {
@@ -148,11 +147,11 @@ fn keeps_its_promise(quota: &Quota, admitted: &[(u64, u64)]) -> bool {
 }
 
 proptest! {
-    /// Threads are a little apart, and buckets are freed as soon as they end. Each admission counts
-    /// at the earliest time at which its answer can have been given: the latest time that the shard
-    /// had seen. Held against that, no algorithm admits more than it promises.
+    /// Threads are slightly out of order, and buckets are freed as soon as they expire. Each
+    /// admission counts at the shard's latest time, the earliest its response can have been given.
+    /// No algorithm may then exceed its limit.
     #[test]
-    fn whatever_the_order_no_algorithm_admits_more_than_it_promises(
+    fn reordering_never_exceeds_the_limit(
         algorithm in algorithms(),
         limit in prop_oneof![1..10_u32, 500..600_u32],
         steps in proptest::collection::vec(
@@ -162,9 +161,9 @@ proptest! {
         let quota = quota(limit, algorithm);
         let mut shard = Shard::new(BOUNDS);
         let (mut clock, mut latest, mut admitted) = (LENGTH, 0, Vec::new());
-        for (pause, behind, hits, sweeps) in steps {
+        for (pause, lag, hits, sweeps) in steps {
             clock += pause;
-            let now = clock - behind;
+            let now = clock - lag;
             latest = latest.max(now);
             if sweeps {
                 shard.sweep(u16::MAX, at(now));
@@ -172,6 +171,6 @@ proptest! {
                 admitted.push((latest, hits));
             }
         }
-        prop_assert!(keeps_its_promise(&quota, &admitted), "{admitted:?}");
+        prop_assert!(is_within_limit(&quota, &admitted), "{admitted:?}");
     }
 }

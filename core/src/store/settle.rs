@@ -1,21 +1,21 @@
-//! The end of a reservation: what it needed is spent, what it held is free again.
+//! Settles a reservation: spends its actual cost and releases its holds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::shard::{Refused, Shard};
-use super::together::{Shards, give_up, restore};
+use super::atomic::{Shards, release_holds, restore};
+use super::shard::{Shard, StoreFullError};
 use crate::bucket::Outcome;
 use crate::key::{DomainTag, HoldKey, Key};
 use crate::limit::Quota;
 use crate::time::Now;
 
-/// How much of a bucket a reservation needs in the end.
+/// A reservation's final cost in one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// What the commit says.
-    Told,
-    /// What its descriptor said at the start.
+    /// The amount reported by the commit.
+    Variable,
+    /// The amount given by its descriptor.
     Fixed(u64),
 }
 
@@ -25,15 +25,15 @@ pub enum Cost {
 pub struct Part {
     /// Which bucket.
     pub key: Key,
-    /// The numbers that judge it.
+    /// The quota to enforce.
     pub quota: Quota,
     /// Whose share of the store a new bucket counts against.
     pub domain: DomainTag,
     /// The key's printable text.
     pub text: Box<str>,
-    /// What it needs.
+    /// Its cost.
     pub cost: Cost,
-    /// Whether it holds anything: it does not where it was over, or asked for nothing.
+    /// Whether it has a hold; false if it was over or requested no hits.
     pub is_held: bool,
     /// Whether the limit bounds what may be spent; a shadow does not.
     pub is_enforced: bool,
@@ -45,83 +45,84 @@ pub struct Part {
     pub quota_mode: bool,
 }
 
-/// What became of the hits of a reservation.
+/// The result of settling a reservation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settled {
+pub struct SettleOutcome {
     /// Hits that were spent.
     pub charged: u64,
-    /// Hits that were needed beyond that and found no room.
+    /// Further hits for which there was no capacity.
     pub uncharged: u64,
-    /// One for each part, in order: what its charge found and left, and what remains now. Over where
-    /// the part had less room than was needed.
+    /// One per part, in order: the counts around its charge, and what remains now. Over if the part
+    /// lacked capacity.
     pub outcomes: Vec<Outcome>,
 }
 
 /// Why nothing was settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unsettled {
-    /// What it held was given back at its end.
+pub enum SettleError {
+    /// Its holds have expired.
     #[error("the reservation has ended")]
-    Ended,
-    /// A bucket that it must spend from is gone and there is no room for a new one; the reservation
-    /// stands.
+    Expired,
+    /// A required bucket is gone and the store is full. The reservation stays open.
     #[error(transparent)]
-    Refused(#[from] Refused),
+    Refused(#[from] StoreFullError),
 }
 
-/// Spends `hits` of a reservation in the windows of now, and gives up all that it held. It spends
-/// only what every enforced limit has room for beside what others hold, which is all that it held
-/// unless a limit was lowered since: no limit is ever exceeded.
+/// Spends `hits` in the current windows and releases all holds. No limit is exceeded: it spends
+/// only what every enforced limit allows beyond others' holds, which covers its own hold unless a
+/// limit was lowered.
 ///
 /// # Errors
-/// [`Unsettled`]; nothing is spent then.
+/// [`SettleError`]; nothing is spent then.
 pub fn settle(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: HoldKey,
+    hold: HoldKey,
     hits: u64,
     now: Now,
-) -> Result<Settled, Unsettled> {
-    let needs = needs(shards, parts, of, now)?;
-    let most = |need: &Need| {
-        let told = need.room.unwrap_or(0).saturating_sub(need.fixed);
-        told.checked_div(need.told).unwrap_or(u64::MAX)
+) -> Result<SettleOutcome, SettleError> {
+    let needs = needs(shards, parts, hold, now)?;
+    let affordable = |need: &Need| {
+        let spare = need.available.unwrap_or(0).saturating_sub(need.fixed);
+        spare.checked_div(need.variable).unwrap_or(u64::MAX)
     };
-    let charged = needs.values().map(most).fold(hits, u64::min);
-    let outcomes = spend_all(shards, parts, &needs, of, charged, now)?;
-    let lacks = |part: &Part, spent: u64| match part.cost {
-        Cost::Told if part.is_enforced => needs.get(&part.key).is_some_and(|n| most(n) < hits),
-        Cost::Told => spent < charged,
+    let charged = needs.values().map(affordable).fold(hits, u64::min);
+    let outcomes = spend_all(shards, parts, &needs, hold, charged, now)?;
+    let is_short = |part: &Part, spent: u64| match part.cost {
+        Cost::Variable if part.is_enforced => {
+            needs.get(&part.key).is_some_and(|n| affordable(n) < hits)
+        }
+        Cost::Variable => spent < charged,
         Cost::Fixed(fixed) => spent < fixed,
     };
-    let mut told = Vec::with_capacity(parts.len());
+    let mut results = Vec::with_capacity(parts.len());
     for (part, (spent, outcome)) in parts.iter().zip(outcomes) {
-        let now_left = one(shards, part.key)?.look_at(part.key, &part.quota, now);
+        let current = shard_for(shards, part.key)?.peek(part.key, &part.quota, now);
         let Outcome { before, after, .. } = outcome;
-        let over = lacks(part, spent);
-        told.push(Outcome { over, before, after, retry_after: None, ..now_left });
+        let over = is_short(part, spent);
+        results.push(Outcome { over, before, after, retry_after: None, ..current });
     }
-    Ok(Settled { charged, uncharged: hits - charged, outcomes: told })
+    Ok(SettleOutcome { charged, uncharged: hits - charged, outcomes: results })
 }
 
-/// Gives up all that a reservation held; what remains of each part after it.
+/// Releases a reservation's holds and returns what remains of each part.
 ///
 /// # Errors
-/// [`Unsettled::Ended`] if it had ended; what it held is free in any case.
+/// [`SettleError::Expired`] if it had expired; what it held is free in any case.
 pub fn release(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: HoldKey,
+    hold: HoldKey,
     now: Now,
-) -> Result<Settled, Unsettled> {
-    needs(shards, parts, of, now)?;
-    give_up(shards, parts.iter().map(|part| part.key), of);
+) -> Result<SettleOutcome, SettleError> {
+    needs(shards, parts, hold, now)?;
+    release_holds(shards, parts.iter().map(|part| part.key), hold);
     let mut outcomes = Vec::with_capacity(parts.len());
     for part in parts {
-        let left = one(shards, part.key)?.look_at(part.key, &part.quota, now);
+        let left = shard_for(shards, part.key)?.peek(part.key, &part.quota, now);
         outcomes.push(Outcome { over: false, retry_after: None, ..left });
     }
-    Ok(Settled { charged: 0, uncharged: 0, outcomes })
+    Ok(SettleOutcome { charged: 0, uncharged: 0, outcomes })
 }
 
 /// What a reservation has and needs in one bucket.
@@ -130,31 +131,31 @@ struct Need {
     /// Hits that it holds.
     own: u64,
     /// Hits that it may spend: by the strictest of its enforced limits, if there are any.
-    room: Option<u64>,
+    available: Option<u64>,
     /// Hits that enforced parts of fixed cost need together.
     fixed: u64,
-    /// Enforced parts that need what the commit says.
-    told: u64,
+    /// Number of enforced parts of variable cost.
+    variable: u64,
 }
 
-/// Every bucket of a reservation that still stands; one that has ended is cleared away.
+/// The needs of an open reservation, by bucket. An expired one is cleared.
 fn needs(
     shards: &mut impl Shards,
     parts: &[Part],
-    of: HoldKey,
+    hold: HoldKey,
     now: Now,
-) -> Result<BTreeMap<Key, Need>, Unsettled> {
+) -> Result<BTreeMap<Key, Need>, SettleError> {
     let mut needs: BTreeMap<Key, Need> = BTreeMap::new();
     for part in parts {
-        let own = one(shards, part.key)?.still_holds(part.key, of, now);
+        let own = shard_for(shards, part.key)?.active_hold(part.key, hold, now);
         if part.is_held && own.is_none() {
-            clear_away(shards, parts, of, now);
-            return Err(Unsettled::Ended);
+            clear_expired(shards, parts, hold, now);
+            return Err(SettleError::Expired);
         }
         let need = needs.entry(part.key).or_default();
         need.own = own.unwrap_or(0);
         match part.cost {
-            Cost::Told => need.told += u64::from(part.is_enforced),
+            Cost::Variable => need.variable += u64::from(part.is_enforced),
             Cost::Fixed(hits) if part.is_enforced => need.fixed = need.fixed.saturating_add(hits),
             Cost::Fixed(_) => {}
         }
@@ -162,9 +163,9 @@ fn needs(
     let (enforced, shadows): (Vec<_>, Vec<_>) = parts.iter().partition(|part| part.is_enforced);
     for part in enforced.into_iter().chain(shadows) {
         let Some(need) = needs.get_mut(&part.key) else { continue };
-        if part.is_enforced || need.room.is_none() {
-            let room = one(shards, part.key)?.room(part, need.own, now);
-            need.room = Some(need.room.map_or(room, |other| other.min(room)));
+        if part.is_enforced || need.available.is_none() {
+            let available = shard_for(shards, part.key)?.available(part, need.own, now);
+            need.available = Some(need.available.map_or(available, |other| other.min(available)));
         }
     }
     Ok(needs)
@@ -176,31 +177,31 @@ fn spend_all(
     shards: &mut impl Shards,
     parts: &[Part],
     needs: &BTreeMap<Key, Need>,
-    of: HoldKey,
+    hold: HoldKey,
     charged: u64,
     now: Now,
-) -> Result<Vec<(u64, Outcome)>, Refused> {
-    let room = |(key, need): (&Key, &Need)| (*key, need.room.unwrap_or(0));
-    let mut left: BTreeMap<Key, u64> = needs.iter().map(room).collect();
+) -> Result<Vec<(u64, Outcome)>, StoreFullError> {
+    let available = |(key, need): (&Key, &Need)| (*key, need.available.unwrap_or(0));
+    let mut left: BTreeMap<Key, u64> = needs.iter().map(available).collect();
     let mut amounts = vec![0; parts.len()];
     for is_enforced in [true, false] {
         let all = parts.iter().zip(&mut amounts);
         for (part, amount) in all.filter(|(part, _)| part.is_enforced == is_enforced) {
             let Some(left) = left.get_mut(&part.key) else { continue };
-            let wanted = match part.cost {
-                Cost::Told => charged,
+            let required = match part.cost {
+                Cost::Variable => charged,
                 Cost::Fixed(hits) => hits,
             };
-            *amount = wanted.min(*left);
+            *amount = required.min(*left);
             *left -= *amount;
         }
     }
-    give_up(shards, parts.iter().map(|part| part.key), of);
+    release_holds(shards, parts.iter().map(|part| part.key), hold);
     let pinned: Vec<_> = parts.iter().map(|part| part.key).collect();
     let mut saved = Vec::with_capacity(parts.len());
     let mut outcomes = Vec::with_capacity(parts.len());
     for (part, &amount) in parts.iter().zip(&amounts) {
-        let spent = one(shards, part.key).and_then(|shard| {
+        let spent = shard_for(shards, part.key).and_then(|shard| {
             let before = shard.save(part.key);
             Ok((before, shard.spend(part, amount, &pinned, now)?))
         });
@@ -211,7 +212,7 @@ fn spend_all(
             }
             Err(refused) => {
                 restore(shards, saved);
-                hold_again(shards, needs, of);
+                restore_holds(shards, needs, hold);
                 return Err(refused);
             }
         }
@@ -219,27 +220,27 @@ fn spend_all(
     Ok(outcomes)
 }
 
-/// Gives up what is left of a reservation that ended. Its buckets are no fuller for it any more, so
-/// that they can leave a full store again.
-fn clear_away(shards: &mut impl Shards, parts: &[Part], of: HoldKey, now: Now) {
-    give_up(shards, parts.iter().map(|part| part.key), of);
+/// Releases an expired reservation's holds and updates its buckets' fill, so that they can be
+/// evicted again.
+fn clear_expired(shards: &mut impl Shards, parts: &[Part], hold: HoldKey, now: Now) {
+    release_holds(shards, parts.iter().map(|part| part.key), hold);
     for part in parts {
         if let Some(shard) = shards.shard(part.key) {
-            shard.look_at(part.key, &part.quota, now);
+            shard.peek(part.key, &part.quota, now);
         }
     }
 }
 
-fn hold_again(shards: &mut impl Shards, needs: &BTreeMap<Key, Need>, of: HoldKey) {
+fn restore_holds(shards: &mut impl Shards, needs: &BTreeMap<Key, Need>, hold: HoldKey) {
     for (key, need) in needs.iter().filter(|(_, need)| need.own > 0) {
         if let Some(shard) = shards.shard(*key) {
-            shard.hold_again(*key, of, need.own);
+            shard.restore_hold(*key, hold, need.own);
         }
     }
 }
 
-fn one(shards: &mut impl Shards, key: Key) -> Result<&mut Shard, Refused> {
-    shards.shard(key).ok_or(Refused)
+fn shard_for(shards: &mut impl Shards, key: Key) -> Result<&mut Shard, StoreFullError> {
+    shards.shard(key).ok_or(StoreFullError)
 }
 
 #[cfg(test)]
@@ -247,5 +248,5 @@ fn one(shards: &mut impl Shards, key: Key) -> Result<&mut Shard, Refused> {
 mod tests;
 
 #[cfg(test)]
-#[path = "settle_room_tests.rs"]
+#[path = "settle_capacity_tests.rs"]
 mod room_tests;

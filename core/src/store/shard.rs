@@ -1,39 +1,39 @@
-//! One part of the store: an index of slots, and the rules for leaving it.
+//! One shard of the store: an index of slots, with expiry and eviction.
 //!
-//! **Expiry** costs a constant: every insertion looks at [`SWEEP_STEPS`] places behind a moving
-//! hand and frees those that say no more than a fresh bucket would. Nothing ever walks the whole.
+//! **Expiry** takes constant time: each insertion scans [`SWEEP_STEPS`] cells under a clock hand
+//! and frees buckets equivalent to new ones. There is no full scan.
 //!
-//! **Eviction** happens only when the shard is full: see `eviction.rs`. A bucket that exists and need
-//! not grow is always charged.
+//! **Eviction** happens only when the shard is full: see `eviction.rs`. A bucket that exists and
+//! need not grow is always charged.
 
 use std::ops::AddAssign;
 
 use hashbrown::HashTable;
 
-use super::asked::{Asked, apply};
-use super::cold::{Beginning, Standing};
-use super::domains::{DomainNumber, Domains};
-use super::eviction::Room;
-use super::holds::{Held, Holds};
-use super::saved::State;
+use super::charge_request::{ChargeRequest, apply};
+use super::cold_start::{ColdStart, SlotOrigin};
+use super::eviction::Demand;
+use super::holds::{HeldHits, Holds};
+use super::rollback::frees_capacity;
+use super::savepoint::State;
+use super::shares::{ShareId, Shares};
 use super::slots::{self, FULL, SLOTS_MAX, Slots};
-use super::taken_back::loosens;
-use super::texts::{self, Texts};
+use super::text_arena::{self, TextArena};
 use crate::bucket::{Bucket, Outcome};
 use crate::key::{DomainTag, Key};
 use crate::time::{LogTime, Now};
 
-/// Places looked at for expiry with each insertion: two, so that the hand comes round before the
-/// shard has grown by half again of what is alive.
+/// Cells scanned per insertion: two, so that the hand completes a round before the shard grows by
+/// half its live size.
 const SWEEP_STEPS: u16 = 2;
 
 /// What a key costs beside its text and its heap: the slot, three bytes of index at a load between
 /// 7/16 and 7/8, and two bytes before the text.
-const FIXED_BYTES: usize = size_of::<slots::Slot>() + 5 + texts::PREFIX;
+const OVERHEAD_BYTES: usize = size_of::<slots::Slot>() + 5 + text_arena::PREFIX;
 
-/// Keys for which a shard's index is made ready at once: growing it later moves every entry while
-/// callers wait. Costs a byte of memory a place until the place is used.
-const INDEX_READY: usize = 4_096;
+/// Preallocated index entries, because growing rehashes everything while callers wait. Costs one
+/// byte per unused entry.
+const INDEX_PREALLOC: usize = 4_096;
 
 /// The most that one charge can add to a bucket's heap: a sliding window's runs, doubled from 128.
 const GROWTH_MAX: usize = 4_096;
@@ -47,20 +47,20 @@ pub struct Bounds {
     pub bytes_max: usize,
 }
 
-/// How buckets left the shard, and what was refused, since it was made.
+/// Lifetime counts of expiries, evictions and refusals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Freed after they had ended.
+    /// Freed after expiry.
     pub expired: u64,
-    /// Given up while they still counted.
+    /// Evicted while still live.
     pub evicted_live: u64,
-    /// Given up although their limit was spent, because another limit that holds less needed room.
+    /// Evicted although spent, to make room for a smaller limit.
     pub evicted_over_limit: u64,
-    /// Operations refused because nobody could leave.
+    /// Operations refused because nothing was evictable.
     pub refused: u64,
 }
 
-/// Of several shards together.
+/// Sums over shards.
 impl AddAssign for Stats {
     fn add_assign(&mut self, more: Self) {
         self.expired += more.expired;
@@ -70,19 +70,19 @@ impl AddAssign for Stats {
     }
 }
 
-/// The shard is full and nothing in reach may leave.
+/// The shard is full and the scan found nothing to evict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger is full and no scanned key may be evicted")]
-pub struct Refused;
+pub struct StoreFullError;
 
-/// A bucket in the store, to be looked at.
+/// A read-only view of a stored bucket.
 #[derive(Clone, Copy, Debug)]
 pub struct Slot<'a> {
     /// The bucket's identity.
     pub key: Key,
     /// The live state.
     pub bucket: &'a Bucket,
-    /// What the key stands for, in words.
+    /// The key's label.
     pub text: &'a str,
     /// Whose share it counts against.
     pub domain: DomainTag,
@@ -98,19 +98,17 @@ pub struct Shard {
     pub(super) holds: Holds,
     pub(super) bytes: usize,
     pub(super) hand: u16,
-    pub(super) texts: Texts,
-    pub(super) domains: Domains,
+    pub(super) texts: TextArena,
+    pub(super) domains: Shares,
     pub(super) bounds: Bounds,
     pub(super) stats: Stats,
-    /// The latest time of any charge or sweep. Threads read the clock before they wait for the
-    /// shard, so that charges come a little out of order; what is answered after another answer was
-    /// not given before it, and a bucket that ended at this time may be gone. So whatever comes late
-    /// is judged at this time.
+    /// The latest time of any charge or sweep; earlier times are clamped to it. Threads read the
+    /// clock before locking the shard, so charges arrive slightly out of order. A later response
+    /// cannot predate an earlier one, and buckets expired by this time may be gone.
     latest: Now,
-    /// The latest time at which spent hits were lost otherwise than by the passing of time: see
-    /// [`Self::take_back`].
-    pub(super) loosened: Option<LogTime>,
-    pub(super) beginning: Beginning,
+    /// When spent hits were last freed other than by time passing: see [`Self::roll_back`].
+    pub(super) last_refund: Option<LogTime>,
+    pub(super) cold_start: ColdStart,
 }
 
 impl Shard {
@@ -121,78 +119,78 @@ impl Shard {
     pub fn new(bounds: Bounds) -> Self {
         let bounds = Bounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
         Self {
-            index: HashTable::with_capacity(bounds.keys_max.min(INDEX_READY)),
+            index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
             slots: Slots::default(),
             holds: Holds::default(),
             bytes: 0,
             hand: 0,
-            texts: Texts::default(),
-            domains: Domains::default(),
+            texts: TextArena::default(),
+            domains: Shares::default(),
             bounds,
             stats: Stats::default(),
             latest: Now::default(),
-            loosened: None,
-            beginning: Beginning::default(),
+            last_refund: None,
+            cold_start: ColdStart::default(),
         }
     }
 
-    /// Changes what it may hold. What it holds beyond that leaves with the charges that need room.
+    /// Changes the capacity. Any excess is evicted when later charges need room.
     pub fn set_bounds(&mut self, bounds: Bounds) {
         self.bounds = Bounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
     }
 
-    /// Charges the bucket that is asked for, creating it if hits are to be kept. Room that is needed is
-    /// never made by giving up a bucket of `pinned`, which are the keys of the whole request.
+    /// Charges the bucket, creating it if there are hits to store. Never evicts `pinned`, the keys
+    /// of the whole request.
     ///
     /// # Errors
-    /// [`Refused`] if there is no room, for a new bucket or for what an old one must remember;
-    /// nothing was charged then.
+    /// [`StoreFullError`] if there is no capacity for a new or growing bucket; nothing is charged
+    /// then.
     pub fn charge<'a>(
         &mut self,
-        asked: impl Into<Asked<'a>>,
+        request: impl Into<ChargeRequest<'a>>,
         pinned: &[Key],
         now: Now,
-    ) -> Result<Outcome, Refused> {
-        let asked = &asked.into();
-        let now = self.reach(now);
-        // Most shards hold nothing: they pay this branch.
-        let held = (!self.holds.is_empty()).then(|| self.holds.current(asked.key, now.log));
-        match self.find(asked.key) {
-            Some(at) => self.charge_old(at, asked, pinned, held.as_ref(), now),
-            None => self.charge_new(asked, pinned, held.as_ref(), now),
+    ) -> Result<Outcome, StoreFullError> {
+        let request = &request.into();
+        let now = self.advance_clock(now);
+        // Most shards have no holds and pay only this branch.
+        let held = (!self.holds.is_empty()).then(|| self.holds.current(request.key, now.log));
+        match self.find(request.key) {
+            Some(at) => self.charge_existing(at, request, pinned, held.as_ref(), now),
+            None => self.charge_new(request, pinned, held.as_ref(), now),
         }
     }
 
-    fn charge_old(
+    fn charge_existing(
         &mut self,
         at: u16,
-        asked: &Asked<'_>,
+        request: &ChargeRequest<'_>,
         pinned: &[Key],
-        held: Option<&Held>,
+        held: Option<&HeldHits>,
         now: Now,
-    ) -> Result<Outcome, Refused> {
-        let (quota, opens) = (asked.quota, self.opens(asked, now));
+    ) -> Result<Outcome, StoreFullError> {
+        let (quota, reopens) = (request.quota, self.reopens(request, now));
         let is_tight = self.bytes.saturating_add(GROWTH_MAX) > self.bounds.bytes_max;
-        let Some(slot) = self.slots.at_mut(at) else { return Err(Refused) };
+        let Some(slot) = self.slots.at_mut(at) else { return Err(StoreFullError) };
         let before = slot.bucket.heap_bytes();
-        // Only what remembers hits on the heap can grow; the copy is for the rare refusal.
+        // Only heap-backed buckets can grow; the copy is for the rare refusal.
         let undo = (is_tight && before > 0).then(|| State::from(&*slot));
-        let loosens = loosens(asked, &slot.bucket);
-        let outcome = apply(asked, held, &mut slot.bucket, now);
+        let frees_capacity = frees_capacity(request, &slot.bucket);
+        let outcome = apply(request, held, &mut slot.bucket, now);
         slot.fill = fill(&outcome, quota.burst());
-        let standing = slot.standing.after(asked.charge, &outcome);
-        slot.standing = if opens { Standing::Opened } else { standing };
+        let origin = slot.origin.after(request.charge, &outcome);
+        slot.origin = if reopens { SlotOrigin::Reopened } else { origin };
         let (after, domain) = (slot.bucket.heap_bytes(), slot.domain);
-        if loosens {
-            self.loosen();
+        if frees_capacity {
+            self.note_refund();
         }
         self.resize(domain, before, after);
         if after <= before || self.bytes <= self.bounds.bytes_max {
             return Ok(outcome);
         }
-        let room = Room::new(asked, 0, 0, pinned);
-        if let (Err(refused), Some(state)) = (self.make_room(&room, now), undo) {
-            self.put_back(at, state);
+        let demand = Demand::new(request, 0, 0, pinned);
+        if let (Err(refused), Some(state)) = (self.make_room(&demand, now), undo) {
+            self.restore_state(at, state);
             return Err(refused);
         }
         Ok(outcome)
@@ -200,27 +198,29 @@ impl Shard {
 
     fn charge_new(
         &mut self,
-        asked: &Asked<'_>,
+        request: &ChargeRequest<'_>,
         pinned: &[Key],
-        held: Option<&Held>,
+        held: Option<&HeldHits>,
         now: Now,
-    ) -> Result<Outcome, Refused> {
-        let quota = asked.quota;
-        let (mut bucket, spent_until) = Bucket::unknown(quota, self.beginning.at, now);
-        let outcome = apply(asked, held, &mut bucket, now);
-        if let Some(standing) = Standing::of_new(asked.charge, spent_until.is_some(), &outcome) {
-            self.note_spent(spent_until);
-            self.sweep_sparing(pinned, SWEEP_STEPS, now);
-            let text = asked.text.to_text();
-            let bytes = FIXED_BYTES + text.len() + bucket.heap_bytes();
-            self.make_room(&Room::new(asked, 1, bytes, pinned), now)?;
+    ) -> Result<Outcome, StoreFullError> {
+        let quota = request.quota;
+        let (mut bucket, spent_until) = Bucket::for_unknown_key(quota, self.cold_start.at, now);
+        let outcome = apply(request, held, &mut bucket, now);
+        if let Some(origin) =
+            SlotOrigin::for_new_key(request.charge, spent_until.is_some(), &outcome)
+        {
+            self.extend_cold_start(spent_until);
+            self.sweep_unpinned(pinned, SWEEP_STEPS, now);
+            let text = request.text.to_text();
+            let bytes = OVERHEAD_BYTES + text.len() + bucket.heap_bytes();
+            self.make_room(&Demand::new(request, 1, bytes, pinned), now)?;
             let fill = fill(&outcome, quota.burst());
-            self.insert(asked, bucket, &text, fill, standing)?;
+            self.insert(request, bucket, &text, fill, origin)?;
         }
         Ok(outcome)
     }
 
-    pub(super) fn resize(&mut self, domain: DomainNumber, before: usize, after: usize) {
+    pub(super) fn resize(&mut self, domain: ShareId, before: usize, after: usize) {
         self.bytes = self.bytes - before + after;
         self.domains.resize(domain, before, after);
     }
@@ -230,28 +230,28 @@ impl Shard {
         Some(self.view(self.slots.at(self.find(key)?)?))
     }
 
-    /// Looks at the next `steps` places and frees the ended buckets among them.
+    /// Scans the next `steps` cells and frees expired buckets.
     pub fn sweep(&mut self, steps: u16, now: Now) {
-        self.sweep_sparing(&[], steps, now);
+        self.sweep_unpinned(&[], steps, now);
     }
 
     /// Spares the keys of a request, which may have emptied a bucket that it has to fill again.
-    fn sweep_sparing(&mut self, pinned: &[Key], steps: u16, now: Now) {
-        let now = self.reach(now);
-        for _ in 0..steps.min(self.slots.places()) {
+    fn sweep_unpinned(&mut self, pinned: &[Key], steps: u16, now: Now) {
+        let now = self.advance_clock(now);
+        for _ in 0..steps.min(self.slots.cell_count()) {
             let at = self.advance_hand();
-            let ended = |slot: &slots::Slot| {
-                slot.has_ended(&self.beginning, now) && !pinned.contains(&slot.key)
+            let is_expired = |slot: &slots::Slot| {
+                slot.is_expired(&self.cold_start, now) && !pinned.contains(&slot.key)
             };
-            if self.slots.at(at).is_some_and(ended) {
+            if self.slots.at(at).is_some_and(is_expired) {
                 self.remove(at);
                 self.stats.expired += 1;
             }
         }
     }
 
-    /// This time, or the latest one if that is later.
-    pub(super) fn reach(&mut self, now: Now) -> Now {
+    /// Advances the clock to `now`, never backward, and returns it.
+    pub(super) fn advance_clock(&mut self, now: Now) -> Now {
         let Now { log, epoch } = self.latest;
         self.latest = Now { log: log.max(now.log), epoch: epoch.max(now.epoch) };
         self.latest
@@ -264,12 +264,12 @@ impl Shard {
 
     /// How many keys it holds.
     pub fn keys(&self) -> usize {
-        self.slots.taken()
+        self.slots.occupied()
     }
 
-    /// How many places a sweep of the whole has to look at.
-    pub fn places(&self) -> u16 {
-        self.slots.places()
+    /// Number of cells that a full sweep scans.
+    pub fn cell_count(&self) -> u16 {
+        self.slots.cell_count()
     }
 
     /// The bytes that its keys account for.
@@ -277,7 +277,7 @@ impl Shard {
         self.bytes
     }
 
-    /// How buckets left it, and what it refused.
+    /// Expiry, eviction and refusal counts.
     pub fn stats(&self) -> Stats {
         self.stats
     }
@@ -304,19 +304,19 @@ impl Shard {
 
     fn insert(
         &mut self,
-        asked: &Asked<'_>,
+        request: &ChargeRequest<'_>,
         bucket: Bucket,
         text: &str,
         fill: u8,
-        standing: Standing,
-    ) -> Result<(), Refused> {
-        let text = self.texts.insert(text).ok_or(Refused)?;
-        let domain = self.domains.add(asked.domain);
-        self.put(slots::Slot { key: asked.key, bucket, text, domain, fill, standing });
+        origin: SlotOrigin,
+    ) -> Result<(), StoreFullError> {
+        let text = self.texts.insert(text).ok_or(StoreFullError)?;
+        let domain = self.domains.add(request.domain);
+        self.put(slots::Slot { key: request.key, bucket, text, domain, fill, origin });
         Ok(())
     }
 
-    /// Puts a slot, whose key has none, into the next free place, or behind the last one.
+    /// Stores the slot of a new key in the next free cell, or appends it.
     pub(super) fn put(&mut self, slot: slots::Slot) {
         let key = slot.key;
         self.resize(slot.domain, 0, self.cost(&slot));
@@ -326,7 +326,7 @@ impl Shard {
         self.index.insert_unique(key.low(), at, rehash);
     }
 
-    /// Frees the place at `at`.
+    /// Frees the cell at `at`.
     pub(super) fn remove(&mut self, at: u16) {
         let Some(slot) = self.slots.remove(at) else { return };
         if let Ok(entry) = self.index.find_entry(slot.key.low(), |&other| other == at) {
@@ -335,14 +335,14 @@ impl Shard {
         self.resize(slot.domain, self.cost(&slot), 0);
         self.domains.remove(slot.domain);
         self.texts.remove(slot.text);
-        if self.texts.wants_move() {
-            self.move_texts();
+        if self.texts.needs_compaction() {
+            self.compact_texts();
         }
     }
 
-    /// Leaves the holes behind. Costs a copy of all texts, after as many bytes were freed.
-    fn move_texts(&mut self) {
-        let mut moved = Texts::default();
+    /// Compacts the labels. The full copy is amortized over as many freed bytes.
+    fn compact_texts(&mut self) {
+        let mut moved = TextArena::default();
         for slot in self.slots.iter_mut() {
             // What fitted with holes fits without them.
             if let Some(at) = moved.insert(self.texts.at(slot.text)) {
@@ -354,14 +354,14 @@ impl Shard {
 
     /// The bytes that a slot accounts for.
     fn cost(&self, slot: &slots::Slot) -> usize {
-        let text = self.texts.cost(slot.text) - texts::PREFIX;
-        FIXED_BYTES + text + slot.bucket.heap_bytes()
+        let text = self.texts.cost(slot.text) - text_arena::PREFIX;
+        OVERHEAD_BYTES + text + slot.bucket.heap_bytes()
     }
 
-    /// The next place under the hand that sweeps and seeks victims.
+    /// Returns the cell under the expiry and eviction hand, and advances it.
     pub(super) fn advance_hand(&mut self) -> u16 {
         let at = self.hand;
-        self.hand = if at + 1 < self.slots.places() { at + 1 } else { 0 };
+        self.hand = if at + 1 < self.slots.cell_count() { at + 1 } else { 0 };
         at
     }
 }
@@ -385,5 +385,5 @@ mod tests;
 mod order_tests;
 
 #[cfg(test)]
-#[path = "shares_tests.rs"]
-mod shares_tests;
+#[path = "eviction_tests.rs"]
+mod eviction_tests;

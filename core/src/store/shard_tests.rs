@@ -10,11 +10,11 @@ use crate::descriptor::{Charge, Entry};
 use crate::key::KeySecret;
 use crate::limit::{Algorithm, Quota, Unit};
 use crate::plan::{Label, Operation};
-use crate::store::domains::Measure;
+use crate::store::shares::Resource;
 use crate::time::{LogTime, NANOS_PER_SECOND, Wall};
 
 const SECRET: KeySecret = KeySecret::new([1; 16]);
-const ROOMY: Bounds = Bounds { keys_max: usize::MAX, bytes_max: usize::MAX };
+const UNBOUNDED: Bounds = Bounds { keys_max: usize::MAX, bytes_max: usize::MAX };
 
 fn at_second(second: u64) -> Now {
     let nanos = second * NANOS_PER_SECOND;
@@ -37,9 +37,9 @@ impl Store {
         name: &str,
         charge: Charge,
         now: Now,
-    ) -> Result<Outcome, Refused> {
+    ) -> Result<Outcome, StoreFullError> {
         let entries = [Entry { key: "k", value: name }];
-        let mut key = SECRET.begin(&domain.to_string());
+        let mut key = SECRET.hasher(&domain.to_string());
         key.entry(entries[0]);
         let operation = Operation {
             key: key.finish(self.quota.shape(0)),
@@ -53,14 +53,14 @@ impl Store {
         self.shard.charge(&operation, &[operation.key], now)
     }
 
-    fn hit(&mut self, domain: u32, name: &str, now: Now) -> Result<Outcome, Refused> {
+    fn hit(&mut self, domain: u32, name: &str, now: Now) -> Result<Outcome, StoreFullError> {
         self.charge(domain, name, Charge::Hits(1), now)
     }
 }
 
 #[test]
-fn a_flood_of_keys_stays_within_the_bound_and_is_counted() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..ROOMY }, 10, Unit::Hour);
+fn key_flood_stays_within_bounds() {
+    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..10_000 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
         assert!(store.shard.keys() <= 100);
@@ -70,8 +70,8 @@ fn a_flood_of_keys_stays_within_the_bound_and_is_counted() {
 }
 
 #[test]
-fn bytes_bound_the_store_as_keys_do() {
-    let mut store = Store::new(Bounds { bytes_max: 20_000, ..ROOMY }, 10, Unit::Hour);
+fn store_is_bounded_in_bytes() {
+    let mut store = Store::new(Bounds { bytes_max: 20_000, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..1_000 {
         let name = format!("{i}-{}", "x".repeat(i % 300));
         store.hit(1, &name, at_second(0)).unwrap();
@@ -83,7 +83,7 @@ fn bytes_bound_the_store_as_keys_do() {
 
 #[test]
 fn another_domains_buckets_survive_a_flood() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..ROOMY }, 10, Unit::Hour);
+    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 10, Unit::Hour);
     for i in 0..20 {
         store.hit(2, &i.to_string(), at_second(0)).unwrap();
     }
@@ -97,8 +97,8 @@ fn another_domains_buckets_survive_a_flood() {
 }
 
 #[test]
-fn a_bucket_whose_limit_is_spent_is_not_given_up_for_its_own_domain() {
-    let mut store = Store::new(Bounds { keys_max: 100, ..ROOMY }, 2, Unit::Hour);
+fn domain_never_evicts_own_spent_bucket() {
+    let mut store = Store::new(Bounds { keys_max: 100, ..UNBOUNDED }, 2, Unit::Hour);
     store.hit(1, "spent", at_second(0)).unwrap();
     store.hit(1, "spent", at_second(0)).unwrap();
     for i in 0..10_000 {
@@ -108,19 +108,19 @@ fn a_bucket_whose_limit_is_spent_is_not_given_up_for_its_own_domain() {
 }
 
 #[test]
-fn when_every_bucket_is_spent_a_new_key_is_refused_and_nothing_is_charged() {
-    let mut store = Store::new(Bounds { keys_max: 10, ..ROOMY }, 1, Unit::Hour);
+fn fully_spent_store_refuses_new_keys() {
+    let mut store = Store::new(Bounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
     for i in 0..10 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
     }
-    assert_eq!(store.hit(1, "new", at_second(0)), Err(Refused));
+    assert_eq!(store.hit(1, "new", at_second(0)), Err(StoreFullError));
     assert_eq!(store.shard.stats().refused, 1);
     assert_eq!(store.shard.keys(), 10);
 }
 
 #[test]
-fn a_domain_below_its_share_gets_room_even_among_spent_buckets() {
-    let mut store = Store::new(Bounds { keys_max: 10, ..ROOMY }, 1, Unit::Hour);
+fn small_domain_may_evict_spent_buckets() {
+    let mut store = Store::new(Bounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
     for i in 0..10 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
     }
@@ -128,12 +128,12 @@ fn a_domain_below_its_share_gets_room_even_among_spent_buckets() {
         store.hit(2, &i.to_string(), at_second(0)).unwrap();
     }
     assert_eq!(store.shard.stats().evicted_over_limit, 5);
-    assert_eq!(store.hit(2, "sixth", at_second(0)), Err(Refused));
+    assert_eq!(store.hit(2, "sixth", at_second(0)), Err(StoreFullError));
 }
 
 #[test]
-fn ended_buckets_leave_in_small_steps_and_their_places_are_used_again() {
-    let mut store = Store::new(ROOMY, 10, Unit::Second);
+fn expired_buckets_are_swept_incrementally() {
+    let mut store = Store::new(UNBOUNDED, 10, Unit::Second);
     for second in 0..200 {
         for i in 0..50 {
             store.hit(1, &format!("{second}-{i}"), at_second(second)).unwrap();
@@ -146,8 +146,8 @@ fn ended_buckets_leave_in_small_steps_and_their_places_are_used_again() {
 }
 
 #[test]
-fn looking_and_refunding_make_no_bucket() {
-    let mut store = Store::new(ROOMY, 10, Unit::Hour);
+fn peeks_and_refunds_create_no_bucket() {
+    let mut store = Store::new(UNBOUNDED, 10, Unit::Hour);
     let peek = store.charge(1, "a", Charge::Hits(0), at_second(0)).unwrap();
     let refund = store.charge(1, "a", Charge::Refund(3), at_second(0)).unwrap();
     assert_eq!((peek.remaining, refund.remaining), (10, 10));
@@ -157,10 +157,10 @@ fn looking_and_refunding_make_no_bucket() {
 proptest! {
     /// With room for everything, the store is a map from key to hits in the current window.
     #[test]
-    fn a_roomy_store_agrees_with_a_map(
+    fn unbounded_store_agrees_with_map(
         steps in proptest::collection::vec((0..8_u8, 0..3_u32, 0..4_u64, 0..40_u64), 1..200)
     ) {
-        let mut store = Store::new(ROOMY, 5, Unit::Minute);
+        let mut store = Store::new(UNBOUNDED, 5, Unit::Minute);
         let mut model: HashMap<(u8, u32), u64> = HashMap::new();
         let (mut second, mut window) = (0, 0);
         for (name, domain, hits, pause) in steps {
@@ -202,9 +202,9 @@ proptest! {
             let domains = &store.shard.domains;
             let held = |measure| -> usize {
                 let numbers = (0..4).filter_map(|tag| domains.number(DomainTag(tag)));
-                numbers.map(|number| domains.held(number, measure)).sum()
+                numbers.map(|number| domains.used(number, measure)).sum()
             };
-            let sums = (held(Measure::Keys), held(Measure::Bytes));
+            let sums = (held(Resource::Keys), held(Resource::Bytes));
             prop_assert_eq!(sums, (store.shard.keys(), store.shard.bytes()));
             for slot in store.shard.slots() {
                 prop_assert!(store.shard.find(slot.key).is_some());
@@ -220,8 +220,8 @@ fn sliding(bounds: Bounds, limit: u32) -> Store {
 }
 
 #[test]
-fn a_bucket_that_grows_is_never_its_own_victim() {
-    let mut store = sliding(Bounds { bytes_max: 700, ..ROOMY }, 100);
+fn growing_bucket_never_evicts_itself() {
+    let mut store = sliding(Bounds { bytes_max: 700, ..UNBOUNDED }, 100);
     let hits = |store: &mut Store| store.hit(1, "a", at_second(0));
     let admitted = (0..1_000).filter(|_| hits(&mut store).is_ok_and(|outcome| !outcome.over));
     assert!(admitted.count() <= 100);
@@ -229,7 +229,7 @@ fn a_bucket_that_grows_is_never_its_own_victim() {
 }
 
 #[test]
-fn a_tenants_bytes_are_its_own_problem() {
+fn large_tenant_cannot_starve_others() {
     let mut store = sliding(Bounds { bytes_max: 100_000, keys_max: 4_000 }, 128);
     let mut spent = 0;
     // Domain 1 fills the shard with spent windows, each with 128 remembered hits.
@@ -245,21 +245,21 @@ fn a_tenants_bytes_are_its_own_problem() {
         assert!(!outcome.over);
         assert_eq!(store.hit(2, &format!("new-{name}"), at_second(200)).unwrap().before, 1);
     }
-    // What exists and need not grow is answered, whatever the bound says.
-    let known: Vec<_> = (0..200).map(|name| name.to_string()).collect();
-    for name in &known {
+    // Existing buckets that need not grow are served regardless of the bound.
+    let existing: Vec<_> = (0..200).map(|name| name.to_string()).collect();
+    for name in &existing {
         assert!(store.charge(1, name, Charge::Hits(0), at_second(200)).is_ok());
     }
 }
 
 #[test]
-fn buckets_of_the_same_request_are_not_given_up_for_each_other() {
-    let mut store = Store::new(Bounds { keys_max: 1, ..ROOMY }, 10, Unit::Hour);
+fn request_never_evicts_its_own_buckets() {
+    let mut store = Store::new(Bounds { keys_max: 1, ..UNBOUNDED }, 10, Unit::Hour);
     store.hit(1, "a", at_second(0)).unwrap();
     let a = store.shard.slots().next().unwrap().key;
     let entries = [Entry { key: "k", value: "b" }];
     let operation = Operation {
-        key: SECRET.begin("b").finish(store.quota.shape(0)),
+        key: SECRET.hasher("b").finish(store.quota.shape(0)),
         quota: store.quota,
         charge: Charge::Hits(1),
         domain: DomainTag(1),
@@ -268,6 +268,6 @@ fn buckets_of_the_same_request_are_not_given_up_for_each_other() {
         first_shared: None,
     };
     let both = [a, operation.key];
-    assert_eq!(store.shard.charge(&operation, &both, at_second(0)), Err(Refused));
+    assert_eq!(store.shard.charge(&operation, &both, at_second(0)), Err(StoreFullError));
     assert_eq!(store.hit(1, "a", at_second(0)).unwrap().before, 1);
 }

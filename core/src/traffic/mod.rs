@@ -1,31 +1,31 @@
-//! Who gets a request among those that could answer it.
+//! Traffic management: which endpoint or version gets a request.
 //!
-//! [`breaker`] says whether a server gets requests at all, [`outlier`] which servers do worse than others,
-//! [`split`] which version of a service a key belongs to, [`rollout`] how a new version's share grows while it does
-//! as well as the old one, and [`brake`] when an edge takes that away by itself. State machines and functions of
-//! their arguments: the edge and the cluster hold them behind their locks, and give them time and chance.
+//! [`circuit_breaker`] decides whether an endpoint gets requests, [`outlier_detection`] which
+//! endpoints do worse than the rest, [`split`] which version a key maps to, [`rollout`] how a
+//! healthy canary's share grows, and [`emergency_brake`] when an edge cuts it off locally. All are
+//! pure: the edge and the cluster supply locks, time and randomness.
 
-pub mod brake;
-pub mod breaker;
-mod compare;
-pub mod ejection;
-pub mod outlier;
-pub mod plan;
+pub mod breaker_config;
+mod canary_analysis;
+pub mod circuit_breaker;
+pub mod emergency_brake;
+pub mod outlier_detection;
 mod retry_budget;
+mod rolling_window;
 pub mod rollout;
+pub mod rollout_plan;
 pub mod split;
 pub mod stats;
 pub mod verdict;
 pub mod weight;
-mod window;
 
-pub use self::brake::Brake;
-pub use self::breaker::{Breaker, Open, Pass};
-pub use self::ejection::{Cause, Ejection, ErrorRate, HalfOpen, Outcome, State};
-pub use self::outlier::{Outliers, Sample};
-pub use self::plan::Plan;
+pub use self::breaker_config::{BreakerConfig, Cause, ErrorRate, HalfOpen, Outcome, State};
+pub use self::circuit_breaker::{Breaker, OpenError, Permit};
+pub use self::emergency_brake::EmergencyBrake;
+pub use self::outlier_detection::{OutlierDetection, Sample};
 pub use self::retry_budget::RetryBudget;
-pub use self::rollout::{Change, NotNow, Phase, Rollout};
+pub use self::rollout::{Change, Phase, PhaseError, Rollout};
+pub use self::rollout_plan::Plan;
 pub use self::split::choose;
 pub use self::stats::{Histogram, IntervalStats, VersionStats};
 pub use self::verdict::{Concern, Share, Verdict};

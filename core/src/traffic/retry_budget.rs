@@ -1,4 +1,5 @@
-//! Retry budgets: retries are limited to a share of the requests, so that they cannot multiply an overload.
+//! Retry budgets: retries are limited to a share of the requests, so that they cannot multiply an
+//! overload.
 //!
 //! This is the arithmetic only. The caller stores the balance, typically in an atomic.
 

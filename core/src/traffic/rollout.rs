@@ -1,37 +1,38 @@
-//! The course of a new version from its first requests to all of them, or back to none.
+//! The canary rollout state machine, from the first requests to promotion or rollback.
 //!
-//! A cluster has one record of it, whose epoch grows with each change. Each function here makes the next record
-//! of one; when an interval ends, and who may change something, is the callers' business.
+//! A cluster has one record of it, whose epoch grows with each change. Each function here makes the
+//! next record of one; when an interval ends, and who may change something, is the callers'
+//! business.
 
-use super::compare;
+use super::canary_analysis;
 use super::stats::IntervalStats;
 use super::weight::Weight;
 
-pub use super::plan::Plan;
+pub use super::rollout_plan::Plan;
 pub use super::verdict::{Concern, Verdict};
 
-/// Intervals that a rollout remembers: what one of them leaves in doubt is clear after a few.
+/// Past intervals retained; a few are enough to resolve an inconclusive one.
 pub const PAST_MAX: usize = 3;
 
-/// The evidence that condemns a version, as the natural logarithm of odds: 1 in 5,000. A run has several
-/// verdicts, and errors often come in groups, each of which counts as if it were more evidence than it is.
-const CONDEMNED_FROM: f64 = 8.5;
+/// The evidence that triggers a rollback, as the natural logarithm of odds: 1 in 5,000. A run has
+/// several verdicts, and errors often come in groups, each of which counts as if it were more
+/// evidence than it is.
+const ROLLBACK_EVIDENCE: f64 = 8.5;
 
-/// The evidence that leaves a version in doubt: 1 in 7. Doubt costs an interval, a bad version much more.
-const DOUBTED_FROM: f64 = 2.0;
+/// The evidence that holds a rollout: 1 in 7. A hold costs an interval, a bad version much more.
+const HOLD_EVIDENCE: f64 = 2.0;
 
-/// Shares of errors that speak against a version which nothing can be compared with: in percent, those that leave it
-/// in doubt, and those that condemn it.
-const ALONE: (u64, u64) = (5, 50);
+/// Error percentages at which a canary without a baseline is held, and rolled back.
+const NO_BASELINE_PERCENT: (u64, u64) = (5, 50);
 
-/// A version of which so many answers of a hundred are errors gets no more requests, whatever the other one does: an
-/// outage says nothing of either.
-const OUTAGE: u64 = 20;
+/// The canary error percentage that blocks promotion whatever the stable version does: an outage is
+/// no evidence about either.
+const OUTAGE_PERCENT: u64 = 20;
 
-/// Where a rollout stands.
+/// A rollout's phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Each interval is judged.
+    /// Each interval is evaluated.
     Progressing,
     /// An operator keeps it where it is.
     Paused,
@@ -41,55 +42,57 @@ pub enum Phase {
     RolledBack,
 }
 
-/// The one record of a cluster about a rollout.
+/// A cluster's record of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
     /// Grows with each change; whoever applies records takes only newer ones.
     pub epoch: u64,
-    /// Where it stands.
+    /// Its phase.
     pub phase: Phase,
     /// The step of the plan, from zero.
     pub step: usize,
     /// The canary's share of the requests.
     pub weight: Weight,
-    /// The last intervals that were judged and in which both versions had requests: [`PAST_MAX`] at most, the
-    /// latest one last.
+    /// The last intervals that were evaluated and in which both versions had requests: [`PAST_MAX`]
+    /// at most, the latest one last.
     pub past: Vec<IntervalStats>,
 }
 
 impl Rollout {
     /// A rollout at its first step. A dry run sends the canary no requests.
-    pub fn started(plan: &Plan, epoch: u64) -> Self {
+    pub fn start(plan: &Plan, epoch: u64) -> Self {
         let weight = if plan.is_dry_run { Weight::NONE } else { plan.weight(0) };
         Self { epoch, phase: Phase::Progressing, step: 0, weight, past: Vec::new() }
     }
 
-    /// What the interval says.
+    /// Evaluates an interval.
     ///
-    /// `interval` has only what was counted under this record's epoch. Figures of several weights, added up, can
-    /// blame the canary for a dependency that failed while it had more requests.
+    /// `interval` has only what was counted under this record's epoch. Stats of several weights,
+    /// added up, can blame the canary for a dependency that failed while it had more requests.
     ///
-    /// Where the stable version has no requests any more, the canary is compared with what that did before. This
-    /// cannot tell a worse version from a worse hour, so it may raise doubt, but never condemns. Where it never had
-    /// any, there is nothing to go back to for a comparison: then a version of which half the answers are errors is
-    /// condemned by itself.
-    pub fn judge(&self, plan: &Plan, interval: &IntervalStats) -> Verdict {
-        if self.phase != Phase::Progressing || !plan.is_enough(interval) {
+    /// Without stable traffic, the canary is compared with the stable version's past intervals.
+    /// That cannot distinguish a worse version from a worse hour, so it may hold but never rolls
+    /// back. Without past intervals either, a canary with 50 % errors is rolled back.
+    pub fn evaluate(&self, plan: &Plan, interval: &IntervalStats) -> Verdict {
+        if self.phase != Phase::Progressing || !plan.has_enough_requests(interval) {
             return Verdict::Wait;
         }
         let has_control = plan.has_control(interval);
         if !has_control && self.past.is_empty() {
-            return alone(interval);
+            return evaluate_without_baseline(interval);
         }
-        let strongest =
-            if has_control { self.beside_stable(interval) } else { self.beside_past(interval) };
+        let strongest = if has_control {
+            self.compare_to_stable(interval)
+        } else {
+            self.compare_to_past(interval)
+        };
         match strongest {
-            Some((evidence, concern)) if evidence >= CONDEMNED_FROM && has_control => {
+            Some((evidence, concern)) if evidence >= ROLLBACK_EVIDENCE && has_control => {
                 Verdict::RollBack(concern)
             }
-            Some((evidence, concern)) if evidence >= DOUBTED_FROM => Verdict::Hold(concern),
+            Some((evidence, concern)) if evidence >= HOLD_EVIDENCE => Verdict::Hold(concern),
             _ => {
-                let doubt = of_outage(interval).or_else(|| of_refusals(interval));
+                let doubt = outage_concern(interval).or_else(|| refusal_concern(interval));
                 doubt.map_or(Verdict::Promote, Verdict::Hold)
             }
         }
@@ -97,8 +100,13 @@ impl Rollout {
 
     /// The record after a verdict on an interval; none, if the interval goes on.
     ///
-    /// A version that is in doubt without the stable one beside it goes back a step, to where they can be compared.
-    pub fn after(&self, plan: &Plan, verdict: &Verdict, interval: IntervalStats) -> Option<Self> {
+    /// A held canary without stable traffic goes back a step, so that both can be compared.
+    pub fn apply_verdict(
+        &self,
+        plan: &Plan,
+        verdict: &Verdict,
+        interval: IntervalStats,
+    ) -> Option<Self> {
         if self.phase != Phase::Progressing {
             return None;
         }
@@ -119,14 +127,14 @@ impl Rollout {
     }
 
     /// The record after an operator's change.
-    pub fn change(&self, plan: &Plan, change: Change) -> Result<Self, NotNow> {
+    pub fn change(&self, plan: &Plan, change: Change) -> Result<Self, PhaseError> {
         match (self.phase, change) {
-            // Whoever sees a fault an hour later wants the old version at once, too.
+            // A fault found an hour later needs an immediate rollback, too.
             (Phase::Promoted, Change::Abort) => Ok(self.rolled_back()),
-            (Phase::Promoted, _) => Err(NotNow::Promoted),
-            (Phase::RolledBack, _) => Err(NotNow::RolledBack),
-            (Phase::Paused, Change::Pause) => Err(NotNow::Paused),
-            (Phase::Progressing, Change::Resume) => Err(NotNow::Progressing),
+            (Phase::Promoted, _) => Err(PhaseError::Promoted),
+            (Phase::RolledBack, _) => Err(PhaseError::RolledBack),
+            (Phase::Paused, Change::Pause) => Err(PhaseError::Paused),
+            (Phase::Progressing, Change::Resume) => Err(PhaseError::Progressing),
             (_, Change::Pause) => Ok(Self { phase: Phase::Paused, ..self.next() }),
             (_, Change::Resume) => Ok(self.resumed(plan)),
             (_, Change::Promote) => Ok(self.promoted(plan)),
@@ -139,22 +147,22 @@ impl Rollout {
         }
     }
 
-    /// The strongest evidence of the interval alone, or together with those before it: so a version that turned
-    /// bad is not saved by its past, and one that is a little worse is found in time.
-    fn beside_stable(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
+    /// The strongest evidence of the interval alone, or together with those before it: so a version
+    /// that turned bad is not saved by its past, and one that is a little worse is found in time.
+    fn compare_to_stable(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
         let intervals: Vec<_> = self.past.iter().chain([interval]).collect();
         let spans = (0..intervals.len()).filter_map(|from| intervals.get(from..));
-        strongest(spans.flat_map(compare::concerns))
+        strongest(spans.flat_map(canary_analysis::concerns))
     }
 
-    /// The strongest evidence beside any of the last intervals: a failure of something else in one of them hides
+    /// The strongest evidence against any past interval, so that an unrelated failure in one hides
     /// nothing.
-    fn beside_past(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
-        let beside = |past: &IntervalStats| {
+    fn compare_to_past(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
+        let against = |past: &IntervalStats| {
             let (stable, canary) = (past.stable.clone(), interval.canary.clone());
-            compare::concerns(&[&IntervalStats { stable, canary }])
+            canary_analysis::concerns(&[&IntervalStats { stable, canary }])
         };
-        strongest(self.past.iter().flat_map(beside))
+        strongest(self.past.iter().flat_map(against))
     }
 
     /// The same, one epoch later.
@@ -197,25 +205,25 @@ impl Rollout {
     }
 }
 
-/// What there is to say while both versions fail.
-fn of_outage(interval: &IntervalStats) -> Option<Concern> {
+/// The concern raised while both versions fail.
+fn outage_concern(interval: &IntervalStats) -> Option<Concern> {
     let (canary, stable) = (interval.canary.error_share(), interval.stable.error_share());
-    canary.is_at_least(OUTAGE).then_some(Concern::Errors { canary, stable })
+    canary.is_at_least(OUTAGE_PERCENT).then_some(Concern::Errors { canary, stable })
 }
 
-/// What there is to say where clients are refused that the stable version serves. It condemns nobody: one client can be
-/// the cause, with requests for what was never there.
-fn of_refusals(interval: &IntervalStats) -> Option<Concern> {
-    let (evidence, concern) = compare::refusals(interval);
-    (evidence >= CONDEMNED_FROM).then_some(concern)
+/// The concern about excess 4xx responses. It never causes a rollback: one client requesting
+/// missing resources may be the cause.
+fn refusal_concern(interval: &IntervalStats) -> Option<Concern> {
+    let (evidence, concern) = canary_analysis::refusals(interval);
+    (evidence >= ROLLBACK_EVIDENCE).then_some(concern)
 }
 
-fn alone(interval: &IntervalStats) -> Verdict {
+fn evaluate_without_baseline(interval: &IntervalStats) -> Verdict {
     let canary = interval.canary.error_share();
-    let concern = Concern::Alone { canary };
-    match ALONE {
-        (_, condemned) if canary.is_at_least(condemned) => Verdict::RollBack(concern),
-        (doubted, _) if canary.is_at_least(doubted) => Verdict::Hold(concern),
+    let concern = Concern::NoBaseline { canary };
+    match NO_BASELINE_PERCENT {
+        (_, roll_back) if canary.is_at_least(roll_back) => Verdict::RollBack(concern),
+        (hold, _) if canary.is_at_least(hold) => Verdict::Hold(concern),
         _ => Verdict::Promote,
     }
 }
@@ -227,11 +235,11 @@ fn strongest(concerns: impl Iterator<Item = (f64, Concern)>) -> Option<(f64, Con
 /// What an operator can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Keeps the canary's share as it is, whatever the figures.
+    /// Keeps the canary's share as it is, whatever the stats.
     Pause,
-    /// Goes on, with the share of the current step at least.
+    /// Resumes, with the share of the current step at least.
     Resume,
-    /// Goes one step on, whatever the figures, and on from there.
+    /// Advances one step regardless of the stats, and continues from there.
     Promote,
     /// Gives the canary all requests, for good.
     PromoteFully,
@@ -243,19 +251,19 @@ pub enum Change {
 
 /// Why a change cannot be made, and what can be done instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotNow {
-    /// To pause twice.
+pub enum PhaseError {
+    /// Already paused.
     #[error("the rollout is paused already: resume, promote or abort it")]
     Paused,
-    /// To resume what goes on.
+    /// Not paused.
     #[error("the rollout is not paused: promote it to go on before the interval ends")]
     Progressing,
-    /// To change what has succeeded.
+    /// Already promoted.
     #[error(
         "the rollout is over, the new version has all requests: abort it to go back to the old one"
     )]
     Promoted,
-    /// To change what has failed.
+    /// Already rolled back.
     #[error("the rollout was rolled back: to try again, start a new one")]
     RolledBack,
 }

@@ -1,4 +1,4 @@
-//! What verdicts and operators make of the record, and what holds whatever they do.
+//! Tests of rollout verdicts, operator changes and invariants.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::rollout::PAST_MAX;
 use super::{
-    Change, Concern, Histogram, IntervalStats, NotNow, Phase, Plan, Rollout, Share, Verdict,
+    Change, Concern, Histogram, IntervalStats, Phase, PhaseError, Plan, Rollout, Share, Verdict,
     VersionStats, Weight,
 };
 
@@ -26,19 +26,19 @@ fn interval(stable: VersionStats, canary: VersionStats) -> IntervalStats {
 
 /// The verdict on an interval and the record after it.
 fn step(rollout: &Rollout, plan: &Plan, interval: IntervalStats) -> (Verdict, Rollout) {
-    let verdict = rollout.judge(plan, &interval);
-    (verdict, rollout.after(plan, &verdict, interval).unwrap())
+    let verdict = rollout.evaluate(plan, &interval);
+    (verdict, rollout.apply_verdict(plan, &verdict, interval).unwrap())
 }
 
 #[test]
 fn a_good_version_takes_every_step() {
     let plan = Plan::default();
-    let mut rollout = Rollout::started(&plan, 7);
+    let mut rollout = Rollout::start(&plan, 7);
     let mut weights = vec![rollout.weight];
     for (stable, canary) in [(1_900, 100), (1_500, 500), (1_000, 1_000), (0, 2_000)] {
         assert_eq!(rollout.phase, Phase::Progressing);
-        let figures = interval(version(stable, stable / 100), version(canary, canary / 100));
-        let (verdict, next) = step(&rollout, &plan, figures);
+        let stats = interval(version(stable, stable / 100), version(canary, canary / 100));
+        let (verdict, next) = step(&rollout, &plan, stats);
         assert_eq!((verdict, next.epoch), (Verdict::Promote, rollout.epoch + 1));
         rollout = next;
         weights.push(rollout.weight);
@@ -48,42 +48,42 @@ fn a_good_version_takes_every_step() {
 }
 
 #[test]
-fn a_bad_version_is_rolled_back_with_reasons() {
+fn bad_version_rolls_back_with_reason() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 8), version(100, 13)));
     let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
-    let figures = "13.0% of the canary's answers are errors, 0.4% of the stable version's";
-    assert_eq!(concern.to_string(), figures);
+    let message = "13.0% of the canary's answers are errors, 0.4% of the stable version's";
+    assert_eq!(concern.to_string(), message);
     assert_eq!((next.phase, next.weight), (Phase::RolledBack, Weight::NONE));
 
     let mut slow = interval(version(1_900, 8), version(100, 0));
     slow.canary.latency = Histogram::from_counts(&slow_half(24));
     let (verdict, _) = step(&rollout, &plan, slow);
     let Verdict::RollBack(concern) = verdict else { panic!("{verdict:?}") };
-    let figures =
+    let message =
         "50.0% of the canary's answers took longer than 1ms, 0.0% of the stable version's";
-    assert_eq!(concern.to_string(), figures);
+    assert_eq!(concern.to_string(), message);
 }
 
-/// A hundred answers, of which half are in this bucket, and the others where [`version`] has them.
+/// A hundred responses, of which half are in this bucket, and the others where [`version`] has
+/// them.
 fn slow_half(bucket: usize) -> Vec<u64> {
     (0..=bucket).map(|one| if [3, bucket].contains(&one) { 50 } else { 0 }).collect()
 }
 
 #[test]
-fn slower_is_what_people_notice() {
+fn only_noticeable_slowdown_rolls_back() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let verdict = |stable: u64, canary: u64| {
         let version = |requests: u64, millis: u64| {
             let mut version = VersionStats { requests, ..VersionStats::default() };
             (0..requests).for_each(|_| version.latency.record(Duration::from_millis(millis)));
             version
         };
-        let figures =
-            IntervalStats { stable: version(1_900, stable), canary: version(100, canary) };
-        rollout.judge(&plan, &figures)
+        let stats = IntervalStats { stable: version(1_900, stable), canary: version(100, canary) };
+        rollout.evaluate(&plan, &stats)
     };
     for (stable, canary) in [(1, 3), (1, 9), (100, 110), (131, 150), (2_000, 2_300)] {
         assert_eq!(verdict(stable, canary), Verdict::Promote, "{stable} to {canary} ms");
@@ -95,17 +95,17 @@ fn slower_is_what_people_notice() {
 }
 
 #[test]
-fn a_version_that_refuses_what_was_served_is_held() {
+fn excess_refusals_hold_the_rollout() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let verdict = |stable: u64, canary: u64| {
-        let mut figures = interval(version(1_900, 0), version(100, 0));
-        (figures.stable.refusals, figures.canary.refusals) = (stable, canary);
-        rollout.judge(&plan, &figures)
+        let mut stats = interval(version(1_900, 0), version(100, 0));
+        (stats.stable.refusals, stats.canary.refusals) = (stable, canary);
+        rollout.evaluate(&plan, &stats)
     };
     let Verdict::Hold(concern) = verdict(19, 100) else { panic!("promoted") };
-    let figures = "100.0% of the canary's answers are 4xx, 1.0% of the stable version's";
-    assert_eq!(concern.to_string(), figures);
+    let message = "100.0% of the canary's answers are 4xx, 1.0% of the stable version's";
+    assert_eq!(concern.to_string(), message);
     // A client that asks for what was never there, and what both refuse.
     for (stable, canary) in [(19, 9), (950, 60), (0, 0), (1_900, 100)] {
         assert_eq!(verdict(stable, canary), Verdict::Promote, "{stable} and {canary}");
@@ -115,11 +115,11 @@ fn a_version_that_refuses_what_was_served_is_held() {
 #[test]
 fn doubt_neither_promotes_nor_rolls_back() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let (verdict, next) = step(&rollout, &plan, interval(version(1_900, 19), version(100, 6)));
     assert!(matches!(verdict, Verdict::Hold(Concern::Errors { .. })), "{verdict:?}");
     assert_eq!((next.phase, next.weight, next.past.len()), (Phase::Progressing, percent(5.0), 1));
-    // The same again is no chance.
+    // A repeat is significant.
     let (verdict, _) = step(&next, &plan, interval(version(1_900, 19), version(100, 7)));
     assert!(matches!(verdict, Verdict::RollBack(_)), "{verdict:?}");
 }
@@ -127,19 +127,19 @@ fn doubt_neither_promotes_nor_rolls_back() {
 #[test]
 fn few_requests_are_waited_for() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let few = interval(version(1_881, 0), version(99, 99));
-    assert_eq!(rollout.judge(&plan, &few), Verdict::Wait);
-    assert_eq!(rollout.after(&plan, &Verdict::Wait, few), None);
+    assert_eq!(rollout.evaluate(&plan, &few), Verdict::Wait);
+    assert_eq!(rollout.apply_verdict(&plan, &Verdict::Wait, few), None);
     let none = IntervalStats::default();
-    assert_eq!(rollout.judge(&Plan { requests_min: 0, ..plan }, &none), Verdict::Wait);
+    assert_eq!(rollout.evaluate(&Plan { requests_min: 0, ..plan }, &none), Verdict::Wait);
 }
 
 #[test]
-fn doubt_at_the_last_step_goes_back_to_compare() {
+fn inconclusive_last_step_steps_back() {
     let plan = Plan::default();
     let past = vec![interval(version(1_000, 10), version(1_000, 10))];
-    let last = Rollout { step: 3, weight: Weight::ALL, past, ..Rollout::started(&plan, 9) };
+    let last = Rollout { step: 3, weight: Weight::ALL, past, ..Rollout::start(&plan, 9) };
     let (verdict, compared) = step(&last, &plan, interval(version(0, 0), version(2_000, 400)));
     assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
     assert_eq!((compared.step, compared.weight), (2, percent(50.0)));
@@ -151,9 +151,9 @@ fn doubt_at_the_last_step_goes_back_to_compare() {
 }
 
 #[test]
-fn a_version_without_comparison_has_to_work() {
+fn missing_baseline_uses_absolute_thresholds() {
     let plan = Plan { steps: vec![Weight::ALL], ..Plan::default() };
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     for (errors, phase) in [
         (20, Phase::Promoted),
         (60, Phase::Progressing),
@@ -167,13 +167,13 @@ fn a_version_without_comparison_has_to_work() {
 }
 
 #[test]
-fn more_requests_in_a_bad_hour_are_no_fault() {
+fn comparison_avoids_simpsons_paradox() {
     let plan = Plan::default();
     // Added up, 10.3% of the canary's answers are errors, and 2.3% of the stable version's.
     let past = vec![interval(version(9_500, 95), version(500, 5))];
-    let rollout = Rollout { past, ..Rollout::started(&plan, 1) };
+    let rollout = Rollout { past, ..Rollout::start(&plan, 1) };
     assert_eq!(
-        rollout.judge(&plan, &interval(version(1_000, 150), version(1_000, 150))),
+        rollout.evaluate(&plan, &interval(version(1_000, 150), version(1_000, 150))),
         Verdict::Promote
     );
 }
@@ -182,7 +182,7 @@ fn more_requests_in_a_bad_hour_are_no_fault() {
 fn nobody_is_promoted_during_an_outage() {
     let plan = Plan::default();
     let outage = interval(version(1_000, 400), version(1_000, 400));
-    let (verdict, next) = step(&Rollout::started(&plan, 1), &plan, outage.clone());
+    let (verdict, next) = step(&Rollout::start(&plan, 1), &plan, outage.clone());
     assert!(matches!(verdict, Verdict::Hold(_)), "{verdict:?}");
     assert_eq!(next.weight, percent(5.0));
     // At the end the new one alone is still broken, and its past was no better.
@@ -194,9 +194,9 @@ fn nobody_is_promoted_during_an_outage() {
 }
 
 #[test]
-fn a_dry_run_judges_and_changes_nothing() {
+fn dry_run_evaluates_without_changes() {
     let plan = Plan { is_dry_run: true, ..Plan::default() };
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     for (errors, is_good) in [(1, true), (50, false)] {
         let (verdict, next) =
             step(&rollout, &plan, interval(version(1_900, 19), version(100, errors)));
@@ -207,17 +207,17 @@ fn a_dry_run_judges_and_changes_nothing() {
 }
 
 #[test]
-fn operators_pause_and_go_on_from_there() {
+fn operator_can_pause_and_resume() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
+    let rollout = Rollout::start(&plan, 1);
     let change = |rollout: &Rollout, change| rollout.change(&plan, change).unwrap();
     let set = change(&rollout, Change::SetWeight(percent(60.0)));
     assert_eq!((set.phase, set.step, set.weight), (Phase::Paused, 2, percent(60.0)));
     assert_eq!(
-        set.judge(&plan, &interval(version(1_000, 0), version(1_000, 1_000))),
+        set.evaluate(&plan, &interval(version(1_000, 0), version(1_000, 1_000))),
         Verdict::Wait
     );
-    assert_eq!(set.after(&plan, &Verdict::Promote, IntervalStats::default()), None);
+    assert_eq!(set.apply_verdict(&plan, &Verdict::Promote, IntervalStats::default()), None);
     let resumed = change(&set, Change::Resume);
     assert_eq!((resumed.phase, resumed.weight), (Phase::Progressing, percent(60.0)));
     assert_eq!(change(&resumed, Change::Promote).weight, Weight::ALL);
@@ -226,28 +226,28 @@ fn operators_pause_and_go_on_from_there() {
 }
 
 #[test]
-fn what_cannot_be_changed_says_why() {
+fn invalid_change_reports_the_phase() {
     let plan = Plan::default();
-    let rollout = Rollout::started(&plan, 1);
-    assert_eq!(rollout.change(&plan, Change::Resume), Err(NotNow::Progressing));
+    let rollout = Rollout::start(&plan, 1);
+    assert_eq!(rollout.change(&plan, Change::Resume), Err(PhaseError::Progressing));
     let paused = rollout.change(&plan, Change::Pause).unwrap();
-    assert_eq!(paused.change(&plan, Change::Pause), Err(NotNow::Paused));
+    assert_eq!(paused.change(&plan, Change::Pause), Err(PhaseError::Paused));
     let promoted = rollout.change(&plan, Change::PromoteFully).unwrap();
-    assert_eq!(promoted.change(&plan, Change::Pause), Err(NotNow::Promoted));
+    assert_eq!(promoted.change(&plan, Change::Pause), Err(PhaseError::Promoted));
     assert_eq!(promoted.change(&plan, Change::Abort).unwrap().phase, Phase::RolledBack);
     let aborted = paused.change(&plan, Change::Abort).unwrap();
-    assert_eq!(aborted.change(&plan, Change::Promote), Err(NotNow::RolledBack));
+    assert_eq!(aborted.change(&plan, Change::Promote), Err(PhaseError::RolledBack));
 }
 
 /// Something that may happen to a rollout.
 #[derive(Clone, Debug)]
 enum Event {
-    Judged(Box<IntervalStats>),
-    Given(Verdict),
+    Evaluated(Box<IntervalStats>),
+    Forced(Verdict),
     Changed(Change),
 }
 
-fn figures() -> impl Strategy<Value = VersionStats> {
+fn stats() -> impl Strategy<Value = VersionStats> {
     let number = || prop_oneof![0..3_u64, 0..5_000_u64, Just(u64::MAX)];
     let counts = prop::collection::vec(number(), 0..40);
     (number(), number(), number(), counts).prop_map(|(requests, errors, refusals, counts)| {
@@ -262,9 +262,11 @@ fn event() -> impl Strategy<Value = Event> {
         [Verdict::Wait, Verdict::Hold(concern), Verdict::Promote, Verdict::RollBack(concern)];
     let weight = (0..=10_000_u64).prop_map(|weight| Weight::from_basis_points(weight).unwrap());
     prop_oneof![
-        (figures(), figures())
-            .prop_map(|(stable, canary)| Event::Judged(Box::new(IntervalStats { stable, canary }))),
-        prop::sample::select(verdicts.to_vec()).prop_map(Event::Given),
+        (stats(), stats()).prop_map(|(stable, canary)| Event::Evaluated(Box::new(IntervalStats {
+            stable,
+            canary
+        }))),
+        prop::sample::select(verdicts.to_vec()).prop_map(Event::Forced),
         weight.prop_map(|weight| Event::Changed(Change::SetWeight(weight))),
         prop::sample::select(vec![Change::Pause, Change::Resume, Change::Resume, Change::Promote])
             .prop_map(Event::Changed),
@@ -282,26 +284,26 @@ fn plan() -> impl Strategy<Value = Plan> {
 
 proptest! {
     #[test]
-    fn records_keep_their_promises_whatever_happens(
+    fn invariants_hold_for_any_events(
         plan in plan(),
         events in prop::collection::vec(event(), 1..30),
     ) {
-        let mut rollout = Rollout::started(&plan, 1);
+        let mut rollout = Rollout::start(&plan, 1);
         for event in events {
             let may_grow = match &event {
                 Event::Changed(change) => !matches!(change, Change::Pause | Change::Abort),
-                Event::Given(verdict) => *verdict == Verdict::Promote && !plan.is_dry_run,
-                Event::Judged(figures) => {
-                    rollout.judge(&plan, figures) == Verdict::Promote && !plan.is_dry_run
+                Event::Forced(verdict) => *verdict == Verdict::Promote && !plan.is_dry_run,
+                Event::Evaluated(stats) => {
+                    rollout.evaluate(&plan, stats) == Verdict::Promote && !plan.is_dry_run
                 }
             };
             let is_aborted = matches!(event, Event::Changed(Change::Abort));
             let next = match event {
-                Event::Judged(figures) => {
-                    let verdict = rollout.judge(&plan, &figures);
-                    rollout.after(&plan, &verdict, *figures)
+                Event::Evaluated(stats) => {
+                    let verdict = rollout.evaluate(&plan, &stats);
+                    rollout.apply_verdict(&plan, &verdict, *stats)
                 }
-                Event::Given(verdict) => rollout.after(&plan, &verdict, IntervalStats::default()),
+                Event::Forced(verdict) => rollout.apply_verdict(&plan, &verdict, IntervalStats::default()),
                 Event::Changed(change) => rollout.change(&plan, change).ok(),
             };
             let Some(next) = next else { continue };
@@ -319,10 +321,10 @@ proptest! {
     #[test]
     fn steps_end_in_promoted(plan in plan()) {
         let plan = Plan { is_dry_run: false, ..plan };
-        let mut rollout = Rollout::started(&plan, 1);
+        let mut rollout = Rollout::start(&plan, 1);
         for _ in &plan.steps {
             prop_assert_eq!(rollout.phase, Phase::Progressing);
-            rollout = rollout.after(&plan, &Verdict::Promote, IntervalStats::default()).unwrap();
+            rollout = rollout.apply_verdict(&plan, &Verdict::Promote, IntervalStats::default()).unwrap();
         }
         prop_assert_eq!(rollout.phase, Phase::Promoted);
     }

@@ -1,16 +1,15 @@
-//! Which of several versions a key belongs to, without a table: every edge comes to the same answer.
+//! Stateless traffic splitting: every edge maps a key to the same version.
 
 use std::hash::Hasher as _;
 
 use siphasher::sip::SipHasher13;
 
-/// The target that a key belongs to, by its place in `targets` of name and weight; none, if nothing weighs
-/// anything.
+/// The index of a key's target among `targets` (name, weight); `None` if all weights are zero.
 ///
-/// Weighted rendezvous hashing (Wang and Ravishankar 1998; Schindelhauer and Schomaker 2005): the smallest
-/// `-ln(u) / weight` wins, where `u` is the hash of salt, target and key. A target whose weight grows beside
-/// the others' only gains keys, and none moves between two others. So whoever has the new version at 5 % keeps
-/// it at 25 %. Another salt divides the keys anew.
+/// Weighted rendezvous hashing (Wang and Ravishankar 1998; Schindelhauer and Schomaker 2005): the
+/// smallest `-ln(u) / weight` wins, where `u` is the hash of salt, target and key. A target whose
+/// weight grows beside the others' only gains keys, and none moves between two others. So a key
+/// that has the new version at 5 % keeps it at 25 %. Another salt divides the keys anew.
 pub fn choose<'a>(
     salt: &str,
     key: &[u8],
@@ -18,13 +17,14 @@ pub fn choose<'a>(
 ) -> Option<usize> {
     let scored = targets.into_iter().enumerate().filter(|(_, (_, weight))| *weight > 0);
     scored
-        .map(|(at, (name, weight))| (at, -unit(salt, name, key).ln() / f64::from(weight)))
+        .map(|(at, (name, weight))| (at, -unit_hash(salt, name, key).ln() / f64::from(weight)))
         .min_by(|one, other| one.1.total_cmp(&other.1))
         .map(|(at, _)| at)
 }
 
-/// A number between zero and one, neither of them included: the hash's upper 53 bits, which a float holds.
-fn unit(salt: &str, name: &str, key: &[u8]) -> f64 {
+/// A number between zero and one, neither of them included: the hash's upper 53 bits, which a float
+/// holds.
+fn unit_hash(salt: &str, name: &str, key: &[u8]) -> f64 {
     let mut hasher = SipHasher13::new();
     for part in [salt.as_bytes(), &[0], name.as_bytes(), &[0], key] {
         hasher.write(part);

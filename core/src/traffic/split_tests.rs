@@ -1,4 +1,4 @@
-//! Who gets which version: the right share of keys, and nobody back and forth.
+//! Tests that splits are proportional and stable.
 
 use super::*;
 
@@ -13,14 +13,14 @@ fn has_canary(key: u64, weight: u32) -> bool {
 }
 
 #[test]
-fn five_percent_are_five_percent_of_keys() {
+fn key_share_matches_the_weight() {
     let canarys = (0..KEYS).filter(|key| has_canary(*key, 500)).count();
     // Four standard deviations.
     assert!((4_720..=5_280).contains(&canarys), "{canarys}");
 }
 
 #[test]
-fn who_is_in_stays_in_as_weights_grow() {
+fn growing_weight_keeps_existing_keys() {
     let mut before = vec![false; KEYS as usize];
     for weight in [0, 1, 500, 2_500, 5_000, 9_999, 10_000] {
         for (key, was) in before.iter_mut().enumerate() {
@@ -64,12 +64,12 @@ fn another_salt_divides_keys_anew() {
     assert!((870..=1_130).contains(&both), "{both}");
 }
 
-/// Made by this function and by a second implementation in Python. Whoever changes one of them moves users between
-/// versions in the middle of rollouts.
+/// Vectors from this function and a second implementation in Python. Changing them moves users
+/// between versions mid-rollout.
 #[test]
-fn no_later_version_moves_anybody() {
+fn assignments_match_pinned_vectors() {
     let units = [("", "", ""), ("r1", "canary", "user-1"), ("r1", "stable", "user-1")];
-    let units = units.map(|(salt, name, key)| unit(salt, name, key.as_bytes()));
+    let units = units.map(|(salt, name, key)| unit_hash(salt, name, key.as_bytes()));
     assert_eq!(units, [0.334217061129417, 0.25717770306487736, 0.5719931226931576]);
     let targets = [("v1", 7_000), ("v2", 2_500), ("v3", 500)];
     let chosen: String =

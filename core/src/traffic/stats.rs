@@ -1,13 +1,14 @@
-//! What two versions of a service did in an interval: counters that edges add up and send to each other.
+//! Per-interval counters for two versions of a service, summed and exchanged by edges.
 //!
-//! They only grow and never overflow. Who counts, and what counts as an error, is the edge's business.
+//! They only grow and never overflow. Who counts, and what counts as an error, is the edge's
+//! business.
 
 use std::time::Duration;
 
 use super::verdict::Share;
 use crate::time::saturating_nanos;
 
-/// How long answers took, in buckets that grow by a fifth, from a millisecond to a minute.
+/// Response latency, in buckets that grow by a fifth, from a millisecond to a minute.
 ///
 /// The bounds are fixed for ever: nodes of several versions exchange the counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,32 +29,31 @@ impl Histogram {
             .then(|| Duration::from_micros(Self::STEPS[bucket % 4] << (bucket / 4)))
     }
 
-    /// The bucket of an answer that took so long, for those who count in their own way.
-    pub fn bucket(took: Duration) -> usize {
-        let millis = saturating_nanos(took).div_ceil(1_000_000);
+    /// The bucket index for a latency, for callers with their own counters.
+    pub fn bucket(latency: Duration) -> usize {
+        let millis = saturating_nanos(latency).div_ceil(1_000_000);
         let doublings = u64::BITS - millis.saturating_sub(1).leading_zeros();
         let bucket = (4 * doublings as usize).min(Self::BUCKETS - 1);
         // The buckets before it end between two powers of two.
-        let holds = |bucket: &usize| Self::bound(*bucket).is_some_and(|bound| took <= bound);
+        let holds = |bucket: &usize| Self::bound(*bucket).is_some_and(|bound| latency <= bound);
         (bucket.saturating_sub(3)..bucket).find(holds).unwrap_or(bucket)
     }
 
-    /// Counts an answer.
-    pub fn record(&mut self, took: Duration) {
-        if let Some(count) = self.counts.get_mut(Self::bucket(took)) {
+    /// Records a response.
+    pub fn record(&mut self, latency: Duration) {
+        if let Some(count) = self.counts.get_mut(Self::bucket(latency)) {
             *count = count.saturating_add(1);
         }
     }
 
-    /// Adds the answers of another one.
+    /// Merges another histogram.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count = count.saturating_add(*more);
         }
     }
 
-    /// How long this part of the answers took at most, as the bound of a bucket; 0.5 is the median. None
-    /// without answers; a minute or so, if it was longer.
+    /// A quantile, as a bucket bound; 0.5 is the median. `None` if empty; capped at about a minute.
     pub fn quantile(&self, part: f64) -> Option<Duration> {
         let total = self.total();
         let rank = ((total as f64 * part).ceil() as u64).clamp(1, total.max(1));
@@ -65,13 +65,12 @@ impl Histogram {
         Self::bound(bucket.min(Self::BUCKETS - 2))
     }
 
-    /// The answers in each bucket, the quickest first.
+    /// The count of each bucket, fastest first.
     pub fn counts(&self) -> &[u64; Self::BUCKETS] {
         &self.counts
     }
 
-    /// The histogram of such counts. Buckets that are missing are empty; those that are too many are longer
-    /// than the last one, and count there.
+    /// Builds a histogram from counts. Missing buckets are empty; extra ones are added to the last.
     pub fn from_counts(counts: &[u64]) -> Self {
         let mut histogram = Self::default();
         for (bucket, more) in counts.iter().enumerate() {
@@ -82,12 +81,12 @@ impl Histogram {
         histogram
     }
 
-    /// All answers.
+    /// The total count.
     pub(super) fn total(&self) -> u64 {
         self.counts.iter().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// The answers beyond this bucket.
+    /// The count beyond this bucket.
     pub(super) fn slower_than(&self, bucket: usize) -> u64 {
         self.counts.iter().skip(bucket + 1).fold(0, |sum, count| sum.saturating_add(*count))
     }
@@ -99,7 +98,7 @@ impl Default for Histogram {
     }
 }
 
-/// What one version did.
+/// One version's stats.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VersionStats {
     /// Requests that have ended.
@@ -132,7 +131,7 @@ impl VersionStats {
     }
 }
 
-/// What both versions did in the same time.
+/// Both versions' stats for the same interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IntervalStats {
     /// The version that served everybody before.

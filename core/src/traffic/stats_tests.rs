@@ -1,4 +1,4 @@
-//! The bounds that nodes agree on for ever, and counts at their limits.
+//! Tests of the fixed bucket bounds and of counter saturation.
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn the_bounds_of_buckets_never_change() {
 }
 
 #[test]
-fn an_answer_counts_up_to_its_bound() {
+fn bucket_bounds_are_inclusive() {
     let mut histogram = Histogram::default();
     for micros in [0, 1_000, 1_001, 2_000, 65_536_000, 65_536_001, u64::MAX] {
         histogram.record(Duration::from_micros(micros));
@@ -26,18 +26,18 @@ fn an_answer_counts_up_to_its_bound() {
 }
 
 #[test]
-fn each_answer_is_in_the_first_bucket_that_holds_it() {
+fn latency_lands_in_first_fitting_bucket() {
     let bounds = (0..Histogram::BUCKETS).filter_map(Histogram::bound);
     let nanos = bounds.flat_map(|bound| [-1, 0, 1].map(|more| bound.as_nanos() as i64 + more));
-    for took in nanos.map(|nanos| Duration::from_nanos(nanos as u64)) {
+    for latency in nanos.map(|nanos| Duration::from_nanos(nanos as u64)) {
         let first = (0..Histogram::BUCKETS)
-            .find(|bucket| Histogram::bound(*bucket).is_none_or(|bound| took <= bound));
-        assert_eq!(Some(Histogram::bucket(took)), first, "{took:?}");
+            .find(|bucket| Histogram::bound(*bucket).is_none_or(|bound| latency <= bound));
+        assert_eq!(Some(Histogram::bucket(latency)), first, "{latency:?}");
     }
 }
 
 #[test]
-fn a_quantile_is_the_bound_that_it_stays_within() {
+fn quantile_returns_a_bucket_bound() {
     assert_eq!(Histogram::default().quantile(0.5), None);
     let mut histogram = Histogram::default();
     for millis in 1..=100 {
@@ -53,7 +53,7 @@ fn a_quantile_is_the_bound_that_it_stays_within() {
 }
 
 #[test]
-fn counts_of_other_lengths_lose_no_answer() {
+fn other_lengths_preserve_the_total() {
     assert_eq!(Histogram::from_counts(&[]), Histogram::default());
     assert_eq!(Histogram::from_counts(&[1, 2]).total(), 3);
     let longer = Histogram::from_counts(&[1; Histogram::BUCKETS + 5]);

@@ -1,4 +1,4 @@
-//! What an interval says about a new version, and why.
+//! The verdict on a canary after an interval, and its reason.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum Verdict {
     /// Too few requests yet: the interval goes on.
     Wait,
-    /// In doubt: the new version gets no more requests, and another interval is looked at.
+    /// Inconclusive: the share does not grow, and another interval is evaluated.
     Hold(Concern),
     /// The new version does as well as the stable one.
     Promote,
@@ -16,35 +16,35 @@ pub enum Verdict {
     RollBack(Concern),
 }
 
-/// What speaks against the new version, with the figures of both.
+/// Evidence against the canary, with both versions' stats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Concern {
-    /// More of its answers are errors.
+    /// A higher error rate.
     Errors {
         /// The canary's errors.
         canary: Share,
         /// The stable version's errors.
         stable: Share,
     },
-    /// Many of its answers are errors, and the stable version has had no requests that it could be compared with.
-    Alone {
+    /// A high error rate, with no stable traffic to compare against.
+    NoBaseline {
         /// The canary's errors.
         canary: Share,
     },
-    /// Many more of its answers are 4xx: something may be gone, or lets nobody in.
+    /// Many more 4xx responses: a resource may be missing, or access broken.
     Refusals {
         /// The canary's refusals.
         canary: Share,
         /// The stable version's refusals.
         stable: Share,
     },
-    /// More of its answers are slow.
+    /// More slow responses.
     Latency {
-        /// What takes longer is slow: few of the stable version's answers do.
+        /// The threshold for slow, which few stable responses exceed.
         bound: Duration,
-        /// The canary's slow answers.
+        /// The canary's slow responses.
         canary: Share,
-        /// The stable version's slow answers.
+        /// The stable version's slow responses.
         stable: Share,
     },
 }
@@ -58,7 +58,7 @@ impl fmt::Display for Concern {
                     "{canary} of the canary's answers are errors, {stable} of the stable version's"
                 )
             }
-            Self::Alone { canary } => write!(
+            Self::NoBaseline { canary } => write!(
                 f,
                 "{canary} of the canary's answers are errors, and there is no stable version to compare it with"
             ),
@@ -78,22 +78,23 @@ impl fmt::Display for Concern {
     }
 }
 
-/// Some of a number of requests.
+/// A fraction of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
-    /// Those that are meant.
+    /// The numerator.
     pub part: u64,
     /// All of them.
     pub requests: u64,
 }
 
 impl Share {
-    /// A part of requests. It is never more than all of them, even if edges counted both at different moments.
+    /// A part of requests. It is never more than all of them, even if edges counted both at
+    /// different moments.
     pub fn new(part: u64, requests: u64) -> Self {
         Self { part: part.min(requests), requests }
     }
 
-    /// Whether it is so much of a hundred.
+    /// Whether it is at least `percent`.
     pub(super) const fn is_at_least(self, percent: u64) -> bool {
         self.part.saturating_mul(100) >= self.requests.saturating_mul(percent)
     }

@@ -1,4 +1,4 @@
-//! A part of all requests, as operators write it and edges keep it.
+//! Traffic weights, written in percent and stored in basis points.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ impl Weight {
     /// Every request.
     pub const ALL: Self = Self(10_000);
 
-    /// A number of basis points, if there are as many.
+    /// `None` above 10 000.
     pub fn from_basis_points(basis_points: u64) -> Option<Self> {
         let weight = Self(u16::try_from(basis_points).ok()?);
         (weight <= Self::ALL).then_some(weight)
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_share_is_refused() {
+    fn invalid_weights_are_refused() {
         for percent in [-0.01, -5.0, 0.001, 33.333, 100.01, 1e300, f64::NAN, f64::INFINITY] {
             assert_eq!(Weight::from_percent(percent), None, "{percent}");
         }

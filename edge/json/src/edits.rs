@@ -1,24 +1,24 @@
-//! What is changed about a value, always in this order: unwrap, keep, remove, rename, set, wrap.
+//! JSON edits, always in this order: unwrap, keep, remove, rename, set, wrap.
 
 use std::cmp::Ordering;
 
 use super::name::Name;
-use super::node::{Node, Room, index};
+use super::node::{Node, NodeBudget, index};
 use super::pointer::Token;
-use super::{Json, Pointer, TooMany};
+use super::{BudgetError, Json, Pointer};
 
 /// Changes to a value. `V` is what a new value is made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Edits<V> {
-    /// The part that takes the place of the whole; `null`, if it is not there.
+    /// The part that replaces the whole; `null` if absent.
     pub unwrap: Option<Pointer>,
-    /// All that stays; without any, everything does.
+    /// The parts to keep; empty keeps everything.
     pub keep: Vec<Pointer>,
-    /// What goes.
+    /// The parts to remove.
     pub remove: Vec<Pointer>,
-    /// Members that get another name, in place of what had it.
+    /// Members to rename, overwriting any of the new name.
     pub rename: Vec<(Pointer, Box<str>)>,
-    /// What gets another value, or is made.
+    /// Values to set or create.
     pub set: Vec<(Pointer, V)>,
     /// The place of the whole in a new object.
     pub wrap: Option<Pointer>,
@@ -42,59 +42,58 @@ impl<V> Edits<V> {
     /// Changes a value; `value` makes those that are set.
     ///
     /// # Errors
-    /// [`TooMany`].
+    /// [`BudgetError`].
     pub fn apply<'a>(
         &self,
         json: Json<'a>,
         value: impl Fn(&V) -> Json<'a>,
-    ) -> Result<Json<'a>, TooMany> {
-        let Json { mut root, mut room } = json;
+    ) -> Result<Json<'a>, BudgetError> {
+        let Json { mut root, mut budget } = json;
         if let Some(part) = &self.unwrap {
             let mut found = Node::null();
-            root.each(part.tokens(), &mut room, &mut |node, _| {
+            root.for_each(part.tokens(), &mut budget, &mut |node, _| {
                 found = std::mem::replace(node, Node::null());
                 Ok(())
             })?;
             root = found;
         }
         if !self.keep.is_empty() {
-            let kept: Vec<_> = self.keep.iter().map(Pointer::tokens).collect();
-            if !keep(&mut root, &kept, &mut room)? {
+            let retained: Vec<_> = self.keep.iter().map(Pointer::tokens).collect();
+            if !keep(&mut root, &retained, &mut budget)? {
                 root = Node::null();
             }
         }
-        for pointer in in_turn(&self.remove) {
-            remove(&mut root, pointer, &mut room)?;
+        for pointer in removal_order(&self.remove) {
+            remove(&mut root, pointer, &mut budget)?;
         }
         for (pointer, name) in &self.rename {
-            rename(&mut root, pointer, name, &mut room)?;
+            rename(&mut root, pointer, name, &mut budget)?;
         }
-        for (pointer, made) in &self.set {
-            let value = value(made);
-            room.add(value.room);
-            root.at(pointer.tokens(), &mut room, &mut |node, room| {
-                room.take(value.root.cost())?;
+        for (pointer, template) in &self.set {
+            let value = value(template);
+            budget.add(value.budget);
+            root.upsert(pointer.tokens(), &mut budget, &mut |node, budget| {
+                budget.take(value.root.cost())?;
                 *node = value.root.clone();
                 Ok(())
             })?;
         }
-        if let Some(place) = &self.wrap {
+        if let Some(position) = &self.wrap {
             let mut inner = Some(root);
             root = Node::Object(Vec::new());
-            root.at(place.tokens(), &mut room, &mut |node, _| {
+            root.upsert(position.tokens(), &mut budget, &mut |node, _| {
                 inner.take().into_iter().for_each(|inner| *node = inner);
                 Ok(())
             })?;
         }
-        Ok(Json { root, room })
+        Ok(Json { root, budget })
     }
 }
 
-/// The order in which all are removed that are named: of a list, later elements before those whose going would give
-/// them other numbers.
-pub(super) fn in_turn(all: &[Pointer]) -> Vec<&Pointer> {
+/// Orders removals so that later array elements go first and indexes stay valid.
+pub(super) fn removal_order(all: &[Pointer]) -> Vec<&Pointer> {
     let number = |token: &Token| match token {
-        Token::Each => None,
+        Token::Wildcard => None,
         Token::Name(name) => index(name),
     };
     let mut all: Vec<_> = all.iter().collect();
@@ -106,59 +105,67 @@ pub(super) fn in_turn(all: &[Pointer]) -> Vec<&Pointer> {
     all
 }
 
-/// Leaves what `kept` leads to; false, if that is nothing.
-fn keep(node: &mut Node<'_>, kept: &[&[Token]], room: &mut Room) -> Result<bool, TooMany> {
-    if kept.iter().any(|tokens| tokens.is_empty()) {
+/// Retains only the given paths; false if nothing remains.
+fn keep(
+    node: &mut Node<'_>,
+    retained: &[&[Token]],
+    budget: &mut NodeBudget,
+) -> Result<bool, BudgetError> {
+    if retained.iter().any(|tokens| tokens.is_empty()) {
         return Ok(true);
     }
     let below = |is: &dyn Fn(&Token) -> bool| -> Vec<&[Token]> {
-        let split = kept.iter().filter_map(|tokens| tokens.split_first());
+        let split = retained.iter().filter_map(|tokens| tokens.split_first());
         split.filter(|(first, _)| is(first)).map(|(_, rest)| rest).collect()
     };
-    // A failure leaves a value that nobody gets.
+    // On failure the partly edited value is discarded.
     let mut failed = None;
-    let mut stays = |node: &mut Node<'_>, below: &[&[Token]], room: &mut Room| {
-        let is_kept = !below.is_empty() && failed.is_none();
-        is_kept
-            && keep(node, below, room).unwrap_or_else(|many| {
-                failed = Some(many);
+    let mut stays = |node: &mut Node<'_>, below: &[&[Token]], budget: &mut NodeBudget| {
+        let is_retained = !below.is_empty() && failed.is_none();
+        is_retained
+            && keep(node, below, budget).unwrap_or_else(|error| {
+                failed = Some(error);
                 false
             })
     };
-    let is_there = if let Some(members) = node.members(room)? {
+    let exists = if let Some(members) = node.members(budget)? {
         members.retain_mut(|(name, node)| {
-            let below = below(&|token| token.is(name));
-            stays(node, &below, room)
+            let below = below(&|token| token.matches(name));
+            stays(node, &below, budget)
         });
         true
-    } else if let Some(elements) = node.elements(room)? {
+    } else if let Some(elements) = node.elements(budget)? {
         let mut at = 0;
         elements.retain_mut(|node| {
             let below = below(&|token| match token {
-                Token::Each => true,
+                Token::Wildcard => true,
                 Token::Name(name) => index(name) == Some(at),
             });
             at += 1;
-            stays(node, &below, room)
+            stays(node, &below, budget)
         });
         true
     } else {
         false
     };
-    failed.map_or(Ok(is_there), Err)
+    failed.map_or(Ok(exists), Err)
 }
 
-fn remove(root: &mut Node<'_>, pointer: &Pointer, room: &mut Room) -> Result<(), TooMany> {
+fn remove(
+    root: &mut Node<'_>,
+    pointer: &Pointer,
+    budget: &mut NodeBudget,
+) -> Result<(), BudgetError> {
     let Some((last, parents)) = pointer.tokens().split_last() else {
         *root = Node::null();
         return Ok(());
     };
-    root.each(parents, room, &mut |node, room| {
-        if let Some(members) = node.members(room)? {
-            members.retain(|(name, _)| !last.is(name));
-        } else if let Some(elements) = node.elements(room)? {
+    root.for_each(parents, budget, &mut |node, budget| {
+        if let Some(members) = node.members(budget)? {
+            members.retain(|(name, _)| !last.matches(name));
+        } else if let Some(elements) = node.elements(budget)? {
             match last {
-                Token::Each => elements.clear(),
+                Token::Wildcard => elements.clear(),
                 Token::Name(name) => {
                     let found = index(name).filter(|index| *index < elements.len());
                     found.into_iter().for_each(|index| drop(elements.remove(index)));
@@ -173,20 +180,20 @@ fn rename(
     root: &mut Node<'_>,
     pointer: &Pointer,
     to: &str,
-    room: &mut Room,
-) -> Result<(), TooMany> {
+    budget: &mut NodeBudget,
+) -> Result<(), BudgetError> {
     let Some((last @ Token::Name(from), parents)) = pointer.tokens().split_last() else {
         return Ok(());
     };
     if **from == *to {
         return Ok(());
     }
-    root.each(parents, room, &mut |node, room| {
-        let Some(members) = node.members(room)? else { return Ok(()) };
-        if members.iter().any(|(name, _)| last.is(name)) {
-            members.retain(|(name, _)| name.read() != to);
-            let renamed = members.iter_mut().find(|(name, _)| last.is(name));
-            renamed.into_iter().for_each(|(name, _)| *name = Name::of(to));
+    root.for_each(parents, budget, &mut |node, budget| {
+        let Some(members) = node.members(budget)? else { return Ok(()) };
+        if members.iter().any(|(name, _)| last.matches(name)) {
+            members.retain(|(name, _)| name.decode() != to);
+            let renamed = members.iter_mut().find(|(name, _)| last.matches(name));
+            renamed.into_iter().for_each(|(name, _)| *name = Name::from_text(to));
         }
         Ok(())
     })

@@ -1,7 +1,7 @@
 //! JSON that is edited and merged as text.
 //!
-//! A [`Json`] is the text that came. Only objects and lists that somebody looks into are opened, one level at a time,
-//! so that whatever is not named stays as it was, to the last digit and space, and costs nothing but a copy.
+//! A [`Json`] keeps its original text. Objects and arrays are expanded lazily, one level at a time,
+//! so untouched parts keep every digit and space and cost only a copy.
 //!
 //! ```
 //! use tollgate_json::{Edits, Json, Pointer};
@@ -19,24 +19,24 @@ mod edits;
 mod merge;
 mod name;
 mod node;
+mod parse;
 mod pointer;
-mod read;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 
 pub use self::edits::Edits;
-pub use self::name::quoted;
-use self::node::{Node, Room};
-pub use self::pointer::{BadPointer, Pointer};
+pub use self::name::quote;
+use self::node::{Node, NodeBudget};
+pub use self::pointer::{Pointer, PointerError};
 
-/// Objects and lists within each other, at most: programs behind us may read them by recursion.
+/// Maximum nesting depth, since downstream parsers may recurse.
 pub const DEPTH_MAX: usize = 64;
 
-/// A text without what may stand around its value: spaces, and the mark of byte order with which some editors and
-/// frameworks begin (RFC 8259 §8.1).
-pub fn trimmed(text: &[u8]) -> &[u8] {
+/// Strips surrounding whitespace and the byte order mark that some editors and frameworks add (RFC
+/// 8259 §8.1).
+pub fn trim(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii()
 }
 
@@ -45,55 +45,55 @@ pub fn trimmed(text: &[u8]) -> &[u8] {
 pub struct Json<'a> {
     root: Node<'a>,
     /// How many members and elements may still be opened.
-    room: Room,
+    budget: NodeBudget,
 }
 
 /// Why a text is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadJson {
-    /// It is none.
+pub enum JsonError {
+    /// Invalid syntax.
     #[error("it is no JSON: {0}")]
     Syntax(String),
-    /// It has objects or lists in each other to more than [`DEPTH_MAX`].
+    /// Nested deeper than [`DEPTH_MAX`].
     #[error("objects and lists are nested deeper than {DEPTH_MAX}")]
-    Deep,
+    TooDeep,
 }
 
-/// So many members and elements would have to be opened that memory for them were many times that of the text.
+/// Expanding the members and elements would take many times the memory of the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has too many short members or elements")]
-pub struct TooMany;
+pub struct BudgetError;
 
 impl<'a> Json<'a> {
     /// Reads a text.
     ///
     /// # Errors
-    /// [`BadJson`].
-    pub fn parse(text: &'a str) -> Result<Self, BadJson> {
+    /// [`JsonError`].
+    pub fn parse(text: &'a str) -> Result<Self, JsonError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let text = read::checked(text)?;
-        Ok(Self::checked(text))
+        let text = parse::validate(text)?;
+        Ok(Self::from_validated(text))
     }
 
     /// A text that [`Json::parse`] has read before, or that a [`Json`] was written to.
-    pub fn checked(text: &'a str) -> Self {
-        Self { root: Node::Text(text.into()), room: Room::of(text) }
+    pub fn from_validated(text: &'a str) -> Self {
+        Self { root: Node::Text(text.into()), budget: NodeBudget::for_text(text) }
     }
 
     /// `null`.
     pub const fn null() -> Self {
-        Self { root: Node::null(), room: Room::of("") }
+        Self { root: Node::null(), budget: NodeBudget::for_text("") }
     }
 
     /// An object without members.
     pub const fn empty() -> Self {
-        Self { root: Node::Object(Vec::new()), room: Room::of("") }
+        Self { root: Node::Object(Vec::new()), budget: NodeBudget::for_text("") }
     }
 
-    /// A text that is JSON by the way in which it was made.
-    pub fn written(text: String) -> Self {
-        let room = Room::of(&text);
-        Self { root: Node::Text(text.into()), room }
+    /// Wraps text that is valid JSON by construction.
+    pub fn from_serialized(text: String) -> Self {
+        let budget = NodeBudget::for_text(&text);
+        Self { root: Node::Text(text.into()), budget }
     }
 
     /// Whether it is `null`.
@@ -110,13 +110,13 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// What a pointer leads to, as text: a string without its quotes, a number or boolean as it stands, of a list all
-    /// elements with commas between; of an empty list, an empty text. Nothing, if there is none, or one of them is
-    /// `null`, an object or a list.
+    /// What a pointer leads to, as text: a string without its quotes, a number or boolean as it
+    /// stands, of a list all elements with commas between; of an empty list, an empty text.
+    /// Nothing, if there is none, or one of them is `null`, an object or a list.
     ///
     /// # Errors
-    /// [`TooMany`].
-    pub fn text(mut self, at: &Pointer) -> Result<Option<String>, TooMany> {
+    /// [`BudgetError`].
+    pub fn text(mut self, at: &Pointer) -> Result<Option<String>, BudgetError> {
         let mut texts = Some(String::new());
         let mut add = |node: &mut Node<'a>| {
             let joined = texts.take().zip(node.scalar());
@@ -129,16 +129,16 @@ impl<'a> Json<'a> {
             });
         };
         let mut found = 0;
-        let room = &mut self.room;
-        self.root.each(at.tokens(), room, &mut |node, room| {
+        let budget = &mut self.budget;
+        self.root.for_each(at.tokens(), budget, &mut |node, budget| {
             found += 1;
-            match node.elements(room)? {
+            match node.elements(budget)? {
                 Some(all) => all.iter_mut().for_each(&mut add),
                 None => add(node),
             }
             Ok(())
         })?;
-        let is_empty = found == 0 && self.root.is_empty_on_way(at.tokens(), room)?;
+        let is_empty = found == 0 && self.root.crosses_empty_list(at.tokens(), budget)?;
         Ok(texts.filter(|_| found > 0 || is_empty))
     }
 }

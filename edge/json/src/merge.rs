@@ -1,137 +1,140 @@
-//! Values that are put into each other.
+//! Deep merging of JSON values.
 
 use std::collections::HashMap;
 
 use super::name::Name;
-use super::node::{Node, Room, index};
+use super::node::{Node, NodeBudget, index};
 use super::pointer::Token;
-use super::{Json, Pointer, TooMany};
+use super::{BudgetError, Json, Pointer};
 
 impl<'a> Json<'a> {
-    /// Puts `other` there. Objects at the same place become one, in which the members of `other` count; in place of
-    /// anything else stands `other`. False, if there is no such place: a list or a scalar stands on the way.
+    /// Merges `other` in at this position. Objects are merged, with `other` winning; anything else
+    /// is replaced. False if an array or scalar blocks the path.
     ///
     /// # Errors
-    /// [`TooMany`].
-    pub fn merge(&mut self, at: &Pointer, other: &Self) -> Result<bool, TooMany> {
-        self.put(at, other, |node, other, room| merge(node, other, Counts::Theirs, room))
+    /// [`BudgetError`].
+    pub fn merge(&mut self, at: &Pointer, other: &Self) -> Result<bool, BudgetError> {
+        self.put(at, other, |node, other, budget| merge(node, other, Precedence::Theirs, budget))
     }
 
-    /// The same, but what is there counts: only what it lacks is added.
+    /// Like `merge`, but existing values win.
     ///
     /// # Errors
-    /// [`TooMany`].
-    pub fn fill(&mut self, at: &Pointer, other: &Self) -> Result<bool, TooMany> {
-        self.put(at, other, |node, other, room| merge(node, other, Counts::Ours, room))
+    /// [`BudgetError`].
+    pub fn fill(&mut self, at: &Pointer, other: &Self) -> Result<bool, BudgetError> {
+        self.put(at, other, |node, other, budget| merge(node, other, Precedence::Ours, budget))
     }
 
-    /// Adds the elements of `other` to the list there, which is made if there is nothing. False, if something else is.
+    /// Adds the elements of `other` to the list there, which is made if there is nothing. False, if
+    /// something else is.
     ///
     /// # Errors
-    /// [`TooMany`].
-    pub fn append(&mut self, at: &Pointer, other: &Self) -> Result<bool, TooMany> {
+    /// [`BudgetError`].
+    pub fn append(&mut self, at: &Pointer, other: &Self) -> Result<bool, BudgetError> {
         let mut is_list = false;
-        let is_there = self.put(at, other, |node, mut other, room| {
+        let exists = self.put(at, other, |node, mut other, budget| {
             if node.is_null() {
                 (*node, is_list) = (other, true);
-            } else if let Some((all, more)) = node.elements(room)?.zip(other.elements(room)?) {
+            } else if let Some((all, more)) = node.elements(budget)?.zip(other.elements(budget)?) {
                 all.append(more);
                 is_list = true;
             }
             Ok(())
         })?;
-        Ok(is_there && is_list)
+        Ok(exists && is_list)
     }
 
     fn put(
         &mut self,
         at: &Pointer,
         other: &Self,
-        mut how: impl FnMut(&mut Node<'a>, Node<'a>, &mut Room) -> Result<(), TooMany>,
-    ) -> Result<bool, TooMany> {
-        self.room.add(other.room);
-        let mut is_there = false;
-        self.root.at(at.tokens(), &mut self.room, &mut |node, room| {
-            is_there = true;
-            how(node, other.root.clone(), room)
+        mut combine: impl FnMut(&mut Node<'a>, Node<'a>, &mut NodeBudget) -> Result<(), BudgetError>,
+    ) -> Result<bool, BudgetError> {
+        self.budget.add(other.budget);
+        let mut exists = false;
+        self.root.upsert(at.tokens(), &mut self.budget, &mut |node, budget| {
+            exists = true;
+            combine(node, other.root.clone(), budget)
         })?;
-        Ok(is_there)
+        Ok(exists)
     }
 }
 
 impl<'a> Node<'a> {
-    /// Has `change` see what stands at a place, which is made if there is none: then it is `null`. Nothing is lost for
-    /// it: a list or a scalar on the way there stays, and `change` sees nothing.
-    pub(super) fn at(
+    /// Calls `change` on the value at a path, creating it as `null` if absent. An array or scalar
+    /// that blocks the path is left alone, and `change` is not called.
+    pub(super) fn upsert(
         &mut self,
         tokens: &[Token],
-        room: &mut Room,
-        change: &mut dyn FnMut(&mut Self, &mut Room) -> Result<(), TooMany>,
-    ) -> Result<(), TooMany> {
-        let Some((token, rest)) = tokens.split_first() else { return change(self, room) };
-        let Token::Name(wanted) = token else {
-            return match (self.members(room)?.is_some(), &mut *self) {
+        budget: &mut NodeBudget,
+        change: &mut dyn FnMut(&mut Self, &mut NodeBudget) -> Result<(), BudgetError>,
+    ) -> Result<(), BudgetError> {
+        let Some((token, rest)) = tokens.split_first() else { return change(self, budget) };
+        let Token::Name(key) = token else {
+            return match (self.members(budget)?.is_some(), &mut *self) {
                 (_, Self::Object(all)) => {
-                    all.iter_mut().try_for_each(|(_, one)| one.at(rest, room, change))
+                    all.iter_mut().try_for_each(|(_, one)| one.upsert(rest, budget, change))
                 }
-                _ => match self.elements(room)? {
-                    Some(all) => all.iter_mut().try_for_each(|one| one.at(rest, room, change)),
+                _ => match self.elements(budget)? {
+                    Some(all) => {
+                        all.iter_mut().try_for_each(|one| one.upsert(rest, budget, change))
+                    }
                     None => Ok(()),
                 },
             };
         };
-        if let Some(all) = self.elements(room)?
-            && let Some(one) = index(wanted).and_then(|index| all.get_mut(index))
+        if let Some(all) = self.elements(budget)?
+            && let Some(one) = index(key).and_then(|index| all.get_mut(index))
         {
-            return one.at(rest, room, change);
+            return one.upsert(rest, budget, change);
         }
         if self.is_null() {
             *self = Self::Object(Vec::new());
         }
-        let Some(members) = self.members(room)? else { return Ok(()) };
-        let known = members.iter().position(|(name, _)| token.is(name));
-        let place = known.unwrap_or(members.len());
-        if known.is_none() {
-            room.take(1)?;
-            members.push((Name::of(wanted), Self::null()));
+        let Some(members) = self.members(budget)? else { return Ok(()) };
+        let existing = members.iter().position(|(name, _)| token.matches(name));
+        let position = existing.unwrap_or(members.len());
+        if existing.is_none() {
+            budget.take(1)?;
+            members.push((Name::from_text(key), Self::null()));
         }
-        members.get_mut(place).map_or(Ok(()), |(_, one)| one.at(rest, room, change))
+        members.get_mut(position).map_or(Ok(()), |(_, one)| one.upsert(rest, budget, change))
     }
 }
 
-/// Which of two values counts that cannot become one.
+/// Which value wins when two cannot be merged.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Counts {
+enum Precedence {
     Theirs,
     /// Unless that is `null`.
     Ours,
 }
 
-/// Its depth is that of both values, which is bounded.
+/// Recursion is bounded by the depth of the values.
 fn merge<'a>(
     to: &mut Node<'a>,
     mut other: Node<'a>,
-    counts: Counts,
-    room: &mut Room,
-) -> Result<(), TooMany> {
+    precedence: Precedence,
+    budget: &mut NodeBudget,
+) -> Result<(), BudgetError> {
     // Where only one is an object, it need not be opened.
-    if other.members(room)?.is_some() {
-        to.members(room)?;
+    if other.members(budget)?.is_some() {
+        to.members(budget)?;
     }
     let (Node::Object(ours), Node::Object(theirs)) = (&mut *to, &mut other) else {
-        if counts == Counts::Theirs || to.is_null() {
+        if precedence == Precedence::Theirs || to.is_null() {
             *to = other;
         }
         return Ok(());
     };
-    let places: Vec<Option<usize>> = {
-        let known: HashMap<_, _> =
-            ours.iter().enumerate().map(|(at, (name, _))| (name.read(), at)).collect();
-        theirs.iter().map(|(name, _)| known.get(&name.read()).copied()).collect()
+    let positions: Vec<Option<usize>> = {
+        let existing: HashMap<_, _> =
+            ours.iter().enumerate().map(|(at, (name, _))| (name.decode(), at)).collect();
+        theirs.iter().map(|(name, _)| existing.get(&name.decode()).copied()).collect()
     };
-    for ((name, node), place) in std::mem::take(theirs).into_iter().zip(places) {
-        match place.and_then(|place| ours.get_mut(place)) {
-            Some((_, known)) => merge(known, node, counts, room)?,
+    for ((name, node), position) in std::mem::take(theirs).into_iter().zip(positions) {
+        match position.and_then(|position| ours.get_mut(position)) {
+            Some((_, existing)) => merge(existing, node, precedence, budget)?,
             None => ours.push((name, node)),
         }
     }

@@ -7,13 +7,13 @@ use std::borrow::Cow;
 pub(super) struct Name<'a>(Cow<'a, str>);
 
 /// A text as a string of JSON.
-pub fn quoted(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     // Strings can always be written.
     serde_json::to_string(text).unwrap_or_else(|_| "\"\"".to_owned())
 }
 
-/// A string as it is read; as it stands, if it has halves of characters, which no reader understands.
-pub(super) fn unquoted(text: &str) -> Cow<'_, str> {
+/// Decodes a JSON string; leaves it as written if it has lone surrogates.
+pub(super) fn unquote(text: &str) -> Cow<'_, str> {
     let inner = text.get(1..text.len().saturating_sub(1)).unwrap_or_default();
     if !inner.contains('\\') {
         return inner.into();
@@ -26,22 +26,22 @@ impl<'a> Name<'a> {
         Self(Cow::Borrowed(text))
     }
 
-    /// One for this text.
-    pub(super) fn of(text: &str) -> Self {
-        Self(quoted(text).into())
+    /// Quotes this text as a name.
+    pub(super) fn from_text(text: &str) -> Self {
+        Self(quote(text).into())
     }
 
-    /// The same, which borrows from nothing.
-    pub(super) fn owned<'b>(self) -> Name<'b> {
+    /// An owned copy.
+    pub(super) fn into_owned<'b>(self) -> Name<'b> {
         Name(self.0.into_owned().into())
     }
 
-    /// As it is read.
-    pub(super) fn read(&self) -> Cow<'_, str> {
-        unquoted(&self.0)
+    /// The decoded name.
+    pub(super) fn decode(&self) -> Cow<'_, str> {
+        unquote(&self.0)
     }
 
-    /// As it stands.
+    /// The raw name.
     pub(super) fn as_written(&self) -> &str {
         &self.0
     }

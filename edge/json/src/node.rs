@@ -1,18 +1,18 @@
-//! A value that is opened where it has to be.
+//! A lazily expanded JSON value.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 
-use super::TooMany;
-use super::name::{Name, unquoted};
+use super::BudgetError;
+use super::name::{Name, unquote};
+use super::parse::{elements, members};
 use super::pointer::Token;
-use super::read::{elements, members};
 
 /// A value. An open object has each name once.
 #[derive(Clone, Debug)]
 pub(super) enum Node<'a> {
-    /// As it came.
+    /// Unparsed text.
     Text(Cow<'a, str>),
     Object(Vec<Member<'a>>),
     List(Vec<Self>),
@@ -20,31 +20,32 @@ pub(super) enum Node<'a> {
 
 pub(super) type Member<'a> = (Name<'a>, Node<'a>);
 
-/// How many members and elements may be opened: a list of digits would take many times the memory of its text.
+/// How many members and elements may be opened: a list of digits would take many times the memory
+/// of its text.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Room(usize);
+pub(super) struct NodeBudget(usize);
 
 /// Members that any text may have, however short they are.
-const ROOM_MIN: usize = 10_000;
+const BUDGET_MIN: usize = 10_000;
 
-/// Bytes of a text for which there is room for one more.
-const BYTES_EACH: usize = 8;
+/// Bytes of text that add one node to the budget.
+const BYTES_PER_NODE: usize = 8;
 
 /// With so few members, looking at each is quicker than an index.
-const FEW: usize = 16;
+const LINEAR_SCAN_MAX: usize = 16;
 
-impl Room {
-    pub(super) const fn of(text: &str) -> Self {
-        Self(ROOM_MIN + text.len() / BYTES_EACH)
+impl NodeBudget {
+    pub(super) const fn for_text(text: &str) -> Self {
+        Self(BUDGET_MIN + text.len() / BYTES_PER_NODE)
     }
 
     pub(super) const fn add(&mut self, other: Self) {
         self.0 = self.0.saturating_add(other.0);
     }
 
-    /// Takes room for what is opened or made.
-    pub(super) fn take(&mut self, count: usize) -> Result<(), TooMany> {
-        self.0 = self.0.checked_sub(count).ok_or(TooMany)?;
+    /// Charges the budget for expanded or created nodes.
+    pub(super) fn take(&mut self, count: usize) -> Result<(), BudgetError> {
+        self.0 = self.0.checked_sub(count).ok_or(BudgetError)?;
         Ok(())
     }
 }
@@ -58,61 +59,70 @@ impl<'a> Node<'a> {
         matches!(self, Self::Text(text) if text == "null")
     }
 
-    fn begins(&self, with: char) -> bool {
+    fn starts_with(&self, with: char) -> bool {
         matches!(self, Self::Text(text) if text.starts_with(with))
     }
 
     /// Its members, if it is an object.
     pub(super) fn members(
         &mut self,
-        room: &mut Room,
-    ) -> Result<Option<&mut Vec<Member<'a>>>, TooMany> {
-        if self.begins('{') {
+        budget: &mut NodeBudget,
+    ) -> Result<Option<&mut Vec<Member<'a>>>, BudgetError> {
+        if self.starts_with('{') {
             let opened = match self {
-                Self::Text(Cow::Borrowed(text)) => members(text, room.0).ok_or(TooMany)?,
+                Self::Text(Cow::Borrowed(text)) => members(text, budget.0).ok_or(BudgetError)?,
                 Self::Text(text) => {
-                    let read = members(text, room.0).ok_or(TooMany)?;
-                    read.into_iter().map(|(name, node)| (name.owned(), node.owned())).collect()
+                    let read = members(text, budget.0).ok_or(BudgetError)?;
+                    read.into_iter()
+                        .map(|(name, node)| (name.into_owned(), node.into_owned()))
+                        .collect()
                 }
                 _ => Vec::new(),
             };
-            room.take(opened.len())?;
-            *self = Self::Object(once_each(opened));
+            budget.take(opened.len())?;
+            *self = Self::Object(dedup_members(opened));
         }
         Ok(if let Self::Object(members) = self { Some(members) } else { None })
     }
 
     /// Its elements, if it is a list.
-    pub(super) fn elements(&mut self, room: &mut Room) -> Result<Option<&mut Vec<Self>>, TooMany> {
-        if self.begins('[') {
+    pub(super) fn elements(
+        &mut self,
+        budget: &mut NodeBudget,
+    ) -> Result<Option<&mut Vec<Self>>, BudgetError> {
+        if self.starts_with('[') {
             let opened: Vec<_> = match self {
-                Self::Text(Cow::Borrowed(text)) => elements(text, room.0).ok_or(TooMany)?,
-                Self::Text(text) => {
-                    elements(text, room.0).ok_or(TooMany)?.into_iter().map(Node::owned).collect()
-                }
+                Self::Text(Cow::Borrowed(text)) => elements(text, budget.0).ok_or(BudgetError)?,
+                Self::Text(text) => elements(text, budget.0)
+                    .ok_or(BudgetError)?
+                    .into_iter()
+                    .map(Node::into_owned)
+                    .collect(),
                 _ => Vec::new(),
             };
-            room.take(opened.len())?;
+            budget.take(opened.len())?;
             *self = Self::List(opened);
         }
         Ok(if let Self::List(elements) = self { Some(elements) } else { None })
     }
 
-    /// The same, which borrows from nothing.
-    fn owned<'b>(self) -> Node<'b> {
+    /// An owned copy.
+    fn into_owned<'b>(self) -> Node<'b> {
         match self {
             Self::Text(text) => Node::Text(text.into_owned().into()),
             Self::Object(all) => Node::Object(
-                all.into_iter().map(|(name, node)| (name.owned(), node.owned())).collect(),
+                all.into_iter()
+                    .map(|(name, node)| (name.into_owned(), node.into_owned()))
+                    .collect(),
             ),
-            Self::List(all) => Node::List(all.into_iter().map(Self::owned).collect()),
+            Self::List(all) => Node::List(all.into_iter().map(Self::into_owned).collect()),
         }
     }
 
-    /// Room that a copy of it takes.
+    /// The budget cost of a copy.
     pub(super) const fn cost(&self) -> usize {
         match self {
-            Self::Text(Cow::Owned(text)) => 1 + text.len() / BYTES_EACH,
+            Self::Text(Cow::Owned(text)) => 1 + text.len() / BYTES_PER_NODE,
             _ => 1,
         }
     }
@@ -120,7 +130,7 @@ impl<'a> Node<'a> {
     /// As text, if it is a string, a number or a boolean.
     pub(super) fn scalar(&self) -> Option<Cow<'_, str>> {
         match self {
-            Self::Text(text) if text.starts_with('"') => Some(unquoted(text)),
+            Self::Text(text) if text.starts_with('"') => Some(unquote(text)),
             Self::Text(text) if text != "null" && !text.starts_with(['{', '[']) => {
                 Some(Cow::Borrowed(text))
             }
@@ -129,43 +139,43 @@ impl<'a> Node<'a> {
     }
 
     /// Whether a pointer leads through all elements of a list that has none.
-    pub(super) fn is_empty_on_way(
+    pub(super) fn crosses_empty_list(
         &mut self,
         tokens: &[Token],
-        room: &mut Room,
-    ) -> Result<bool, TooMany> {
-        let first = tokens.iter().position(|token| *token == Token::Each);
+        budget: &mut NodeBudget,
+    ) -> Result<bool, BudgetError> {
+        let first = tokens.iter().position(|token| *token == Token::Wildcard);
         let mut is_empty = false;
         let before = tokens.get(..first.unwrap_or_default()).unwrap_or_default();
-        self.each(before, room, &mut |node, room| {
-            is_empty = node.elements(room)?.is_some_and(|elements| elements.is_empty());
+        self.for_each(before, budget, &mut |node, budget| {
+            is_empty = node.elements(budget)?.is_some_and(|elements| elements.is_empty());
             Ok(())
         })?;
         Ok(first.is_some() && is_empty)
     }
 
-    /// Has `visit` see all that a pointer leads to.
-    pub(super) fn each(
+    /// Calls `visit` on every value that a pointer matches.
+    pub(super) fn for_each(
         &mut self,
         tokens: &[Token],
-        room: &mut Room,
-        visit: &mut dyn FnMut(&mut Self, &mut Room) -> Result<(), TooMany>,
-    ) -> Result<(), TooMany> {
-        let Some((token, rest)) = tokens.split_first() else { return visit(self, room) };
-        if let Some(members) = self.members(room)? {
+        budget: &mut NodeBudget,
+        visit: &mut dyn FnMut(&mut Self, &mut NodeBudget) -> Result<(), BudgetError>,
+    ) -> Result<(), BudgetError> {
+        let Some((token, rest)) = tokens.split_first() else { return visit(self, budget) };
+        if let Some(members) = self.members(budget)? {
             for (name, node) in members {
-                if token.is(name) {
-                    node.each(rest, room, visit)?;
+                if token.matches(name) {
+                    node.for_each(rest, budget, visit)?;
                 }
             }
-        } else if let Some(elements) = self.elements(room)? {
+        } else if let Some(elements) = self.elements(budget)? {
             match token {
-                Token::Each => {
-                    elements.iter_mut().try_for_each(|one| one.each(rest, room, visit))?;
+                Token::Wildcard => {
+                    elements.iter_mut().try_for_each(|one| one.for_each(rest, budget, visit))?;
                 }
                 Token::Name(name) => {
                     let found = index(name).and_then(|index| elements.get_mut(index));
-                    found.map_or(Ok(()), |one| one.each(rest, room, visit))?;
+                    found.map_or(Ok(()), |one| one.for_each(rest, budget, visit))?;
                 }
             }
         }
@@ -196,44 +206,44 @@ impl<'a> Node<'a> {
 }
 
 impl Token {
-    pub(super) fn is(&self, name: &Name<'_>) -> bool {
+    pub(super) fn matches(&self, name: &Name<'_>) -> bool {
         match self {
-            Self::Each => true,
-            Self::Name(wanted) => name.read() == **wanted,
+            Self::Wildcard => true,
+            Self::Name(key) => name.decode() == **key,
         }
     }
 }
 
-/// The number of an element: digits without a zero before them.
+/// Parses an array index: digits without leading zeros.
 pub(super) fn index(name: &str) -> Option<usize> {
     let is_number =
         name == "0" || !name.starts_with('0') && name.bytes().all(|b| b.is_ascii_digit());
     name.parse().ok().filter(|_| is_number)
 }
 
-/// Members with each name once. Of several, the last value counts, as most readers have it, at the place of the first.
-fn once_each(all: Vec<Member<'_>>) -> Vec<Member<'_>> {
-    let is_double = |at: usize| {
-        let name = all[at].0.read();
-        all[..at].iter().any(|(other, _)| other.read() == name)
+/// Deduplicates members. As in most parsers the last value wins, at the position of the first.
+fn dedup_members(all: Vec<Member<'_>>) -> Vec<Member<'_>> {
+    let is_duplicate = |at: usize| {
+        let name = all[at].0.decode();
+        all[..at].iter().any(|(other, _)| other.decode() == name)
     };
-    if all.len() <= FEW && !(1..all.len()).any(is_double) {
+    if all.len() <= LINEAR_SCAN_MAX && !(1..all.len()).any(is_duplicate) {
         return all;
     }
-    let mut places = HashMap::with_capacity(all.len());
-    let place = |(at, (name, _)): (usize, &Member<'_>)| {
-        *places.entry(name.read().into_owned()).or_insert(at)
+    let mut positions = HashMap::with_capacity(all.len());
+    let position = |(at, (name, _)): (usize, &Member<'_>)| {
+        *positions.entry(name.decode().into_owned()).or_insert(at)
     };
-    let places: Vec<_> = all.iter().enumerate().map(place).collect();
-    let mut kept: Vec<Option<Member<'_>>> = Vec::with_capacity(all.len());
-    for ((name, node), place) in all.into_iter().zip(places) {
-        match kept.get_mut(place).and_then(Option::as_mut) {
-            Some(known) => {
-                known.1 = node;
-                kept.push(None);
+    let positions: Vec<_> = all.iter().enumerate().map(position).collect();
+    let mut retained: Vec<Option<Member<'_>>> = Vec::with_capacity(all.len());
+    for ((name, node), position) in all.into_iter().zip(positions) {
+        match retained.get_mut(position).and_then(Option::as_mut) {
+            Some(existing) => {
+                existing.1 = node;
+                retained.push(None);
             }
-            None => kept.push(Some((name, node))),
+            None => retained.push(Some((name, node))),
         }
     }
-    kept.into_iter().flatten().collect()
+    retained.into_iter().flatten().collect()
 }

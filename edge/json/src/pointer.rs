@@ -1,9 +1,9 @@
-//! Where something stands in a JSON value (RFC 6901).
+//! JSON Pointer (RFC 6901).
 
 use std::fmt;
 
-/// A place: `/user/orders/0`. `/` is the whole value, and `*` stands for all elements of a list and all members of an
-/// object. `~0` is `~`, `~1` is `/`.
+/// A pointer: `/user/orders/0`. `/` is the whole value, and `*` stands for all elements of a list
+/// and all members of an object. `~0` is `~`, `~1` is `/`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pointer(Box<[Token]>);
 
@@ -13,33 +13,33 @@ pub(super) enum Token {
     /// A member, or an element by its number.
     Name(Box<str>),
     /// All of them.
-    Each,
+    Wildcard,
 }
 
 /// Steps of a pointer, at most.
 const TOKENS_MAX: usize = 16;
 
-/// Why a text is no pointer.
+/// Why a pointer is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadPointer {
+pub enum PointerError {
     /// It does not begin with `/`, or has two of them in a row, or one at its end.
     #[error("expected a JSON pointer as `/user/name`; `/` is the whole value")]
-    Form,
+    Malformed,
     /// It is too long.
     #[error("a pointer has at most {TOKENS_MAX} parts")]
-    Long,
+    TooLong,
 }
 
 impl Pointer {
-    /// Reads one.
+    /// Parses a pointer.
     ///
     /// # Errors
-    /// [`BadPointer`].
-    pub fn parse(text: &str) -> Result<Self, BadPointer> {
+    /// [`PointerError`].
+    pub fn parse(text: &str) -> Result<Self, PointerError> {
         match text.strip_prefix('/') {
-            None => Err(BadPointer::Form),
+            None => Err(PointerError::Malformed),
             Some("") => Ok(Self::default()),
-            Some(inner) => Self::of(inner.split('/').map(|token| match token {
+            Some(inner) => Self::from_names(inner.split('/').map(|token| match token {
                 "*" => token.to_owned(),
                 _ => token.replace("~1", "/").replace("~0", "~"),
             })),
@@ -49,25 +49,25 @@ impl Pointer {
     /// One with these names, of which none may be empty; `*` is all of them.
     ///
     /// # Errors
-    /// [`BadPointer`].
-    pub fn of(names: impl IntoIterator<Item = String>) -> Result<Self, BadPointer> {
+    /// [`PointerError`].
+    pub fn from_names(names: impl IntoIterator<Item = String>) -> Result<Self, PointerError> {
         let token = |name: String| match &*name {
-            "" => Err(BadPointer::Form),
-            "*" => Ok(Token::Each),
+            "" => Err(PointerError::Malformed),
+            "*" => Ok(Token::Wildcard),
             _ => Ok(Token::Name(name.into())),
         };
         let tokens = names.into_iter().map(token).collect::<Result<Box<[_]>, _>>()?;
-        if tokens.len() > TOKENS_MAX { Err(BadPointer::Long) } else { Ok(Self(tokens)) }
+        if tokens.len() > TOKENS_MAX { Err(PointerError::TooLong) } else { Ok(Self(tokens)) }
     }
 
     /// Whether it is the whole value.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_root(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Whether it leads to one place at most.
     pub fn is_single(&self) -> bool {
-        !self.0.contains(&Token::Each)
+        !self.0.contains(&Token::Wildcard)
     }
 
     pub(super) fn tokens(&self) -> &[Token] {
@@ -81,7 +81,7 @@ impl fmt::Display for Pointer {
             return f.write_str("/");
         }
         self.0.iter().try_for_each(|token| match token {
-            Token::Each => f.write_str("/*"),
+            Token::Wildcard => f.write_str("/*"),
             Token::Name(name) => write!(f, "/{}", name.replace('~', "~0").replace('/', "~1")),
         })
     }

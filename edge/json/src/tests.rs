@@ -1,4 +1,4 @@
-//! Edits and merges, against a model that knows nothing of texts.
+//! Tests edits and merges against a model on parsed values.
 
 mod bounds;
 mod model;
@@ -13,14 +13,14 @@ fn pointer(text: &str) -> Pointer {
     Pointer::parse(text).unwrap()
 }
 
-/// What comes of a text by these edits, whose values are JSON.
+/// Applies edits whose values are JSON text.
 fn edited(text: &str, edits: &Edits<&str>) -> String {
-    let made = |value: &&str| Json::written((*value).to_owned());
-    edits.apply(Json::parse(text).unwrap(), made).unwrap().to_string()
+    let make = |value: &&str| Json::from_serialized((*value).to_owned());
+    edits.apply(Json::parse(text).unwrap(), make).unwrap().to_string()
 }
 
 #[test]
-fn edits_leave_what_they_do_not_name() {
+fn edits_preserve_untouched_text() {
     let text =
         r#" {"big": 12345678901234567890.10, "a" : { "x":1e2,  "y": [ -0.0 ] }, "ä\u0041": "\/"} "#;
     let edits = Edits { remove: vec![pointer("/a/x")], ..Edits::default() };
@@ -46,7 +46,7 @@ fn edits_are_made_in_one_order() {
 }
 
 #[test]
-fn of_members_with_one_name_the_last_counts() {
+fn last_duplicate_member_wins() {
     let many: String = (0..40).map(|at| format!(r#","k{at}":{at}"#)).collect();
     for more in ["", &many] {
         let text = format!(r#"{{"a":1,"b":2,"\u0061":3{more}}}"#);
@@ -58,7 +58,7 @@ fn of_members_with_one_name_the_last_counts() {
 }
 
 #[test]
-fn later_values_win_and_objects_become_one() {
+fn merge_prefers_later_values() {
     let mut page = Json::empty();
     for (at, text) in [
         ("/user", r#"{"id": 7, "name": "a"}"#),
@@ -69,17 +69,17 @@ fn later_values_win_and_objects_become_one() {
     ] {
         assert!(page.merge(&pointer(at), &Json::parse(text).unwrap()).unwrap(), "{at}");
     }
-    page.fill(&pointer("/more"), &Json::written(quoted("none"))).unwrap();
-    page.fill(&pointer("/less"), &Json::written(quoted("none"))).unwrap();
+    page.fill(&pointer("/more"), &Json::from_serialized(quote("none"))).unwrap();
+    page.fill(&pointer("/less"), &Json::from_serialized(quote("none"))).unwrap();
     let expected = r#"{"user":{"id":8,"name":{"first": "b","last":"c"},"orders":[{"x":2}]},"more":"none","less":"none"}"#;
     assert_eq!(page.to_string().replace(": ", ":"), expected.replace(": ", ":"));
 }
 
-/// A list or a scalar that stands where an object would have to be is nobody's to take away.
+/// An array or scalar that blocks a path is never replaced.
 #[test]
-fn what_is_there_is_not_lost_for_what_is_set() {
-    let set = |place, text: &str| {
-        edited(text, &Edits { set: vec![(pointer(place), "1")], ..Edits::default() })
+fn set_keeps_blocking_values() {
+    let set = |path, text: &str| {
+        edited(text, &Edits { set: vec![(pointer(path), "1")], ..Edits::default() })
     };
     assert_eq!(set("/source", "[1, 2]"), "[1,2]");
     assert_eq!(set("/a/b", r#"{"a":"x"}"#), r#"{"a":"x"}"#);
@@ -91,28 +91,28 @@ fn what_is_there_is_not_lost_for_what_is_set() {
 }
 
 #[test]
-fn what_is_filled_in_adds_only_what_lacks() {
+fn fill_adds_only_missing_values() {
     let mut page = Json::parse(r#"{"a": 1, "b": {"c": null}, "l": [1]}"#).unwrap();
     let more = Json::parse(r#"{"a": 2, "b": {"c": 3, "d": 4}, "e": []}"#).unwrap();
     page.fill(&pointer("/"), &more).unwrap();
     let more = Json::parse("[2,3]").unwrap();
-    for (place, is_list) in [("/l", true), ("/new", true), ("/a", false), ("/l/x", false)] {
-        assert_eq!(page.append(&pointer(place), &more).unwrap(), is_list, "{place}");
+    for (path, is_list) in [("/l", true), ("/new", true), ("/a", false), ("/l/x", false)] {
+        assert_eq!(page.append(&pointer(path), &more).unwrap(), is_list, "{path}");
     }
     let expected = r#"{"a": 1,"b":{"c":3,"d": 4},"l":[1,2,3],"e": [],"new":[2,3]}"#;
     assert_eq!(page.to_string().replace(' ', ""), expected.replace(' ', ""));
 }
 
 #[test]
-fn elements_are_removed_by_the_numbers_that_they_had() {
+fn removal_uses_original_indexes() {
     let remove = ["/0", "/1/x", "/1", "/10", "/2/x"].map(pointer).to_vec();
     let edits = Edits { remove, ..Edits::default() };
     assert_eq!(edited(r#"[0,{"x":1},{"x":2,"y":3},3]"#, &edits), r#"[{"y":3},3]"#);
 }
 
 #[test]
-fn texts_come_from_scalars_and_lists_of_them() {
-    let of = |text, at| Json::parse(text).unwrap().text(&pointer(at)).unwrap();
+fn scalars_and_lists_render_as_text() {
+    let text_at = |text, at| Json::parse(text).unwrap().text(&pointer(at)).unwrap();
     let text = r#"{"id": 1.50, "s": "\u00e4/", "l": [1, "b"], "o": [{"id": 3}, {"id": 4}], "n": null, "m": [1, null], "e": []}"#;
     for (at, expected) in [
         ("/id", Some("1.50")),
@@ -129,45 +129,45 @@ fn texts_come_from_scalars_and_lists_of_them() {
         ("/e/*/id", Some("")),
         ("/id/*", None),
     ] {
-        assert_eq!(of(text, at).as_deref(), expected, "{at}");
+        assert_eq!(text_at(text, at).as_deref(), expected, "{at}");
     }
 }
 
 #[test]
-fn what_is_no_json_is_refused() {
+fn invalid_json_is_refused() {
     for text in ["", "{", "{'a': 1}", "[1,]", "01", "nul", "1 2", "\"\u{1}\"", "NaN"] {
-        assert!(matches!(Json::parse(text), Err(BadJson::Syntax(_))), "{text}");
+        assert!(matches!(Json::parse(text), Err(JsonError::Syntax(_))), "{text}");
     }
     let deep = |depth| "[".repeat(depth) + &"]".repeat(depth);
     assert!(Json::parse(&deep(DEPTH_MAX)).is_ok());
-    assert_eq!(Json::parse(&deep(DEPTH_MAX + 1)).err(), Some(BadJson::Deep));
-    assert_eq!(Json::parse(&deep(1_000_000)).err(), Some(BadJson::Deep));
+    assert_eq!(Json::parse(&deep(DEPTH_MAX + 1)).err(), Some(JsonError::TooDeep));
+    assert_eq!(Json::parse(&deep(1_000_000)).err(), Some(JsonError::TooDeep));
     assert!(Json::parse(r#""[[\"[[""#).is_ok());
     assert_eq!(Json::parse("\u{feff} {} ").unwrap().to_string(), "{}");
 }
 
 #[test]
-fn a_pointer_is_written_as_it_was_read() {
+fn pointer_round_trips_through_display() {
     for text in ["/", "/a", "/a/*/0", "/~0~1x/ "] {
         assert_eq!(pointer(text).to_string(), text);
     }
     for text in ["", "a", "//", "/a/", "a/b"] {
-        assert_eq!(Pointer::parse(text), Err(BadPointer::Form), "{text}");
+        assert_eq!(Pointer::parse(text), Err(PointerError::Malformed), "{text}");
     }
-    assert_eq!(Pointer::parse(&"/a".repeat(17)), Err(BadPointer::Long));
+    assert_eq!(Pointer::parse(&"/a".repeat(17)), Err(PointerError::TooLong));
 }
 
 proptest! {
     #[test]
-    fn edits_do_what_the_model_does((json, edits, spaces) in (any_json(), any_edits(), any::<u64>())) {
+    fn edits_match_the_model((json, edits, spaces) in (any_json(), any_edits(), any::<u64>())) {
         let text = pretty(&json, spaces);
-        let edited = edits.apply(Json::parse(&text).unwrap(), |value| Json::written(value.to_string()));
+        let edited = edits.apply(Json::parse(&text).unwrap(), |value| Json::from_serialized(value.to_string()));
         let edited: Value = serde_json::from_str(&edited.unwrap().to_string()).unwrap();
         prop_assert_eq!(edited, model::edited(json, &edits));
     }
 
     #[test]
-    fn merges_do_what_the_model_does(
+    fn merges_match_the_model(
         parts in prop::collection::vec((any_pointer(), any_json(), any::<u64>()), 0..6)
     ) {
         let texts: Vec<_> = parts.iter().map(|(_, json, spaces)| pretty(json, *spaces)).collect();

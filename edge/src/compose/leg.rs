@@ -1,4 +1,4 @@
-//! One leg: from what it asks for to what its service answered.
+//! Runs one leg of a composed route.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,102 +11,106 @@ use http::{HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use tokio::time::timeout;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
-use tollgate_json::trimmed;
+use tollgate_json::trim;
 
-use super::Composing;
-use super::target::NoTarget;
-use crate::answer::Answer as Body;
-use crate::bodies::{Encoding, Unread, Whole, decoded};
+use super::ComposeState;
+use super::target::RenderError;
+use crate::access_record::LegRecord;
+use crate::buffer::{BufferError, BufferedBody, Encoding, decompress};
 use crate::decide::Decide;
+use crate::dispatch::Dispatch;
 use crate::exchange::Edge;
-use crate::failure::Failure;
-use crate::forward::{host, identify};
-use crate::headers::hop;
-use crate::on_route::OnRoute;
-use crate::record::LegRecord;
-use crate::table::Leg;
-use crate::template::Facts;
-use crate::transform::{Unchanged, ask_for_readable, has_body};
-use crate::upstream::{Call, Failed, Head, Tried, Upload};
-use crate::version::Served;
-use crate::{Edits, Service};
+use crate::failure::EdgeError;
+use crate::forward::{set_identity_headers, upstream_host};
+use crate::headers::hop_by_hop;
+use crate::response::ResponseBody as Body;
+use crate::route_table::Leg;
+use crate::template::TemplateVars;
+use crate::traffic_split::VersionSample;
+use crate::transform::{TransformError, has_body, request_readable};
+use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError};
+use crate::{HeaderEdits, Service};
 
-/// What a client said of the one answer that it expects, and not of those that are made one.
-const OF_ONE: [HeaderName; 5] =
+/// Request headers that describe the client's own exchange and do not apply to legs.
+const SINGLE_RESPONSE_HEADERS: [HeaderName; 5] =
     [CONTENT_LENGTH, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
 
-const LATE: Failure =
-    Failure::new(StatusCode::GATEWAY_TIMEOUT, "upstream_late", "a service did not answer in time");
+const TIMEOUT: EdgeError = EdgeError::new(
+    StatusCode::GATEWAY_TIMEOUT,
+    "upstream_late",
+    "a service did not answer in time",
+);
 
-const ELSEWHERE: Failure = Failure::new(
+const UNEXPECTED_STATUS: EdgeError = EdgeError::new(
     StatusCode::BAD_GATEWAY,
     "answer_status",
     "a service answered with a status that is neither a success nor an error",
 );
 
-/// How much longer a leg may take than its time, so that the servers' own times end first.
+/// Slack added to a leg's timeout, so that the upstream timeouts fire first.
 const GRACE: Duration = Duration::from_millis(25);
 
-/// What became of a leg.
-pub(super) enum Answer {
-    /// JSON as it stands in the page; and as its service has said it, if later legs ask for parts of that.
-    Part(Whole, Option<Whole>),
-    /// There was nothing to ask for: a list of what to ask for is empty.
+/// The outcome of a leg.
+pub(super) enum LegOutcome {
+    /// The edited JSON, and the original if later legs reference it.
+    Part(BufferedBody, Option<BufferedBody>),
+    /// Skipped because a list in its target is empty.
     Skipped,
-    /// An error of the service, and the word for it.
+    /// The service's error response, and a reason code.
     Refused(Box<Response<Body>>, &'static str),
-    Failed(Failure),
+    Failed(EdgeError),
 }
 
-/// Notes what became of a leg, also if nobody waits for it any more.
-struct Noting<'a, D> {
+/// Records a leg on drop, even if it is cancelled.
+struct LegGuard<'a, D> {
     edge: &'a Edge<D>,
-    composing: &'a Composing<'a>,
+    state: &'a ComposeState<'a>,
     leg: &'a Leg,
-    tried: Tried,
+    attempts: AttemptLog,
     status: Option<StatusCode>,
     reason: &'static str,
     breaker: Option<State>,
     service: &'a Arc<Service>,
-    served: Option<Box<Served>>,
-    began: Monotonic,
-    /// From its beginning to that of its answer.
-    answered_after: Option<Duration>,
+    sample: Option<Box<VersionSample>>,
+    started: Monotonic,
+    /// From the leg's start to its response head.
+    time_to_headers: Option<Duration>,
 }
 
-impl<D> Drop for Noting<'_, D> {
+impl<D> Drop for LegGuard<'_, D> {
     fn drop(&mut self) {
-        let Tried { endpoint, count, cause, is_probe, .. } = std::mem::take(&mut self.tried);
-        let took = self.edge.clock.monotonic().since(self.began);
-        self.served.iter().for_each(|served| served.count(self.answered_after, took));
-        let rollout = self.served.as_ref();
-        let rollout = rollout.map(|served| (Arc::clone(&served.rollout.name), served.is_canary));
-        self.composing.notes.borrow_mut().push(LegRecord {
+        let AttemptLog { endpoint, count, cause, is_probe, .. } =
+            std::mem::take(&mut self.attempts);
+        let duration = self.edge.clock.monotonic().since(self.started);
+        self.sample.iter().for_each(|sample| sample.count(self.time_to_headers, duration));
+        let rollout = self.sample.as_ref();
+        let rollout = rollout.map(|sample| (Arc::clone(&sample.rollout.name), sample.is_canary));
+        self.state.log.borrow_mut().push(LegRecord {
             leg: Arc::clone(&self.leg.name),
             service: Arc::clone(&self.service.name),
             endpoint,
-            tries: count,
+            attempts: count,
             status: self.status,
             reason: self.reason,
             cause,
             breaker: self.breaker.or(is_probe.then_some(State::HalfOpen)),
             rollout,
-            took,
+            duration,
         });
     }
 }
 
 impl Leg {
-    /// Whether it sends what the client has sent.
+    /// Whether it forwards the client's body.
     pub(super) fn sends_body(&self) -> bool {
         [Method::POST, Method::PUT, Method::PATCH].contains(&self.method)
     }
 }
 
-/// What all legs tell their services of a request, whose headers these are.
-pub(super) fn for_legs(headers: &mut HeaderMap, has_body: bool) {
-    OF_ONE.iter().for_each(|name| drop(headers.remove(name)));
-    ask_for_readable(headers);
+/// Adapts the client's headers for all legs.
+pub(super) fn prepare_headers(headers: &mut HeaderMap, has_body: bool) {
+    SINGLE_RESPONSE_HEADERS.iter().for_each(|name| drop(headers.remove(name)));
+    request_readable(headers);
     if !has_body {
         headers.remove(CONTENT_TYPE);
     }
@@ -114,181 +118,190 @@ pub(super) fn for_legs(headers: &mut HeaderMap, has_body: bool) {
 }
 
 impl<D: Decide> Edge<D> {
-    pub(super) async fn leg(&self, composing: &Composing<'_>, at: usize) -> (usize, Answer) {
-        let (leg, began) = (&composing.compose.legs[at], self.clock.monotonic());
-        let mut noting = Noting {
+    pub(super) async fn run_leg(&self, state: &ComposeState<'_>, at: usize) -> (usize, LegOutcome) {
+        let (leg, started) = (&state.compose.legs[at], self.clock.monotonic());
+        let mut guard = LegGuard {
             edge: self,
-            composing,
+            state,
             leg,
-            tried: Tried::default(),
+            attempts: AttemptLog::default(),
             status: None,
             reason: "cancelled",
             breaker: None,
             service: &leg.forward.service,
-            served: None,
-            began,
-            answered_after: None,
+            sample: None,
+            started,
+            time_to_headers: None,
         };
-        let left = composing.compose.timeout.saturating_sub(began.since(composing.began));
-        let within = Within { own: leg.timeout, left };
-        // The servers' own times end first: so a service that hangs is known to its breakers.
-        let asking = self.ask_leg(at, &mut noting, within);
-        let answer = timeout(within.least() + GRACE, asking).await;
-        let answer = answer.unwrap_or(Answer::Failed(LATE));
-        noting.reason = match &answer {
-            Answer::Part(..) => "",
-            Answer::Skipped => "empty_list",
-            Answer::Refused(_, reason) => reason,
-            Answer::Failed(failure) => failure.word,
+        let left = state.compose.timeout.saturating_sub(started.since(state.started));
+        let budget = LegTimeout { own: leg.timeout, left };
+        // Upstream timeouts fire first, so that circuit breakers see a hanging service.
+        let send = self.send_leg(at, &mut guard, budget);
+        let outcome = timeout(budget.effective() + GRACE, send).await;
+        let outcome = outcome.unwrap_or(LegOutcome::Failed(TIMEOUT));
+        guard.reason = match &outcome {
+            LegOutcome::Part(..) => "",
+            LegOutcome::Skipped => "empty_list",
+            LegOutcome::Refused(_, reason) => reason,
+            LegOutcome::Failed(failure) => failure.reason,
         };
-        (at, answer)
+        (at, outcome)
     }
 
-    async fn ask_leg(&self, at: usize, noting: &mut Noting<'_, D>, within: Within) -> Answer {
-        let (leg, composing) = (noting.leg, noting.composing);
-        let head = match composing.head(leg) {
+    async fn send_leg(
+        &self,
+        at: usize,
+        guard: &mut LegGuard<'_, D>,
+        budget: LegTimeout,
+    ) -> LegOutcome {
+        let (leg, state) = (guard.leg, guard.state);
+        let head = match state.head(leg) {
             Ok(head) => head,
-            Err(no) => {
-                let Some((failure, cause)) = no.failure() else { return Answer::Skipped };
-                noting.tried.cause = Some(cause.into());
-                return Answer::Failed(failure);
+            Err(error) => {
+                let Some((failure, cause)) = error.failure() else { return LegOutcome::Skipped };
+                guard.attempts.cause = Some(cause.into());
+                return LegOutcome::Failed(failure);
             }
         };
-        let body = composing.body.clone().filter(|_| leg.sends_body());
-        let upload = body.map_or_else(Upload::nothing, Upload::of);
-        let service = self.version(
+        let body = state.body.clone().filter(|_| leg.sends_body());
+        let upload = body.map_or_else(Upload::empty, Upload::from_bytes);
+        let service = self.pick_version(
             &leg.forward,
-            composing.asked,
-            composing.leave,
-            &composing.headers,
-            &mut noting.served,
+            state.ctx,
+            state.allowed,
+            &state.headers,
+            &mut guard.sample,
         );
-        noting.service = service;
-        let on_route = OnRoute { forward: &leg.forward, ..composing.on_route };
-        let call = within.of(on_route.call(service));
-        let ask = async {
-            let response = self.upstreams.ask(call, &head, &upload, &mut noting.tried).await?;
+        guard.service = service;
+        let dispatch = Dispatch { forward: &leg.forward, ..state.dispatch };
+        let call = budget.apply(dispatch.call(service));
+        let send = async {
+            let response = self.upstreams.send(call, &head, &upload, &mut guard.attempts).await?;
             Ok(Body::relayed(response))
         };
-        let answered = self.guarded(&on_route, service, &upload, ask).await;
-        let after = self.clock.monotonic().since(noting.began);
-        noting.answered_after = Some(after);
-        noting.served.iter_mut().for_each(|served| served.judge(&answered, None));
-        let mut response = match answered {
+        let result = self.with_breaker(&dispatch, service, &upload, send).await;
+        let elapsed = self.clock.monotonic().since(guard.started);
+        guard.time_to_headers = Some(elapsed);
+        guard.sample.iter_mut().for_each(|sample| sample.classify(&result, None));
+        let mut response = match result {
             Ok(response) => response,
             Err(failed) => {
-                noting.breaker = matches!(failed, Failed::Open(_)).then_some(State::Open);
-                let is_late = failed == Failed::Deadline;
-                return Answer::Failed(if is_late { LATE } else { failed.into() });
+                guard.breaker = matches!(failed, UpstreamError::Open(_)).then_some(State::Open);
+                let is_timeout = failed == UpstreamError::Deadline;
+                return LegOutcome::Failed(if is_timeout { TIMEOUT } else { failed.into() });
             }
         };
-        hop::leave_response(response.headers_mut());
-        noting.status = Some(response.status());
-        let status = leg.statuses.of(response.status());
+        hop_by_hop::strip_response(response.headers_mut());
+        guard.status = Some(response.status());
+        let status = leg.statuses.map(response.status());
         if status.is_client_error() || status.is_server_error() {
             *response.status_mut() = status;
-            return Answer::Refused(Box::new(response), "answer_error");
+            return LegOutcome::Refused(Box::new(response), "answer_error");
         }
         if !status.is_success() {
-            return Answer::Failed(ELSEWHERE);
+            return LegOutcome::Failed(UNEXPECTED_STATUS);
         }
-        composing.note_caching(response.headers());
-        let is_referenced = composing.compose.referenced() & 1 << at != 0;
-        match self.part(noting, status, response, is_referenced, within, after).await {
-            Ok((part, original)) => Answer::Part(part, original),
-            Err(unchanged) => {
-                // Nobody could use what this version has said.
-                let served = noting.served.iter_mut().filter(|_| unchanged.is_of_answer());
-                served.for_each(|served| served.is_error = Some(true));
-                Answer::Failed(unchanged.of_answer())
+        state.merge_cache_headers(response.headers());
+        let is_referenced = state.compose.referenced() & 1 << at != 0;
+        match self.read_part(guard, status, response, is_referenced, budget, elapsed).await {
+            Ok((part, original)) => LegOutcome::Part(part, original),
+            Err(error) => {
+                // An unusable response counts as an error of this version.
+                let sample = guard.sample.iter_mut().filter(|_| error.is_upstream_fault());
+                sample.for_each(|sample| sample.is_error = Some(true));
+                LegOutcome::Failed(error.to_response_error())
             }
         }
     }
 
-    /// What a service answered, as it stands in the page; and as it came, if others ask for parts of that.
-    async fn part(
+    /// Reads and edits a leg's body; also returns the original if other legs reference it.
+    async fn read_part(
         &self,
-        noting: &Noting<'_, D>,
+        guard: &LegGuard<'_, D>,
         status: StatusCode,
         response: Response<Body>,
         is_referenced: bool,
-        within: Within,
-        after: Duration,
-    ) -> Result<(Whole, Option<Whole>), Unchanged> {
+        budget: LegTimeout,
+        elapsed: Duration,
+    ) -> Result<(BufferedBody, Option<BufferedBody>), TransformError> {
         let (head, mut body) = response.into_parts();
         let null = || Ok((self.buffers.hold(b"null".to_vec())?, None));
         if !has_body(status) {
             return null();
         }
-        let edits = &noting.leg.response;
-        let encoding = Encoding::of(&head.headers)?;
-        let left = within.least().saturating_sub(after);
+        let edits = &guard.leg.response;
+        let encoding = Encoding::from_headers(&head.headers)?;
+        let left = budget.effective().saturating_sub(elapsed);
         let read = self.buffers.read(&mut body, edits.bytes_max, left).await;
-        if read.as_ref().is_err_and(|unread| *unread == Unread::Late) && !within.is_cut() {
-            body.give_up();
+        if read.as_ref().is_err_and(|error| *error == BufferError::Timeout)
+            && !budget.is_shortened()
+        {
+            body.time_out();
         }
-        let whole = decoded(read?, encoding, edits.bytes_max)?;
-        if whole.bytes.is_empty() {
+        let buffered = decompress(read?, encoding, edits.bytes_max)?;
+        if buffered.bytes.is_empty() {
             return null();
         }
         let keeps = is_referenced && !edits.edits.is_empty();
         let original =
-            keeps.then(|| self.buffers.hold(trimmed(&whole.bytes).to_vec())).transpose()?;
-        Ok((edits.change(whole, &noting.composing.facts(&[]))?, original))
+            keeps.then(|| self.buffers.hold(trim(&buffered.bytes).to_vec())).transpose()?;
+        Ok((edits.apply(buffered, &guard.state.vars(&[]))?, original))
     }
 }
 
 /// How long a leg may take.
 #[derive(Clone, Copy)]
-struct Within {
+struct LegTimeout {
     /// By its own setting.
     own: Duration,
-    /// Until all have to be there.
+    /// The rest of the composition's timeout.
     left: Duration,
 }
 
-impl Within {
-    fn least(self) -> Duration {
+impl LegTimeout {
+    fn effective(self) -> Duration {
         self.own.min(self.left)
     }
 
     /// Whether others have left it less than its own time.
-    fn is_cut(self) -> bool {
+    fn is_shortened(self) -> bool {
         self.left < self.own
     }
 
-    /// A call that ends in time. That others have left too little is no fault of the service.
-    fn of(self, call: Call<'_>) -> Call<'_> {
-        let answer_max = Some(call.answer_max.map_or(self.own, |most| most.min(self.own)));
-        let deadline = self.is_cut().then_some(self.left);
-        Call { answer_max, deadline, ..call }
+    /// Applies the timeout to a call. Time used up by other legs is not the service's fault.
+    fn apply(self, call: Call<'_>) -> Call<'_> {
+        let response_timeout =
+            Some(call.response_timeout.map_or(self.own, |max| max.min(self.own)));
+        let deadline = self.is_shortened().then_some(self.left);
+        Call { response_timeout, deadline, ..call }
     }
 }
 
-impl Composing<'_> {
-    fn note_caching(&self, headers: &HeaderMap) {
+impl ComposeState<'_> {
+    fn merge_cache_headers(&self, headers: &HeaderMap) {
         let mut caching = self.caching.borrow_mut();
-        caching.note(headers);
-        // Some servers pack whatever is asked of them.
-        caching.is_packed &= self.headers.contains_key(ACCEPT_ENCODING);
+        caching.merge(headers);
+        // Some servers compress even when not requested to.
+        caching.is_gzip &= self.headers.contains_key(ACCEPT_ENCODING);
     }
 
-    fn facts<'a>(&'a self, legs: &'a [Option<&'a str>]) -> Facts<'a> {
-        let (identity, hidden) = (&*self.leave.identity, &*self.leave.hidden_parameters);
-        Facts { identity, hidden, legs, ..Facts::of(self.asked) }
+    fn vars<'a>(&'a self, legs: &'a [Option<&'a str>]) -> TemplateVars<'a> {
+        let (identity, stripped) = (&*self.allowed.identity, &*self.allowed.stripped_parameters);
+        TemplateVars { identity, stripped, legs, ..TemplateVars::new(self.ctx) }
     }
 
-    /// What a leg asks its service.
-    fn head(&self, leg: &Leg) -> Result<Head, NoTarget> {
+    /// Builds a leg's request head.
+    fn head(&self, leg: &Leg) -> Result<RequestHead, RenderError> {
         let legs: Vec<_> = (0..self.parts.len()).map(|at| self.original(at)).collect();
-        let target = leg.target.of(&self.facts(&legs), self.tolerated)?;
-        let uri = Uri::try_from(target).map_err(|_| NoTarget::Unclear { is_of_client: false })?;
+        let target = leg.target.render(&self.vars(&legs), self.tolerated)?;
+        let uri =
+            Uri::try_from(target).map_err(|_| RenderError::Ambiguous { from_client: false })?;
         let mut headers = self.headers.clone();
-        headers.insert(HOST, host(self.asked, &leg.forward));
-        if leg.request_headers != Edits::default() {
-            leg.request_headers.apply(&mut headers, self.asked);
-            identify(&mut headers, self.leave);
+        headers.insert(HOST, upstream_host(self.ctx, &leg.forward));
+        if leg.request_headers != HeaderEdits::default() {
+            leg.request_headers.apply(&mut headers, self.ctx);
+            set_identity_headers(&mut headers, self.allowed);
         }
-        Ok(Head { method: leg.method.clone(), uri, headers })
+        Ok(RequestHead { method: leg.method.clone(), uri, headers })
     }
 }

@@ -1,15 +1,16 @@
-//! One answer from several services: each leg asks one of them, and what they say becomes one page.
+//! Response composition: each leg calls one service, and the responses are merged into one JSON
+//! page.
 //!
 //! ```text
 //! one decision ─▶ legs, each when those are answered that it needs ─▶ page, in the order of the configuration
 //! ```
 //!
-//! The client's request is decided and charged once, whatever its legs do. All of them belong to the task of the
-//! request: when that ends, because the client has left or a leg that is required has failed, they end with it.
+//! The request is authorized and charged once, regardless of its legs. They all run in the
+//! request's task and are cancelled with it, when the client disconnects or a required leg fails.
 
-mod caching;
+mod cache_headers;
 mod leg;
-mod page;
+mod merge;
 mod preview;
 mod target;
 #[cfg(test)]
@@ -23,168 +24,176 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
-use tollgate_core::path::Tolerated;
+use tollgate_core::path::PathOptions;
 use tollgate_core::time::Monotonic;
 
-use self::caching::Caching;
-use self::leg::{Answer as OfLeg, for_legs};
-use self::page::{Missing, Part, page};
+use self::cache_headers::CacheHeaders;
+use self::leg::{LegOutcome, prepare_headers};
+use self::merge::{LegFailure, Part, merge_page};
 pub use self::preview::Preview;
-use crate::answer::Answer;
-use crate::asked::{Asked, not_allowed};
-use crate::bodies::{Buffers, Whole, gzipped};
-use crate::decide::{Decide, Leave};
-use crate::exchange::{Edge, Message, Serving, told};
-use crate::failure::Failure;
+use crate::access_record::{AccessRecord, LegRecord};
+use crate::buffer::{BufferBudget, BufferedBody, gzip};
+use crate::decide::{Allowed, Decide};
+use crate::dispatch::Dispatch;
+use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::failure::EdgeError;
 use crate::header_value::value;
-use crate::on_route::OnRoute;
-use crate::record::{LegRecord, Record};
+use crate::request_context::{RequestContext, method_not_allowed};
+use crate::response::ResponseBody;
+use crate::route_table::{Composition, Leg, RouteTable};
 use crate::routing::RoutedRequest;
-use crate::table::{Composition, Leg, Table};
-use crate::transform::Unchanged;
+use crate::transform::TransformError;
 
 const PARTIAL: HeaderName = HeaderName::from_static("x-partial");
 
 /// Legs of a route, at most.
 pub const LEGS_MAX: usize = 16;
 
-/// A request whose legs are under way.
-struct Composing<'a> {
-    asked: &'a Asked<'a>,
+/// A request whose legs are in flight.
+struct ComposeState<'a> {
+    ctx: &'a RequestContext<'a>,
     compose: &'a Composition,
-    leave: &'a Leave,
-    /// What every leg tells its service.
+    allowed: &'a Allowed,
+    /// Headers common to all legs.
     headers: HeaderMap,
-    /// What those legs send that may.
+    /// The request body, for legs that send one.
     body: Option<Bytes>,
-    on_route: OnRoute<'a>,
-    tolerated: Tolerated,
-    began: Monotonic,
-    parts: Box<[OnceCell<Ended>]>,
-    /// What caches have to know of the page.
-    caching: RefCell<Caching>,
-    notes: &'a RefCell<Vec<LegRecord>>,
+    dispatch: Dispatch<'a>,
+    tolerated: PathOptions,
+    started: Monotonic,
+    parts: Box<[OnceCell<FinishedLeg>]>,
+    /// The merged cache headers.
+    caching: RefCell<CacheHeaders>,
+    log: &'a RefCell<Vec<LegRecord>>,
 }
 
-/// A leg that is over.
-enum Ended {
-    /// As it stands in the page; and as its service has said it, if later legs ask for parts of that.
-    Answered(Whole, Option<Whole>),
+/// A finished leg.
+enum FinishedLeg {
+    /// The edited body, and the original if later legs reference it.
+    Success(BufferedBody, Option<BufferedBody>),
     Skipped,
-    Missing(Missing),
+    Missing(LegFailure),
 }
 
-/// Notes what became of the legs, also if the client leaves before there is an answer.
-struct Notes<'a> {
-    record: &'a mut Record,
+/// Records the legs on drop, even if the client disconnects first.
+struct LegLog<'a> {
+    record: &'a mut AccessRecord,
     legs: RefCell<Vec<LegRecord>>,
 }
 
-impl Drop for Notes<'_> {
+impl Drop for LegLog<'_> {
     fn drop(&mut self) {
         self.record.legs = self.legs.take();
     }
 }
 
 impl Composition {
-    /// Legs whose answers stand in the targets of others: a bit for each.
+    /// Bitmask of the legs that other legs' targets reference.
     fn referenced(&self) -> u32 {
-        self.legs.iter().fold(0, |all, leg| all | leg.target.waits_for)
+        self.legs.iter().fold(0, |all, leg| all | leg.target.depends_on)
     }
 }
 
 impl<D: Decide> Edge<D> {
-    /// Asks all services of a route, and puts their answers together.
+    /// Calls all services of a route and merges their responses.
     pub(crate) async fn compose(
         &self,
-        asked: &RoutedRequest<'_>,
+        ctx: &RoutedRequest<'_>,
         compose: &Composition,
-        message: Message,
-        leave: Leave,
-        mut serving: Serving<'_, D::Snapshot>,
-    ) -> Result<Response<Answer>, Failure> {
-        let Some(first) = compose.legs.first() else { return Err(crate::asked::NO_ROUTE) };
+        request: RequestParts,
+        allowed: Allowed,
+        mut exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let Some(first) = compose.legs.first() else {
+            return Err(crate::request_context::NO_ROUTE);
+        };
         let sends_body = compose.legs.iter().any(Leg::sends_body);
-        let is_read = [Method::GET, Method::HEAD].contains(asked.method);
-        if !sends_body && !is_read && asked.matches.methods.is_empty() {
-            return Err(not_allowed(Some("GET, HEAD".to_owned())));
+        let is_read = [Method::GET, Method::HEAD].contains(ctx.method);
+        if !sends_body && !is_read && ctx.matches.methods.is_empty() {
+            return Err(method_not_allowed(Some("GET, HEAD".to_owned())));
         }
         let body = if sends_body {
-            let whole = self.read_request(&mut serving, compose.body_bytes_max).await?;
-            Some(Bytes::from(whole)).filter(|body| !body.is_empty())
+            let buffered = self.read_request(&mut exchange, compose.body_bytes_max).await?;
+            Some(Bytes::from(buffered)).filter(|body| !body.is_empty())
         } else {
             None
         };
-        let Message { mut headers, wanted, .. } = message;
-        let trailers = wanted.trailers;
-        self.tell_upstream(&mut headers, asked, &serving.line.came, &first.forward, &leave);
-        for_legs(&mut headers, body.is_some());
-        let table: &Table = serving.snapshot;
-        let notes = Notes { record: serving.record, legs: RefCell::default() };
-        let (client, forward) = (asked.client, &first.forward);
-        let composing = Composing {
-            asked,
+        let RequestParts { mut headers, hop_options, .. } = request;
+        let trailers = hop_options.trailers;
+        self.set_upstream_headers(
+            &mut headers,
+            ctx,
+            &exchange.conn.forwarded,
+            &first.forward,
+            &allowed,
+        );
+        prepare_headers(&mut headers, body.is_some());
+        let table: &RouteTable = exchange.snapshot;
+        let log = LegLog { record: exchange.record, legs: RefCell::default() };
+        let (client, forward) = (ctx.client, &first.forward);
+        let state = ComposeState {
+            ctx,
             compose,
-            leave: &leave,
+            allowed: &allowed,
             headers,
             body,
-            on_route: OnRoute { forward, client, deadline: None, trailers },
+            dispatch: Dispatch { forward, client, deadline: None, trailers },
             tolerated: table.tolerated,
-            // What its client needed to send the request is nobody else's fault.
-            began: self.clock.monotonic(),
+            // The client's upload time does not count against the legs.
+            started: self.clock.monotonic(),
             parts: compose.legs.iter().map(|_| OnceCell::new()).collect(),
             caching: RefCell::default(),
-            notes: &notes.legs,
+            log: &log.legs,
         };
-        let ask = |at| self.leg(&composing, at);
-        let refused = run(&compose.legs, &composing.parts, ask).await;
-        let composed = match refused {
-            Some((_, OfLeg::Refused(response, _))) => Ok((*response, false)),
-            Some((at, OfLeg::Failed(failure))) => Err((Some(at), failure)),
-            _ => composing.page(&self.buffers).map_err(|failure| (None, failure)),
+        let send = |at| self.run_leg(&state, at);
+        let refusal = run_legs(&compose.legs, &state.parts, send).await;
+        let composed = match refusal {
+            Some((_, LegOutcome::Refused(response, _))) => Ok((*response, false)),
+            Some((at, LegOutcome::Failed(failure))) => Err((Some(at), failure)),
+            _ => state.response(&self.buffers).map_err(|failure| (None, failure)),
         };
-        drop(composing);
+        drop(state);
         let (response, is_partial) = composed.unwrap_or_else(|(at, failure)| {
-            (notes.record.reason, notes.record.status) = (failure.word, failure.status);
+            (log.record.reason, log.record.status) = (failure.reason, failure.status);
             let leg = at.and_then(|at| compose.legs.get(at));
-            (Answer::here(failure.answer_of(leg.map(|leg| &*leg.name))), false)
+            (ResponseBody::local(failure.to_leg_response(leg.map(|leg| &*leg.name))), false)
         });
-        drop(notes);
-        let mut response = told(response, asked, leave);
+        drop(log);
+        let mut response = finalize_response(response, ctx, allowed);
         if is_partial {
-            // Soon, it may be whole: whatever the route says of others.
+            // A partial response must not be cached, whatever the route sets.
             response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         }
         Ok(response)
     }
 }
 
-/// Asks each leg when those are answered that it needs. Gives the one that decides alone about the client's answer, if
-/// one does that is required: those that are under way end with this.
-async fn run<F: Future<Output = (usize, OfLeg)>>(
+/// Starts each leg once its dependencies have finished. Returns the first required leg to fail, if
+/// any, cancelling those in flight.
+async fn run_legs<F: Future<Output = (usize, LegOutcome)>>(
     legs: &[Leg],
-    parts: &[OnceCell<Ended>],
-    ask: impl Fn(usize) -> F,
-) -> Option<(usize, OfLeg)> {
-    let (mut begun, mut ended, mut under_way) = (0_u32, 0_u32, FuturesUnordered::new());
+    parts: &[OnceCell<FinishedLeg>],
+    send: impl Fn(usize) -> F,
+) -> Option<(usize, LegOutcome)> {
+    let (mut started, mut finished, mut in_flight) = (0_u32, 0_u32, FuturesUnordered::new());
     loop {
         for (at, leg) in legs.iter().enumerate() {
-            if begun & 1 << at == 0 && leg.target.waits_for & !ended == 0 {
-                begun |= 1 << at;
-                under_way.push(ask(at));
+            if started & 1 << at == 0 && leg.target.depends_on & !finished == 0 {
+                started |= 1 << at;
+                in_flight.push(send(at));
             }
         }
-        let (at, answer) = under_way.next().await?;
-        ended |= 1 << at;
-        let part = match answer {
-            OfLeg::Part(whole, original) => Ended::Answered(whole, original),
-            OfLeg::Skipped => Ended::Skipped,
-            refused if legs[at].is_required => return Some((at, refused)),
-            OfLeg::Refused(response, reason) => {
-                Ended::Missing(Missing { status: response.status(), reason })
+        let (at, outcome) = in_flight.next().await?;
+        finished |= 1 << at;
+        let part = match outcome {
+            LegOutcome::Part(buffered, original) => FinishedLeg::Success(buffered, original),
+            LegOutcome::Skipped => FinishedLeg::Skipped,
+            refusal if legs[at].is_required => return Some((at, refusal)),
+            LegOutcome::Refused(response, reason) => {
+                FinishedLeg::Missing(LegFailure { status: response.status(), reason })
             }
-            OfLeg::Failed(failure) => {
-                Ended::Missing(Missing { status: failure.status, reason: failure.word })
+            LegOutcome::Failed(failure) => {
+                FinishedLeg::Missing(LegFailure { status: failure.status, reason: failure.reason })
             }
         };
         // Each leg ends once.
@@ -193,53 +202,57 @@ async fn run<F: Future<Output = (usize, OfLeg)>>(
 }
 
 /// A leg as it counts for the page.
-fn part_of(part: &OnceCell<Ended>) -> Part<'_> {
+fn to_part(part: &OnceCell<FinishedLeg>) -> Part<'_> {
     match part.get() {
-        Some(Ended::Answered(whole, _)) => {
-            Part::Answered(str::from_utf8(&whole.bytes).unwrap_or("null"))
+        Some(FinishedLeg::Success(buffered, _)) => {
+            Part::Success(str::from_utf8(&buffered.bytes).unwrap_or("null"))
         }
-        Some(Ended::Missing(missing)) => Part::Missing(*missing),
-        Some(Ended::Skipped) | None => Part::Skipped,
+        Some(FinishedLeg::Missing(missing)) => Part::Missing(*missing),
+        Some(FinishedLeg::Skipped) | None => Part::Skipped,
     }
 }
 
-impl Composing<'_> {
-    /// What the service of a leg has said, or what stands for that, for those behind it.
+impl ComposeState<'_> {
+    /// A leg's original response or its default, for later legs.
     fn original(&self, at: usize) -> Option<&str> {
         match self.parts.get(at)?.get()? {
-            Ended::Answered(part, original) => {
+            FinishedLeg::Success(part, original) => {
                 str::from_utf8(&original.as_ref().unwrap_or(part).bytes).ok()
             }
-            Ended::Skipped | Ended::Missing(_) => {
+            FinishedLeg::Skipped | FinishedLeg::Missing(_) => {
                 self.compose.legs.get(at).map(|leg| &*leg.default)
             }
         }
     }
 
-    /// The whole answer, and whether something is missing in it.
-    fn page(&self, buffers: &Buffers) -> Result<(Response<Answer>, bool), Failure> {
-        let parts: Vec<_> = self.parts.iter().map(part_of).collect();
-        if let Some(Part::Missing(Missing { status, reason })) = parts.first()
+    /// The merged response, and whether it is partial.
+    fn response(
+        &self,
+        buffers: &BufferBudget,
+    ) -> Result<(Response<ResponseBody>, bool), EdgeError> {
+        let parts: Vec<_> = self.parts.iter().map(to_part).collect();
+        if let Some(Part::Missing(LegFailure { status, reason })) = parts.first()
             && parts.iter().all(|part| matches!(part, Part::Missing(_)))
         {
             let status = if status.is_server_error() { *status } else { StatusCode::BAD_GATEWAY };
-            return Err(Failure::new(status, reason, "no service has answered"));
+            return Err(EdgeError::new(status, reason, "no service has answered"));
         }
-        let unchanged = |unchanged: Unchanged| unchanged.of_answer();
-        let page = page(self.compose, &parts).map_err(|_| unchanged(Unchanged::Json))?;
+        let to_error = |to_error: TransformError| to_error.to_response_error();
+        let merged =
+            merge_page(self.compose, &parts).map_err(|_| to_error(TransformError::Json))?;
         let caching = self.caching.take();
-        let whole = buffers.hold(page.text.into_bytes());
-        let whole =
-            whole.and_then(|whole| if caching.is_packed { gzipped(whole) } else { Ok(whole) });
-        let whole = whole.map_err(|unread| unchanged(Unchanged::Unread(unread)))?;
-        let mut response = Response::new(Bytes::from(whole));
+        let buffered = buffers.hold(merged.text.into_bytes());
+        let buffered = buffered
+            .and_then(|buffered| if caching.is_gzip { gzip(buffered) } else { Ok(buffered) });
+        let buffered = buffered.map_err(|error| to_error(TransformError::Buffer(error)))?;
+        let mut response = Response::new(Bytes::from(buffered));
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         caching.write(headers);
-        let is_partial = !page.missing.is_empty();
+        let is_partial = !merged.missing.is_empty();
         if is_partial {
-            headers.insert(PARTIAL, value(page.missing.join(", ")));
+            headers.insert(PARTIAL, value(merged.missing.join(", ")));
         }
-        Ok((Answer::here(response), is_partial))
+        Ok((ResponseBody::local(response), is_partial))
     }
 }

@@ -1,23 +1,23 @@
-//! What the legs of a request would ask, without asking it.
+//! Previews the legs' requests without sending them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::{HeaderValue, Method};
-use tollgate_core::path::canonical;
+use tollgate_core::path::normalize;
 use tollgate_core::route::Match;
 
-use crate::asked::Asked;
-use crate::client::Client;
+use crate::client::Downstream;
 use crate::header_value::value;
-use crate::proxies::Source;
-use crate::table::{Composition, Leg, Route, Table};
-use crate::template::Facts;
+use crate::proxies::ClientSource;
+use crate::request_context::RequestContext;
+use crate::route_table::{Composition, Leg, Route, RouteTable};
+use crate::template::TemplateVars;
 
-/// A request that nobody has sent.
+/// A hypothetical request.
 #[derive(Clone, Copy, Debug)]
 pub struct Preview<'a> {
-    /// How it would ask.
+    /// The method.
     pub method: &'a str,
     /// The host.
     pub host: &'a str,
@@ -30,21 +30,20 @@ pub struct Preview<'a> {
 }
 
 impl Composition {
-    /// The legs, each with what it would ask for: as it is written, if that needs an answer or a value which is not
-    /// there.
+    /// Each leg with its target; the raw template if that needs a response or a missing value.
     pub fn preview<'s>(
         &'s self,
-        table: &Table,
+        table: &RouteTable,
         matches: &Match,
         route: &Route,
         request: &Preview<'_>,
     ) -> Vec<(&'s Leg, String)> {
-        let path = canonical(request.target, table.tolerated).ok();
-        let (method, from) =
-            (Method::try_from(request.method).unwrap_or_default(), Client::default());
+        let path = normalize(request.target, table.tolerated).ok();
+        let (method, downstream) =
+            (Method::try_from(request.method).unwrap_or_default(), Downstream::default());
         let (authority, id) = (value(request.host), HeaderValue::from_static(""));
         let target = |leg: &Leg| {
-            let asked = Asked {
+            let ctx = RequestContext {
                 method: &method,
                 path: path.as_ref()?,
                 host: request.host,
@@ -52,12 +51,12 @@ impl Composition {
                 matches,
                 route_id: &route.id,
                 client: request.client,
-                from: &from,
-                source: &Source::Connection,
+                downstream: &downstream,
+                source: &ClientSource::Connection,
                 id: &id,
             };
-            let facts = Facts { identity: request.identity, ..Facts::of(&asked) };
-            leg.target.of(&facts, table.tolerated).ok()
+            let vars = TemplateVars { identity: request.identity, ..TemplateVars::new(&ctx) };
+            leg.target.render(&vars, table.tolerated).ok()
         };
         self.legs
             .iter()
@@ -67,9 +66,9 @@ impl Composition {
 }
 
 impl Leg {
-    /// For people, what it changes about the answer of its service.
+    /// Readable descriptions of its response changes.
     pub fn changes(&self) -> Vec<String> {
-        let all = [("status", self.statuses.in_words()), ("body", self.response.in_words())];
+        let all = [("status", self.statuses.describe()), ("body", self.response.describe())];
         let all = all.into_iter().filter(|(_, text)| !text.is_empty());
         all.map(|(what, text)| format!("{what}: {text}")).collect()
     }

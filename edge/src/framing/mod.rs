@@ -4,17 +4,17 @@
 //! socket ─▶ Scanned ─▶ hyper ─▶ the exchange, which asks Seen whether this request was refused
 //! ```
 //!
-//! Bytes go on as they came, as soon as they are known to be in order: a head as a whole, a body as it
-//! arrives. In the place of a refused head stands one of our own, so that hyper answers in order and ends the
-//! connection; nothing that came behind it is ever read as a request.
+//! Bytes pass unchanged once validated: a head as a whole, a body as it arrives. A refused head is
+//! replaced with a placeholder, so that hyper responds in order and closes the connection; nothing
+//! after it is ever parsed as a request.
 
-mod chunks;
-mod frames;
+mod chunked;
+mod error;
+mod h2_refusals;
 mod head;
-mod refused;
 mod refused_head;
-mod seen;
-mod waiting;
+mod state;
+mod timeouts;
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -25,130 +25,134 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use self::chunks::Chunks;
-pub(crate) use self::frames::{Opened, Watched};
+use self::chunked::ChunkedParser;
+pub(crate) use self::error::FramingError;
+pub(crate) use self::h2_refusals::{RefusalStream, StreamIds};
 pub(crate) use self::head::HEADERS_MAX;
-use self::head::{Fault, Framing};
-pub(crate) use self::refused::Refused;
+use self::head::{Framing, HeadError};
 pub use self::refused_head::RefusedHead;
-pub(crate) use self::seen::{Answering, Seen};
-pub use self::waiting::Patience;
-pub(crate) use self::waiting::{Phase, Waiting};
+pub(crate) use self::state::{ActiveRequest, FramingState};
+pub use self::timeouts::ReadTimeouts;
+pub(crate) use self::timeouts::{Phase, ReadTimer};
 
 /// What hyper is given where a head was refused.
-const STAND_IN: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
+const PLACEHOLDER: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
 
-/// The same for a client that takes what follows a head for another answer.
-const STAND_IN_WITHOUT_BODY: &[u8] =
-    b"HEAD / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
+/// The placeholder for `HEAD`, whose client would take a body for the next response.
+const HEAD_PLACEHOLDER: &[u8] = b"HEAD / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";
 
-/// Read at once where bytes have to be kept.
+/// Read size while buffering.
 const READ_BYTES: usize = 8 * 1024;
 
-/// Bytes that are thrown away at the end of a refused connection, so that its client reads the answer before
-/// the system tells it that nobody listens any more.
+/// Bytes discarded in a lingering close, so that the client reads the response before a reset.
 const LINGER_BYTES: usize = 16 * 1024 * 1024;
 
-/// A connection whose requests are judged by their framing.
+/// A stream that validates HTTP/1 request framing.
 #[derive(Debug)]
-pub(crate) struct Scanned<S> {
+pub(crate) struct ValidatingStream<S> {
     stream: S,
-    seen: Arc<Seen>,
-    at: At,
+    shared: Arc<FramingState>,
+    state: State,
     /// Bytes of a head, at most.
     head_bytes_max: usize,
-    /// Whether an empty line has stood before the head that is read: some clients end a body with one.
+    /// Whether an empty line has stood before the head that is read: some clients end a body with
+    /// one.
     has_empty_line: bool,
-    /// Read, and not given on.
-    kept: BytesMut,
-    /// Of `kept`, what is in order.
-    passed: usize,
-    /// Of what follows, where no head ends.
+    /// Read but not yet passed to hyper.
+    buffer: BytesMut,
+    /// Length of the buffer's validated prefix.
+    validated: usize,
+    /// Bytes after that already searched for the end of a head.
     searched: usize,
-    waiting: Waiting,
+    timer: ReadTimer,
     /// Whether nothing is written any more.
     is_shut: bool,
     lingered: usize,
 }
 
 #[derive(Debug)]
-enum At {
+enum State {
     Head,
     Length(u64),
-    Chunks(Chunks),
+    Chunks(ChunkedParser),
     /// Another protocol has taken over.
     Tunnel,
     /// Nothing more is read.
     End,
 }
 
-impl<S> Scanned<S> {
-    /// `waiting` may have begun with the first bytes of the connection.
-    pub(crate) fn new(stream: S, seen: Arc<Seen>, waiting: Waiting, head_bytes_max: usize) -> Self {
+impl<S> ValidatingStream<S> {
+    /// The timer may have been running since the connection's first bytes.
+    pub(crate) fn new(
+        stream: S,
+        shared: Arc<FramingState>,
+        timer: ReadTimer,
+        head_bytes_max: usize,
+    ) -> Self {
         Self {
             stream,
-            seen,
-            at: At::Head,
+            shared,
+            state: State::Head,
             head_bytes_max,
             has_empty_line: false,
-            kept: BytesMut::new(),
-            passed: 0,
+            buffer: BytesMut::new(),
+            validated: 0,
             searched: 0,
-            waiting,
+            timer,
             is_shut: false,
             lingered: 0,
         }
     }
 
-    /// How many of `bytes`, which follow what was passed before, are in order; an error where the next ones are
-    /// not. What cannot be judged yet is to be shown again, with more.
-    fn pass(&mut self, bytes: &[u8]) -> (usize, Result<(), Fault>) {
-        let mut passed = 0;
-        while let Some(rest) = bytes.get(passed..).filter(|rest| !rest.is_empty()) {
-            let (taken, judged) = match &mut self.at {
-                At::Head if self.seen.is_tunnel() => {
-                    self.at = At::Tunnel;
+    /// Returns how many of the next `bytes` are valid, and an error if the rest is not. Incomplete
+    /// input must be passed again with more.
+    fn validate(&mut self, bytes: &[u8]) -> (usize, Result<(), HeadError>) {
+        let mut validated = 0;
+        while let Some(rest) = bytes.get(validated..).filter(|rest| !rest.is_empty()) {
+            let (taken, result) = match &mut self.state {
+                State::Head if self.shared.is_tunnel() => {
+                    self.state = State::Tunnel;
                     continue;
                 }
-                At::Head => match self.pass_head(rest) {
+                State::Head => match self.validate_head(rest) {
                     Ok(0) => break,
                     Ok(length) => (length, Ok(())),
                     Err(fault) => (0, Err(fault)),
                 },
-                At::Length(left) => {
+                State::Length(left) => {
                     let taken = (*left).min(rest.len() as u64);
                     *left -= taken;
                     if *left == 0 {
-                        self.at = At::Head;
+                        self.state = State::Head;
                     }
                     (taken as usize, Ok(()))
                 }
-                At::Chunks(chunks) => {
-                    let (taken, judged) = chunks.pass(rest);
+                State::Chunks(chunks) => {
+                    let (taken, result) = chunks.validate(rest);
                     if chunks.is_done() {
-                        self.at = At::Head;
+                        self.state = State::Head;
                     }
-                    (taken, judged.map_err(Fault::from))
+                    (taken, result.map_err(HeadError::from))
                 }
-                At::Tunnel => (rest.len(), Ok(())),
-                At::End => break,
+                State::Tunnel => (rest.len(), Ok(())),
+                State::End => break,
             };
-            passed += taken;
-            if judged.is_err() {
-                return (passed, judged);
+            validated += taken;
+            if result.is_err() {
+                return (validated, result);
             }
         }
-        (passed, Ok(()))
+        (validated, Ok(()))
     }
 
-    /// The length of the head that `rest` begins with, if it is there and in order; zero until it is whole.
-    fn pass_head(&mut self, rest: &[u8]) -> Result<usize, Fault> {
+    /// Validates the head at the start of `rest` and returns its length; zero while incomplete.
+    fn validate_head(&mut self, rest: &[u8]) -> Result<usize, HeadError> {
         if rest.starts_with(b"\r\n") && !self.has_empty_line {
             // RFC 9112 §2.2. Hyper leaves it out, too.
             (self.has_empty_line, self.searched) = (true, 0);
             return Ok(2);
         }
-        let Some(length) = head::end(rest, self.searched) else {
+        let Some(length) = head::find_end(rest, self.searched) else {
             if rest.len() > self.head_bytes_max {
                 return Err(head::too_long(rest).into());
             }
@@ -160,86 +164,86 @@ impl<S> Scanned<S> {
         if length > self.head_bytes_max {
             return Err(head::too_long(&rest[..self.head_bytes_max]).into());
         }
-        self.at = match head::judge(&rest[..length])? {
-            Framing::Length(0) => At::Head,
-            Framing::Length(length) => At::Length(length),
-            Framing::Chunked => At::Chunks(Chunks::default()),
+        self.state = match head::validate(&rest[..length])? {
+            Framing::Length(0) => State::Head,
+            Framing::Length(length) => State::Length(length),
+            Framing::Chunked => State::Chunks(ChunkedParser::default()),
         };
         self.has_empty_line = false;
-        self.seen.pass();
+        self.shared.count_head();
         Ok(length)
     }
 
-    /// Ends the reading behind what was passed; hyper is given what it makes an answer of.
-    fn refuse(&mut self, refused: Refused) {
-        let (instead, head) = match &self.at {
-            At::Chunks(chunks) => (chunks.poison(), None),
+    /// Stops reading after the validated bytes and gives hyper a substitute to respond to.
+    fn refuse(&mut self, refusal: FramingError) {
+        let (substitute, head) = match &self.state {
+            State::Chunks(chunks) => (chunks.poison(), None),
             _ => {
-                let head = RefusedHead::read(&self.kept[self.passed..]);
-                let is_short = head.is_without_body();
-                let instead = if is_short { STAND_IN_WITHOUT_BODY } else { STAND_IN };
-                (instead, Some(Box::new(head)))
+                let head = RefusedHead::parse(&self.buffer[self.validated..]);
+                let is_head = head.is_head();
+                let substitute = if is_head { HEAD_PLACEHOLDER } else { PLACEHOLDER };
+                (substitute, Some(Box::new(head)))
             }
         };
-        self.seen.refuse(refused, head);
-        self.kept.truncate(self.passed);
-        self.kept.extend_from_slice(instead);
-        self.passed = self.kept.len();
-        self.at = At::End;
+        self.shared.refuse(refusal, head);
+        self.buffer.truncate(self.validated);
+        self.buffer.extend_from_slice(substitute);
+        self.validated = self.buffer.len();
+        self.state = State::End;
     }
 
-    /// Judges what is kept and was not passed yet.
-    fn judge_kept(&mut self) {
+    /// Validates the rest of the buffer.
+    fn validate_buffer(&mut self) {
         loop {
-            let rest = self.kept.split_off(self.passed);
-            let (passed, judged) = self.pass(&rest);
-            self.passed += passed;
-            match judged {
-                Err(Fault::Unencoded) => {
-                    self.kept.extend_from_slice(&rest[..passed]);
-                    self.kept.extend_from_slice(&head::encoded(&rest[passed..]));
+            let rest = self.buffer.split_off(self.validated);
+            let (validated, result) = self.validate(&rest);
+            self.validated += validated;
+            match result {
+                Err(HeadError::Unencoded) => {
+                    self.buffer.extend_from_slice(&rest[..validated]);
+                    self.buffer.extend_from_slice(&head::encode_target(&rest[validated..]));
                 }
-                Ok(()) => return self.kept.unsplit(rest),
-                Err(Fault::Refused(refused)) => {
-                    self.kept.unsplit(rest);
-                    return self.refuse(refused);
+                Ok(()) => return self.buffer.unsplit(rest),
+                Err(HeadError::Refused(refusal)) => {
+                    self.buffer.unsplit(rest);
+                    return self.refuse(refusal);
                 }
             }
         }
     }
 
-    /// What the client is waited for, if it is.
+    /// The timeout phase that applies, if any.
     fn phase(&self) -> Option<Phase> {
-        match self.at {
-            At::Head if !self.kept.is_empty() => Some(Phase::Head),
-            At::Head if self.seen.is_idle() => Some(Phase::Idle),
-            At::Length(_) | At::Chunks(_) => Some(Phase::Body),
-            At::Head | At::Tunnel | At::End => None,
+        match self.state {
+            State::Head if !self.buffer.is_empty() => Some(Phase::Head),
+            State::Head if self.shared.is_idle() => Some(Phase::Idle),
+            State::Length(_) | State::Chunks(_) => Some(Phase::Body),
+            State::Head | State::Tunnel | State::End => None,
         }
     }
 
-    /// Gives on what was passed.
-    fn give(&mut self, out: &mut ReadBuf<'_>) {
-        let length = self.passed.min(out.remaining());
-        out.put_slice(&self.kept[..length]);
-        self.kept.advance(length);
-        self.passed -= length;
-        if self.kept.is_empty() {
+    /// Copies validated bytes to hyper.
+    fn copy_out(&mut self, out: &mut ReadBuf<'_>) {
+        let length = self.validated.min(out.remaining());
+        out.put_slice(&self.buffer[..length]);
+        self.buffer.advance(length);
+        self.validated -= length;
+        if self.buffer.is_empty() {
             // Most connections are idle most of the time.
-            self.kept = BytesMut::new();
+            self.buffer = BytesMut::new();
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> Scanned<S> {
-    /// Reads, and judges what was read; the end of the stream is `false`.
+impl<S: AsyncRead + Unpin> ValidatingStream<S> {
+    /// Reads and validates; returns `false` at EOF.
     fn read(&mut self, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<bool>> {
-        if !self.kept.is_empty() {
+        if !self.buffer.is_empty() {
             let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
             let mut read = ReadBuf::uninit(&mut space);
             ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read))?;
-            self.kept.extend_from_slice(read.filled());
-            self.judge_kept();
+            self.buffer.extend_from_slice(read.filled());
+            self.validate_buffer();
             return Poll::Ready(Ok(!read.filled().is_empty()));
         }
         // Straight into hyper's buffer: a request mostly comes whole.
@@ -249,17 +253,17 @@ impl<S: AsyncRead + Unpin> Scanned<S> {
         if read.is_empty() {
             return Poll::Ready(Ok(false));
         }
-        let (passed, judged) = self.pass(read);
-        self.kept.extend_from_slice(&read[passed..]);
-        if judged.is_err() {
-            self.judge_kept();
+        let (validated, result) = self.validate(read);
+        self.buffer.extend_from_slice(&read[validated..]);
+        if result.is_err() {
+            self.validate_buffer();
         }
-        out.set_filled(before + passed);
+        out.set_filled(before + validated);
         Poll::Ready(Ok(true))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Scanned<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ValidatingStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -268,23 +272,23 @@ impl<S: AsyncRead + Unpin> AsyncRead for Scanned<S> {
         let this = self.get_mut();
         let before = out.filled().len();
         loop {
-            if matches!(this.at, At::Head) && this.seen.is_tunnel() {
-                this.at = At::Tunnel;
-                this.passed = this.kept.len();
+            if matches!(this.state, State::Head) && this.shared.is_tunnel() {
+                this.state = State::Tunnel;
+                this.validated = this.buffer.len();
             }
-            if this.passed > 0 {
-                this.give(out);
+            if this.validated > 0 {
+                this.copy_out(out);
                 return Poll::Ready(Ok(()));
             }
-            if matches!(this.at, At::End) {
-                // Hyper answers, and ends the connection; an end here would end it before the answer.
+            if matches!(this.state, State::End) {
+                // Hyper responds and closes; EOF here would close before the response.
                 return Poll::Pending;
             }
             if let Poll::Ready(read) = this.read(cx, out) {
-                this.waiting.progressed();
+                this.timer.record_progress();
                 if !matches!(read, Ok(true)) && this.phase() == Some(Phase::Head) {
-                    // Whoever only says no more still reads the answer.
-                    this.refuse(Refused::UNFINISHED);
+                    // A half-closed client can still read the response.
+                    this.refuse(FramingError::UNFINISHED);
                     continue;
                 }
                 if !read? || out.filled().len() > before {
@@ -293,13 +297,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for Scanned<S> {
                 continue;
             }
             let phase = this.phase();
-            if !this.waiting.is_over(cx, phase) {
+            if !this.timer.is_expired(cx, phase) {
                 return Poll::Pending;
             }
             match phase {
-                Some(Phase::Head) => this.refuse(Refused::SLOW),
+                Some(Phase::Head) => this.refuse(FramingError::TIMEOUT),
                 Some(Phase::Body) => {
-                    this.seen.refuse(Refused::SLOW, None);
+                    this.shared.refuse(FramingError::TIMEOUT, None);
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
                 _ => return Poll::Ready(Ok(())),
@@ -308,7 +312,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Scanned<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Scanned<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -339,8 +343,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Scanned<S> {
             ready!(Pin::new(&mut this.stream).poll_shutdown(cx))?;
             this.is_shut = true;
         }
-        // The rest of a body that was refused, too: a client that sends it would else lose its answer.
-        let is_sending = matches!(this.at, At::End | At::Length(_) | At::Chunks(_));
+        // The rest of a body that was refused, too: a client that sends it would else lose its
+        // answer.
+        let is_sending = matches!(this.state, State::End | State::Length(_) | State::Chunks(_));
         while is_sending && this.lingered < LINGER_BYTES {
             let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
             let mut read = ReadBuf::uninit(&mut space);
@@ -348,7 +353,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Scanned<S> {
                 Poll::Ready(Ok(())) if !read.filled().is_empty() => {
                     this.lingered += read.filled().len();
                 }
-                Poll::Pending if !this.waiting.is_over(cx, Some(Phase::Linger)) => {
+                Poll::Pending if !this.timer.is_expired(cx, Some(Phase::Linger)) => {
                     return Poll::Pending;
                 }
                 _ => break,

@@ -1,4 +1,4 @@
-//! What can be told of a head that was refused, for logs and for its answer.
+//! Salvages parts of a refused head for logs and the response.
 
 use http::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use http::{Method, Version};
@@ -13,12 +13,12 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// Bytes of a method that is kept: longer than any that is known.
 const METHOD_BYTES_MAX: usize = 32;
 
-/// Headers that say who asked, and how they read an answer.
-static KEPT: [HeaderName; 4] =
+/// Headers that identify the client and the response format it expects.
+static RETAINED: [HeaderName; 4] =
     [HOST, USER_AGENT, CONTENT_TYPE, HeaderName::from_static("x-request-id")];
 
-/// As much of a head that was refused as could be read. Its texts stand here as they came, but shortened:
-/// whoever writes them down escapes them.
+/// The parsable parts of a refused head. Strings are raw but truncated; whoever logs them must
+/// escape them.
 #[derive(Clone, Debug, Default)]
 pub struct RefusedHead {
     /// Its method; empty, if there was none.
@@ -31,9 +31,9 @@ pub struct RefusedHead {
 
 impl RefusedHead {
     /// Reads what there is of a head, and what may follow it.
-    pub(super) fn read(bytes: &[u8]) -> Self {
-        let begun = bytes.iter().position(|byte| !b"\r\n".contains(byte)).unwrap_or(bytes.len());
-        let mut lines = bytes[begun..].split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    pub(super) fn parse(bytes: &[u8]) -> Self {
+        let start = bytes.iter().position(|byte| !b"\r\n".contains(byte)).unwrap_or(bytes.len());
+        let mut lines = bytes[start..].split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
         let first = lines.next().unwrap_or_default();
         let (method, rest) = first.split_at(memchr(b' ', first).unwrap_or(first.len()));
         let (target, version) = rest.split_at(rfind(rest, b" HTTP/").unwrap_or(rest.len()));
@@ -42,8 +42,10 @@ impl RefusedHead {
         for line in lines.take(HEADERS_MAX).take_while(|line| !line.is_empty()) {
             let (name, value) = line.split_at(memchr(b':', line).unwrap_or(line.len()));
             let value = value.get(1..).unwrap_or_default().trim_ascii();
-            let kept = KEPT.iter().find(|kept| name.eq_ignore_ascii_case(kept.as_str().as_bytes()));
-            if let (Some(name), Ok(value)) = (kept, HeaderValue::from_bytes(value))
+            let retained = RETAINED
+                .iter()
+                .find(|retained| name.eq_ignore_ascii_case(retained.as_str().as_bytes()));
+            if let (Some(name), Ok(value)) = (retained, HeaderValue::from_bytes(value))
                 && value.len() <= TEXT_BYTES_MAX
             {
                 headers.insert(name, value);
@@ -58,12 +60,12 @@ impl RefusedHead {
     }
 
     /// Whether its client reads no body.
-    pub(super) fn is_without_body(&self) -> bool {
+    pub(super) fn is_head(&self) -> bool {
         *self.method == *Method::HEAD.as_str()
     }
 }
 
-/// Nothing but a path: what stands there otherwise may be a piece of a body.
+/// Accepts only a path: anything else may be part of a body.
 fn path(target: &[u8]) -> Box<str> {
     let is_path = target.starts_with(b"/") || target.starts_with(b"http") || target == b"*";
     let end = target.iter().position(|byte| b"?#".contains(byte)).unwrap_or(target.len());
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_readable_of_a_head_is_kept() {
+    fn readable_head_parts_are_retained() {
         for (bytes, method, path) in [
             (&b"GET /a b?token=secret HTTP/1.1\r\nhost: a\r\n\r\n"[..], "GET", "/a b"),
             (b"\r\n\r\nPOST /\x1b[0m HTTP/1.0\r\n", "POST", "/\u{1b}[0m"),
@@ -91,14 +93,14 @@ mod tests {
             (b"\x16\x03\x01\x02\0", "", ""),
             (b"", "", ""),
         ] {
-            let head = RefusedHead::read(bytes);
+            let head = RefusedHead::parse(bytes);
             assert_eq!((&*head.method, &*head.path), (method, path), "{bytes:?}");
         }
         let long = [b"GET /".to_vec(), b"\xff".repeat(100_000)].concat();
-        assert!(RefusedHead::read(&long).path.chars().count() <= TEXT_BYTES_MAX);
+        assert!(RefusedHead::parse(&long).path.chars().count() <= TEXT_BYTES_MAX);
         let named =
             b"GET / HTTP/1.1\r\nHost:a\r\nX-Request-Id: 7\r\nCookie: secret\r\n\r\nHost: b\r\n";
-        let headers = RefusedHead::read(named).headers;
+        let headers = RefusedHead::parse(named).headers;
         assert!(headers[HOST] == "a" && headers["x-request-id"] == "7" && headers.len() == 2);
     }
 }

@@ -1,32 +1,32 @@
-//! What a route changes about headers, always in this order: remove, rename, set, add.
+//! A route's header edits, always in this order: remove, rename, set, add.
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, TRAILER};
 
-use super::hop;
-use crate::asked::Asked;
-use crate::template::Template;
+use super::hop_by_hop;
+use crate::request_context::RequestContext;
+use crate::template::HeaderTemplate;
 
-/// Changes to the headers of a request or of an answer.
+/// Changes to the headers of a request or of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Edits {
-    /// Headers that go.
+pub struct HeaderEdits {
+    /// Headers to remove.
     pub remove: Vec<HeaderName>,
-    /// Headers that get another name, in place of what had it.
+    /// Headers to rename, overwriting any of the new name.
     pub rename: Vec<(HeaderName, HeaderName)>,
-    /// Headers that have this value and no other.
-    pub set: Vec<(HeaderName, Template)>,
-    /// Headers that have this value, too.
-    pub add: Vec<(HeaderName, Template)>,
+    /// Headers to overwrite.
+    pub set: Vec<(HeaderName, HeaderTemplate)>,
+    /// Headers to append.
+    pub add: Vec<(HeaderName, HeaderTemplate)>,
 }
 
-impl Edits {
-    /// Whether a header is nothing that a route may change: where a message ends and what its connection is
-    /// for is said by whoever writes it.
-    pub fn is_beyond(name: &HeaderName) -> bool {
-        [HOST, CONTENT_LENGTH, TRAILER].contains(name) || hop::is_of_connection(name.as_str())
+impl HeaderEdits {
+    /// Whether routes may not edit this header: framing and connection headers belong to the
+    /// message's writer.
+    pub fn is_protected(name: &HeaderName) -> bool {
+        [HOST, CONTENT_LENGTH, TRAILER].contains(name) || hop_by_hop::is_hop_by_hop(name.as_str())
     }
 
-    pub(crate) fn apply(&self, headers: &mut HeaderMap, asked: &Asked<'_>) {
+    pub(crate) fn apply(&self, headers: &mut HeaderMap, ctx: &RequestContext<'_>) {
         for name in &self.remove {
             headers.remove(name);
         }
@@ -39,10 +39,10 @@ impl Edits {
             }
         }
         for (name, value) in &self.set {
-            headers.insert(name, value.of(asked));
+            headers.insert(name, value.render(ctx));
         }
         for (name, value) in &self.add {
-            headers.append(name, value.of(asked));
+            headers.append(name, value.render(ctx));
         }
     }
 }

@@ -1,23 +1,24 @@
-//! Whom a request comes from, through however many proxies, and how the next one is told.
+//! Resolves the client address through trusted proxies and sets the `X-Forwarded-*` headers.
 //!
-//! Only what our own proxies have added is trusted, from the right: whatever stands left of the first
-//! stranger, the stranger may have written.
+//! Only entries added by trusted proxies count, read from the right: anything left of the first
+//! untrusted address may be forged.
 //!
-//! A proxy that writes one of `X-Forwarded-For` and `Forwarded` passes the other one on as its client wrote it. Nearly
-//! all write the first one, so this one counts where both are there; [`ClientFrom`] is for the others.
+//! A proxy that writes one of `X-Forwarded-For` and `Forwarded` passes the other one on as its
+//! client wrote it. Nearly all write the first one, so this one counts where both are there;
+//! [`ClientFrom`] is for the others.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use tollgate_core::names::Names;
+use tollgate_core::name_set::NameSet;
 
-use super::leave_out;
+use super::remove_if;
 use super::rfc7239::elements;
-use crate::asked::Asked;
-use crate::client::Client;
+use crate::client::Downstream;
 use crate::header_value::value;
-use crate::proxies::{ClientFrom, Proxies, Source};
+use crate::proxies::{ClientFrom, ClientSource, TrustedProxies};
+use crate::request_context::RequestContext;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -27,10 +28,9 @@ const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 const FORWARDED: HeaderName = HeaderName::from_static("forwarded");
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
-/// Other forms of the same, of which one is enough; and names under which vendors tell of an address: somebody
-/// behind us may believe them.
-static OTHERS: LazyLock<Names> = LazyLock::new(|| {
-    Names::of([
+/// Redundant and vendor-specific client address headers, which an upstream might trust.
+static CLIENT_IP_HEADERS: LazyLock<NameSet> = LazyLock::new(|| {
+    NameSet::new([
         "forwarded",
         "true-client-ip",
         "cf-connecting-ip",
@@ -41,9 +41,9 @@ static OTHERS: LazyLock<Names> = LazyLock::new(|| {
     ])
 });
 
-/// What only our own proxies may have said before.
-static OF_PROXIES: LazyLock<Names> = LazyLock::new(|| {
-    Names::of([
+/// Headers accepted only from trusted proxies.
+static TRUSTED_ONLY: LazyLock<NameSet> = LazyLock::new(|| {
+    NameSet::new([
         "x-forwarded-prefix",
         "x-forwarded-port",
         "x-forwarded-host",
@@ -57,12 +57,12 @@ static OF_PROXIES: LazyLock<Names> = LazyLock::new(|| {
 /// The port of `https` for clients of a proxy that names none.
 static HTTPS_PORT: HeaderValue = HeaderValue::from_static("443");
 
-/// Proxies that are gone back through, at most.
+/// Maximum proxy hops examined.
 const HOPS_MAX: usize = 32;
 
-/// What the next one is told of a connection: the same with each of its requests.
+/// Per-connection values for the forwarding headers.
 #[derive(Clone, Debug)]
-pub(crate) struct Came {
+pub(crate) struct ForwardedInfo {
     /// The other end; empty for a Unix socket.
     peer: HeaderValue,
     scheme: HeaderValue,
@@ -70,24 +70,24 @@ pub(crate) struct Came {
     port: HeaderValue,
 }
 
-impl Came {
-    pub(crate) fn of(client: &Client) -> Self {
+impl ForwardedInfo {
+    pub(crate) fn new(client: &Downstream) -> Self {
         let peer = client.peer.map(|peer| peer.to_canonical().to_string()).unwrap_or_default();
         let scheme = HeaderValue::from_static(client.scheme());
         Self { peer: value(peer), scheme, port: client.port.into() }
     }
 }
 
-impl Source {
+impl ClientSource {
     /// Whether a trusted proxy says that the request came to it over `https`.
-    pub(crate) fn came_by_https(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn is_https(&self, headers: &HeaderMap) -> bool {
         let header = headers.get(PROTO).map(HeaderValue::as_bytes);
         let proto = match self {
             Self::Connection => None,
             Self::XForwardedFor => header,
-            Self::Forwarded { said, is_alone } => {
-                let own = said.proto.as_ref().map(String::as_bytes);
-                header.filter(|_| !is_alone).or(own)
+            Self::Forwarded { element, is_exclusive } => {
+                let own = element.proto.as_ref().map(String::as_bytes);
+                header.filter(|_| !is_exclusive).or(own)
             }
         };
         // Of several, the first one is what the client spoke.
@@ -96,18 +96,22 @@ impl Source {
     }
 }
 
-impl Proxies {
+impl TrustedProxies {
     /// Whether this is one of them.
-    pub(crate) fn has(&self, address: IpAddr) -> bool {
+    pub(crate) fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         self.trusted.iter().any(|network| network.contains(&address))
     }
 
-    /// Whom a request comes from that `peer` has sent, and who says so.
-    pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> (IpAddr, Source) {
+    /// The client address of a request from `peer`, and its source.
+    pub(crate) fn resolve_client(
+        &self,
+        peer: IpAddr,
+        headers: &HeaderMap,
+    ) -> (IpAddr, ClientSource) {
         let peer = peer.to_canonical();
-        if !self.has(peer) {
-            return (peer, Source::Connection);
+        if !self.contains(peer) {
+            return (peer, ClientSource::Connection);
         }
         let name = match self.client_from {
             ClientFrom::Any if headers.contains_key(FOR) => FOR,
@@ -118,40 +122,40 @@ impl Proxies {
         let lines: Vec<_> = lines.collect();
         if name == FOR {
             let hops = lines.iter().rev().flat_map(|line| line.rsplit(','));
-            let hops = hops.map(|hop| Some((Some(address(hop.trim())?), ())));
-            return (self.first_stranger(peer, hops).0, Source::XForwardedFor);
+            let hops = hops.map(|hop| Some((Some(parse_address(hop.trim())?), ())));
+            return (self.first_untrusted(peer, hops).0, ClientSource::XForwardedFor);
         }
         let hops = lines.iter().rev().flat_map(|line| elements(line));
         let hops = hops.map(|element| element.map(|one| (one.client, one)));
-        let (client, element) = self.first_stranger(peer, hops);
-        let is_alone = self.client_from == ClientFrom::Forwarded;
-        (client, Source::Forwarded { said: element.unwrap_or_default(), is_alone })
+        let (client, element) = self.first_untrusted(peer, hops);
+        let is_exclusive = self.client_from == ClientFrom::Forwarded;
+        (client, ClientSource::Forwarded { element: element.unwrap_or_default(), is_exclusive })
     }
 
-    /// The first address that is none of these proxies, and what was said with it. What cannot be read ends the search:
-    /// nobody knows what stands further left.
-    fn first_stranger<T>(
+    /// The first untrusted address and its hop data. An unparsable hop ends the search, since
+    /// nothing further left can be trusted.
+    fn first_untrusted<T>(
         &self,
         peer: IpAddr,
         hops: impl Iterator<Item = Option<(Option<IpAddr>, T)>>,
     ) -> (IpAddr, Option<T>) {
-        let (mut client, mut said) = (peer, None);
+        let (mut client, mut element) = (peer, None);
         for hop in hops.take(HOPS_MAX) {
-            let Some((address, with_it)) = hop else { break };
-            said = Some(with_it);
-            // It may hide the address and say the rest.
+            let Some((address, data)) = hop else { break };
+            element = Some(data);
+            // A hop may obfuscate the address and still give the other fields.
             let Some(address) = address else { break };
             client = address;
-            if !self.has(client) {
+            if !self.contains(client) {
                 break;
             }
         }
-        (client, said)
+        (client, element)
     }
 }
 
 /// An address as proxies write it: with a port or without, IPv6 with brackets or without.
-pub(super) fn address(text: &str) -> Option<IpAddr> {
+pub(super) fn parse_address(text: &str) -> Option<IpAddr> {
     let text = text.trim_matches('"');
     let plain = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     let bare = || plain.parse::<IpAddr>().ok();
@@ -159,35 +163,37 @@ pub(super) fn address(text: &str) -> Option<IpAddr> {
     bare().or_else(with_port).map(|address| address.to_canonical())
 }
 
-/// Tells the next one where a request came from. What a stranger has said of it goes; what one of our own
-/// proxies has said stays, and is added to.
-pub(crate) fn tell(headers: &mut HeaderMap, came: &Came, asked: &Asked<'_>) {
-    let Came { peer, scheme, port } = came;
-    let client = match asked.client {
-        Some(client) if *asked.source != Source::Connection => value(client.to_string()),
+/// Sets the forwarding headers. Values from untrusted peers are dropped; those from trusted proxies
+/// are kept and extended.
+pub(crate) fn set_headers(headers: &mut HeaderMap, info: &ForwardedInfo, ctx: &RequestContext<'_>) {
+    let ForwardedInfo { peer, scheme, port } = info;
+    let client = match ctx.client {
+        Some(client) if *ctx.source != ClientSource::Connection => value(client.to_string()),
         _ => peer.clone(),
     };
-    let (before, said, is_trusted) = match asked.source {
-        Source::Connection => (String::new(), None, false),
-        Source::XForwardedFor => (lines(headers, &FOR), None, true),
-        Source::Forwarded { said, is_alone } => {
+    let (before, element, is_trusted) = match ctx.source {
+        ClientSource::Connection => (String::new(), None, false),
+        ClientSource::XForwardedFor => (lines(headers, &FOR), None, true),
+        ClientSource::Forwarded { element, is_exclusive } => {
             let others = client.to_str().ok().filter(|_| client != *peer);
-            (others.unwrap_or_default().to_owned(), Some(said), !is_alone)
+            (others.unwrap_or_default().to_owned(), Some(element), !is_exclusive)
         }
     };
-    leave_out(headers, |name| OTHERS.has(name) || !is_trusted && OF_PROXIES.has(name));
+    remove_if(headers, |name| {
+        CLIENT_IP_HEADERS.contains(name) || !is_trusted && TRUSTED_ONLY.contains(name)
+    });
     headers.insert(REAL_IP, client);
     let all = match &*before {
         "" => peer.clone(),
         before => value([before.as_bytes(), b", ", peer.as_bytes()].concat()),
     };
     headers.insert(FOR, all);
-    let proto = said.and_then(|said| HeaderValue::try_from(said.proto.as_ref()?).ok());
-    let host = said.and_then(|said| HeaderValue::try_from(said.host.as_ref()?).ok());
+    let proto = element.and_then(|element| HeaderValue::try_from(element.proto.as_ref()?).ok());
+    let host = element.and_then(|element| HeaderValue::try_from(element.host.as_ref()?).ok());
     let proto = headers.entry(PROTO).or_insert_with(|| proto.unwrap_or_else(|| scheme.clone()));
     // The port of this connection is that of another scheme, if a proxy came by `https`.
     let port = if proto == "https" && scheme != "https" { &HTTPS_PORT } else { port };
-    let host = host.unwrap_or_else(|| asked.authority.clone());
+    let host = host.unwrap_or_else(|| ctx.authority.clone());
     // A client of HTTP/1.0 may name none.
     if !host.is_empty() {
         headers.entry(HOST).or_insert(host);
@@ -195,8 +201,8 @@ pub(crate) fn tell(headers: &mut HeaderMap, came: &Came, asked: &Asked<'_>) {
     headers.entry(PORT).or_insert_with(|| port.clone());
 }
 
-/// Tells the next one which beginning of the path was taken away, behind what proxies before have taken away.
-pub(crate) fn tell_prefix(headers: &mut HeaderMap, prefix: &str) {
+/// Appends the stripped path prefix to `X-Forwarded-Prefix`.
+pub(crate) fn append_prefix(headers: &mut HeaderMap, prefix: &str) {
     let before = lines(headers, &PREFIX);
     let before = before.split(',').map(|prefix| prefix.trim().trim_end_matches('/'));
     headers.insert(PREFIX, value(before.chain([prefix]).collect::<String>()));

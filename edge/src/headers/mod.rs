@@ -1,9 +1,9 @@
-//! What of a request's headers goes on, and what is said in them of where it came from.
+//! Header handling: stripping, forwarding information, IDs and edits.
 
 pub(crate) mod edits;
 pub(crate) mod forwarded;
-pub(crate) mod hop;
-pub(crate) mod ids;
+pub(crate) mod hop_by_hop;
+pub(crate) mod request_id;
 mod rfc7239;
 pub(crate) mod trace;
 
@@ -11,21 +11,22 @@ use std::borrow::Cow;
 
 use http::HeaderMap;
 
-/// Takes headers away. A request has few, and mostly none that goes: looking at each costs less than looking for
-/// those that might be there.
-pub(crate) fn leave_out(headers: &mut HeaderMap, goes: impl Fn(&str) -> bool) {
-    let gone: Vec<_> = headers.keys().filter(|name| goes(name.as_str())).cloned().collect();
-    for name in gone {
+/// Removes matching headers. Requests have few headers and usually no match, so a scan is cheaper
+/// than lookups.
+pub(crate) fn remove_if(headers: &mut HeaderMap, should_remove: impl Fn(&str) -> bool) {
+    let removed: Vec<_> =
+        headers.keys().filter(|name| should_remove(name.as_str())).cloned().collect();
+    for name in removed {
         headers.remove(name);
     }
 }
 
 /// Headers as routes are matched against them.
 #[derive(Debug)]
-pub(crate) struct Lines<'a>(pub(crate) &'a HeaderMap);
+pub(crate) struct HeaderLines<'a>(pub(crate) &'a HeaderMap);
 
-impl tollgate_core::route::Lines for Lines<'_> {
-    fn line(&self, name: &str) -> Option<Cow<'_, str>> {
+impl tollgate_core::route::HeaderLookup for HeaderLines<'_> {
+    fn header_value(&self, name: &str) -> Option<Cow<'_, str>> {
         let mut lines = self.0.get_all(name).iter();
         let mut lines = lines.by_ref().map(|line| String::from_utf8_lossy(line.as_bytes()));
         let first = lines.next()?;

@@ -1,12 +1,12 @@
-//! The header `Forwarded` (RFC 7239), read from its end: what our own proxy has added stands there, behind whatever a
-//! client has written, also behind a quote that the client has not closed.
+//! Parses `Forwarded` (RFC 7239) from the right, where our own proxy's element follows any client
+//! input, even an unclosed quote.
 
 use std::net::IpAddr;
 
-use super::forwarded::address;
+use super::forwarded::parse_address;
 use crate::proxies::Element;
 
-/// The elements of a line, the last one first; nothing in the place of one that cannot be read.
+/// The elements of a line in reverse order; `None` for an unparsable one.
 pub(super) fn elements(line: &str) -> impl Iterator<Item = Option<Element>> {
     let mut rest = Some(line);
     std::iter::from_fn(move || {
@@ -35,18 +35,18 @@ fn last_comma(line: &str) -> Option<usize> {
 
 fn element(text: &str) -> Option<Element> {
     let mut element = Element::default();
-    let (mut known, mut rest) = (Vec::new(), text);
+    let (mut names, mut rest) = (Vec::new(), text);
     loop {
         rest = rest.trim_start_matches([';', ' ', '\t']);
         if rest.is_empty() {
             return Some(element);
         }
-        let (name, behind) = rest.split_once('=')?;
-        let (value, behind) = match behind.strip_prefix('"') {
-            Some(quoted) => unquoted(quoted)?,
+        let (name, tail) = rest.split_once('=')?;
+        let (value, tail) = match tail.strip_prefix('"') {
+            Some(quoted) => unquote(quoted)?,
             None => {
-                let (value, behind) = behind.split_at(behind.find(';').unwrap_or(behind.len()));
-                (value.trim_end().to_owned(), behind)
+                let (value, tail) = tail.split_at(tail.find(';').unwrap_or(tail.len()));
+                (value.trim_end().to_owned(), tail)
             }
         };
         let name = name.to_ascii_lowercase();
@@ -57,11 +57,11 @@ fn element(text: &str) -> Option<Element> {
             _ => {}
         }
         // Each may stand there once (§4).
-        if known.contains(&name) {
+        if names.contains(&name) {
             return None;
         }
-        known.push(name);
-        rest = behind.trim_start();
+        names.push(name);
+        rest = tail.trim_start();
         if !rest.is_empty() && !rest.starts_with(';') {
             return None;
         }
@@ -69,7 +69,7 @@ fn element(text: &str) -> Option<Element> {
 }
 
 /// A quoted string without its quotes, and what stands behind it.
-fn unquoted(text: &str) -> Option<(String, &str)> {
+fn unquote(text: &str) -> Option<(String, &str)> {
     let (mut value, mut chars) = (String::new(), text.chars());
     loop {
         match chars.next()? {
@@ -82,7 +82,7 @@ fn unquoted(text: &str) -> Option<(String, &str)> {
 
 /// The address of `192.0.2.43`, `"192.0.2.43:47011"` or `"[2001:db8::1]:_hidden"` (§6).
 fn node(text: &str) -> Option<IpAddr> {
-    address(text.rsplit_once(":_").map_or(text, |(address, _)| address))
+    parse_address(text.rsplit_once(":_").map_or(text, |(address, _)| address))
 }
 
 #[cfg(test)]
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_of_an_address_is_read() {
+    fn every_address_form_parses() {
         for (line, client) in [
             ("for=192.0.2.43", Some("192.0.2.43")),
             ("For=\"192.0.2.43:47011\"", Some("192.0.2.43")),
@@ -119,7 +119,7 @@ mod tests {
 
     /// The last element is the proxy's own, whatever its client has sent before it.
     #[test]
-    fn no_open_quote_swallows_the_elements_behind_it() {
+    fn open_quote_hides_no_element() {
         for forged in
             ["for=\"6.6.6.6", "for=\"6.6.6.6\\", "\"", "for=\"a, b\"", "for=6.6.6.6;x=\"", ""]
         {

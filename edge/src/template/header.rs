@@ -1,52 +1,52 @@
-//! Values of headers with something of the request in them.
+//! Header value templates.
 
 use http::HeaderValue;
 use tollgate_core::route::PathPattern;
 
-use super::{BadTemplate, Facts, Scope, TextTemplate};
-use crate::asked::Asked;
+use super::{Scope, TemplateError, TemplateVars, TextTemplate};
 use crate::header_value::value;
+use crate::request_context::RequestContext;
 
-/// A value, with places for what is known of a request.
+/// A header value with placeholders for request variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Form);
+pub struct HeaderTemplate(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
     /// The same for every request.
     Fixed(HeaderValue),
-    Made(TextTemplate),
+    Dynamic(TextTemplate),
 }
 
 /// A value that is the same for every request.
-impl From<HeaderValue> for Template {
+impl From<HeaderValue> for HeaderTemplate {
     fn from(value: HeaderValue) -> Self {
         Self(Form::Fixed(value))
     }
 }
 
-impl Template {
+impl HeaderTemplate {
     /// Reads a value for requests whose paths fit `pattern`.
     ///
     /// # Errors
-    /// [`BadTemplate`].
-    pub fn parse(text: &str, pattern: &PathPattern) -> Result<Self, BadTemplate> {
-        HeaderValue::from_str(text).map_err(|_| BadTemplate::Text)?;
-        let made = TextTemplate::parse(text, pattern, Scope::Header)?;
-        let fixed = made.fixed().map(value);
-        Ok(Self(fixed.map_or(Form::Made(made), Form::Fixed)))
+    /// [`TemplateError`].
+    pub fn parse(text: &str, pattern: &PathPattern) -> Result<Self, TemplateError> {
+        HeaderValue::from_str(text).map_err(|_| TemplateError::Text)?;
+        let template = TextTemplate::parse(text, pattern, Scope::Header)?;
+        let fixed = template.fixed().map(value);
+        Ok(Self(fixed.map_or(Form::Dynamic(template), Form::Fixed)))
     }
 
     /// The value for one request.
-    pub(crate) fn of(&self, asked: &Asked<'_>) -> HeaderValue {
-        let made = match &self.0 {
+    pub(crate) fn render(&self, ctx: &RequestContext<'_>) -> HeaderValue {
+        let template = match &self.0 {
             Form::Fixed(value) => return value.clone(),
-            Form::Made(made) => made,
+            Form::Dynamic(template) => template,
         };
-        let facts = Facts::of(asked);
+        let vars = TemplateVars::new(ctx);
         let mut text = String::new();
-        // What is not there is empty.
-        made.pieces().iter().for_each(|piece| text.extend(piece.value(&facts)));
+        // Missing values render as empty.
+        template.pieces().iter().for_each(|piece| text.extend(piece.value(&vars)));
         value(&text)
     }
 }
@@ -56,19 +56,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_no_value_is_told_when_it_is_read() {
+    fn invalid_template_fails_to_parse() {
         let pattern = PathPattern::parse("/users/:id").unwrap();
-        let parse = |text| Template::parse(text, &pattern);
-        assert_eq!(parse("a\nb"), Err(BadTemplate::Text));
-        assert_eq!(parse("{route"), Err(BadTemplate::Open));
+        let parse = |text| HeaderTemplate::parse(text, &pattern);
+        assert_eq!(parse("a\nb"), Err(TemplateError::Text));
+        assert_eq!(parse("{route"), Err(TemplateError::Unclosed));
         for text in ["{user}", "{:name}", "{identity.user}", "{status}"] {
             let (parsed, name) = (parse(text), text.trim_matches(['{', '}']));
             assert!(
-                matches!(parsed, Err(BadTemplate::Unknown(wrong, _)) if wrong == name),
+                matches!(parsed, Err(TemplateError::Unknown(unknown, _)) if unknown == name),
                 "{text}"
             );
         }
-        assert_eq!(parse("{{a}"), Ok(Template(Form::Fixed(HeaderValue::from_static("{a}")))));
+        assert_eq!(parse("{{a}"), Ok(HeaderTemplate(Form::Fixed(HeaderValue::from_static("{a}")))));
         assert!(parse("{:id} of {host}").is_ok());
     }
 }

@@ -1,4 +1,4 @@
-//! Texts with something of a request in them: `{client_ip} on {route}`.
+//! Templates with request variables: `{client_ip} on {route}`.
 
 mod header;
 mod json;
@@ -8,43 +8,43 @@ use std::fmt;
 use std::sync::Arc;
 
 use http::StatusCode;
-use tollgate_core::query::decoded;
+use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 use tollgate_json::{Json, Pointer};
 
-pub use self::header::Template;
+pub use self::header::HeaderTemplate;
 pub use self::json::JsonTemplate;
-use crate::asked::Asked;
-use crate::rewrite::of_path;
+use crate::request_context::RequestContext;
+use crate::rewrite::decode_path;
 
-/// A text, with places for what is known of a request.
+/// A string with placeholders for request variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextTemplate(Vec<Piece>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Piece {
     Text(Box<str>),
-    Known(Known),
-    /// What stood in the path in the place of a name, as it was sent.
+    Builtin(Builtin),
+    /// A path capture, as sent.
     Captured(Box<str>),
-    /// The same without its encoding.
+    /// A percent-decoded path capture.
     Decoded(Box<str>),
-    /// `identity.…` or `claims.…`: whoever decides knows it.
+    /// `identity.…` or `claims.…`: supplied by the decider.
     Identity(Arc<str>),
     /// A parameter of the query.
     Query(Box<str>),
-    /// A part of what an earlier leg answered.
+    /// Part of an earlier leg's response.
     Leg {
         leg: usize,
         at: Pointer,
     },
-    /// Of an answer that is an error.
-    OfError(OfError),
+    /// A field of an error response.
+    ErrorField(ErrorField),
 }
 
-/// What is known of every request.
+/// Variables available for every request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum Builtin {
     ClientIp,
     Host,
     Method,
@@ -54,18 +54,18 @@ pub(crate) enum Known {
     Scheme,
 }
 
-const KNOWN: [(&str, Known); 7] = [
-    ("client_ip", Known::ClientIp),
-    ("host", Known::Host),
-    ("method", Known::Method),
-    ("path", Known::Path),
-    ("request_id", Known::RequestId),
-    ("route", Known::Route),
-    ("scheme", Known::Scheme),
+const BUILTINS: [(&str, Builtin); 7] = [
+    ("client_ip", Builtin::ClientIp),
+    ("host", Builtin::Host),
+    ("method", Builtin::Method),
+    ("path", Builtin::Path),
+    ("request_id", Builtin::RequestId),
+    ("route", Builtin::Route),
+    ("scheme", Builtin::Scheme),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OfError {
+pub(crate) enum ErrorField {
     Status,
     Reason,
     Error,
@@ -73,15 +73,15 @@ pub(crate) enum OfError {
     Body,
 }
 
-const OF_ERRORS: [(&str, OfError); 5] = [
-    ("status", OfError::Status),
-    ("reason", OfError::Reason),
-    ("error", OfError::Error),
-    ("message", OfError::Message),
-    ("body", OfError::Body),
+const ERROR_FIELDS: [(&str, ErrorField); 5] = [
+    ("status", ErrorField::Status),
+    ("reason", ErrorField::Reason),
+    ("error", ErrorField::Error),
+    ("message", ErrorField::Message),
+    ("body", ErrorField::Body),
 ];
 
-/// Where a text stands, which says what it may name.
+/// Where a template is used, which determines its variables.
 #[derive(Clone, Copy, Debug)]
 pub enum Scope<'a> {
     /// In a header.
@@ -90,35 +90,35 @@ pub enum Scope<'a> {
     Body,
     /// In the target of a leg, behind these other legs.
     Leg(&'a [Arc<str>]),
-    /// In an answer that is an error.
+    /// In an error response.
     Error,
 }
 
-/// Why a text is no template.
+/// Why a template is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BadTemplate {
+pub enum TemplateError {
     /// No header can have it as a value.
     Text,
     /// `{` without `}`.
-    Open,
-    /// There is nothing of that name; and what there is.
+    Unclosed,
+    /// An unknown variable, and the valid ones.
     Unknown(String, String),
 }
 
-impl fmt::Display for BadTemplate {
+impl fmt::Display for TemplateError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text => f.write_str("no header can have such a value"),
-            Self::Open => f.write_str("`{` has no `}`; write `{{` for the character itself"),
-            Self::Unknown(name, known) => {
-                write!(f, "`{{{name}}}` is none of {known}, nor `{{:NAME}}` of the route's path")
+            Self::Unclosed => f.write_str("`{` has no `}`; write `{{` for the character itself"),
+            Self::Unknown(name, names) => {
+                write!(f, "`{{{name}}}` is none of {names}, nor `{{:NAME}}` of the route's path")
             }
         }
     }
 }
 
 impl Scope<'_> {
-    /// What stands for `name`.
+    /// Resolves a variable name.
     fn piece(self, name: &str, pattern: &PathPattern) -> Option<Piece> {
         if let Some(captured) = name.strip_prefix(':') {
             let piece = match self {
@@ -127,62 +127,62 @@ impl Scope<'_> {
             };
             return pattern.has_name(captured).then_some(piece);
         }
-        if let Some((_, known)) = KNOWN.iter().find(|(known, _)| *known == name) {
-            return Some(Piece::Known(*known));
+        if let Some((_, key)) = BUILTINS.iter().find(|(key, _)| *key == name) {
+            return Some(Piece::Builtin(*key));
         }
-        let of_error = || OF_ERRORS.iter().find(|(known, _)| *known == name);
+        let error_field = || ERROR_FIELDS.iter().find(|(key, _)| *key == name);
         match (self, name.split_once('.')) {
             (Self::Header, _) => None,
-            (Self::Error, _) => of_error().map(|(_, part)| Piece::OfError(*part)),
+            (Self::Error, _) => error_field().map(|(_, part)| Piece::ErrorField(*part)),
             (_, Some(("identity" | "claims", rest))) if !rest.is_empty() => {
                 Some(Piece::Identity(name.into()))
             }
             (_, Some(("query", rest))) if !rest.is_empty() => Some(Piece::Query(rest.into())),
             (Self::Leg(legs), Some(("legs", rest))) => {
                 let (leg, rest) = rest.split_once('.')?;
-                let leg = legs.iter().position(|known| **known == *leg)?;
-                let at = Pointer::of(rest.split('.').map(str::to_owned)).ok()?;
+                let leg = legs.iter().position(|key| **key == *leg)?;
+                let at = Pointer::from_names(rest.split('.').map(str::to_owned)).ok()?;
                 Some(Piece::Leg { leg, at })
             }
             _ => None,
         }
     }
 
-    /// For people, what a text may name.
-    fn known(self) -> String {
-        let mut known: Vec<_> = KNOWN.iter().map(|(name, _)| *name).collect();
+    /// Lists the available variables, for error messages.
+    fn names(self) -> String {
+        let mut names: Vec<_> = BUILTINS.iter().map(|(name, _)| *name).collect();
         if matches!(self, Self::Body | Self::Leg(_)) {
-            known.extend(["identity.user", "claims.NAME", "query.NAME"]);
+            names.extend(["identity.user", "claims.NAME", "query.NAME"]);
         }
         if matches!(self, Self::Error) {
-            known.extend(OF_ERRORS.map(|(name, _)| name));
+            names.extend(ERROR_FIELDS.map(|(name, _)| name));
         }
-        let mut known: Vec<_> = known.into_iter().map(|name| format!("`{{{name}}}`")).collect();
+        let mut names: Vec<_> = names.into_iter().map(|name| format!("`{{{name}}}`")).collect();
         if let Self::Leg(legs) = self {
-            known.extend(legs.iter().map(|leg| format!("`{{legs.{leg}.KEY}}`")));
+            names.extend(legs.iter().map(|leg| format!("`{{legs.{leg}.KEY}}`")));
         }
-        known.join(", ")
+        names.join(", ")
     }
 }
 
-/// What is known of one request.
+/// The variable values of one request.
 #[derive(Clone, Copy)]
-pub(crate) struct Facts<'a> {
-    pub(crate) asked: &'a Asked<'a>,
-    /// Who it is, as far as the route's texts name it.
+pub(crate) struct TemplateVars<'a> {
+    pub(crate) ctx: &'a RequestContext<'a>,
+    /// The identity attributes that the route's templates use.
     pub(crate) identity: &'a [(Arc<str>, Box<str>)],
-    /// Parameters of the query that showed a credential.
-    pub(crate) hidden: &'a [String],
-    /// What earlier legs answered.
+    /// Credential query parameters.
+    pub(crate) stripped: &'a [String],
+    /// The responses of earlier legs.
     pub(crate) legs: &'a [Option<&'a str>],
-    pub(crate) error: Option<&'a ErrorFacts>,
+    pub(crate) error: Option<&'a ErrorVars>,
 }
 
-/// What is known of an error.
+/// The variable values of an error.
 #[derive(Debug)]
-pub(crate) struct ErrorFacts {
+pub(crate) struct ErrorVars {
     pub(crate) status: StatusCode,
-    /// A word for programs.
+    /// The machine-readable code.
     pub(crate) error: String,
     /// For people.
     pub(crate) message: String,
@@ -190,18 +190,18 @@ pub(crate) struct ErrorFacts {
     pub(crate) body: String,
 }
 
-impl<'a> Facts<'a> {
-    /// What is known before anybody has looked at who it is.
-    pub(crate) fn of(asked: &'a Asked<'a>) -> Self {
-        Self { asked, identity: &[], hidden: &[], legs: &[], error: None }
+impl<'a> TemplateVars<'a> {
+    /// The values available before authentication.
+    pub(crate) fn new(ctx: &'a RequestContext<'a>) -> Self {
+        Self { ctx, identity: &[], stripped: &[], legs: &[], error: None }
     }
 
     fn parameter(&self, name: &str) -> Option<Cow<'a, str>> {
-        let all = self.asked.path.query.unwrap_or_default().split('&');
+        let all = self.ctx.path.query.unwrap_or_default().split('&');
         let mut all = all.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
-        let is_hidden = self.hidden.iter().any(|hidden| decoded(hidden) == name);
-        let found = all.find(|(known, _)| decoded(known) == name).filter(|_| !is_hidden);
-        found.map(|(_, value)| decoded(value))
+        let is_stripped = self.stripped.iter().any(|stripped| decode(stripped) == name);
+        let found = all.find(|(key, _)| decode(key) == name).filter(|_| !is_stripped);
+        found.map(|(_, value)| decode(value))
     }
 }
 
@@ -210,55 +210,55 @@ impl fmt::Display for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) => f.write_str(text),
-            Self::Known(known) => {
-                let mut names = KNOWN.iter().filter(|(_, other)| other == known);
+            Self::Builtin(key) => {
+                let mut names = BUILTINS.iter().filter(|(_, other)| other == key);
                 names.try_for_each(|(name, _)| f.write_str(name))
             }
             Self::Captured(name) | Self::Decoded(name) => write!(f, ":{name}"),
             Self::Identity(name) => f.write_str(name),
             Self::Query(name) => write!(f, "query.{name}"),
             Self::Leg { at, .. } => write!(f, "legs.…{}", at.to_string().replace('/', ".")),
-            Self::OfError(_) => f.write_str("error"),
+            Self::ErrorField(_) => f.write_str("error"),
         }
     }
 }
 
 impl Piece {
     /// Whether its value is the client's own choice.
-    pub(crate) const fn is_of_client(&self) -> bool {
+    pub(crate) const fn is_client_input(&self) -> bool {
         !matches!(self, Self::Identity(_) | Self::Leg { .. })
     }
 
-    /// Nothing, if the request has nothing of the kind.
-    pub(crate) fn value<'a>(&'a self, facts: &Facts<'a>) -> Option<Cow<'a, str>> {
-        let asked = facts.asked;
+    /// The value; `None` if the request lacks it.
+    pub(crate) fn value<'a>(&'a self, vars: &TemplateVars<'a>) -> Option<Cow<'a, str>> {
+        let ctx = vars.ctx;
         Some(match self {
             Self::Text(plain) => Cow::Borrowed(plain),
-            Self::Known(Known::ClientIp) => asked.client?.to_string().into(),
-            Self::Known(Known::Host) => asked.host.into(),
-            Self::Known(Known::Method) => asked.method.as_str().into(),
-            Self::Known(Known::Path) => asked.path.matched().into(),
-            Self::Known(Known::RequestId) => asked.id.to_str().ok()?.into(),
-            Self::Known(Known::Route) => Cow::Borrowed(asked.route_id),
-            Self::Known(Known::Scheme) => asked.from.scheme().into(),
-            Self::Captured(name) => asked.matches.path.capture(name, asked.path.matched())?.into(),
-            Self::Decoded(name) => of_path(asked.matches.path.capture(name, asked.path.matched())?),
+            Self::Builtin(Builtin::ClientIp) => ctx.client?.to_string().into(),
+            Self::Builtin(Builtin::Host) => ctx.host.into(),
+            Self::Builtin(Builtin::Method) => ctx.method.as_str().into(),
+            Self::Builtin(Builtin::Path) => ctx.path.matched().into(),
+            Self::Builtin(Builtin::RequestId) => ctx.id.to_str().ok()?.into(),
+            Self::Builtin(Builtin::Route) => Cow::Borrowed(ctx.route_id),
+            Self::Builtin(Builtin::Scheme) => ctx.downstream.scheme().into(),
+            Self::Captured(name) => ctx.matches.path.capture(name, ctx.path.matched())?.into(),
+            Self::Decoded(name) => decode_path(ctx.matches.path.capture(name, ctx.path.matched())?),
             Self::Identity(name) => {
-                let (_, value) = facts.identity.iter().find(|(known, _)| known == name)?;
+                let (_, value) = vars.identity.iter().find(|(key, _)| key == name)?;
                 Cow::Borrowed(&**value)
             }
-            Self::Query(name) => facts.parameter(name)?,
+            Self::Query(name) => vars.parameter(name)?,
             Self::Leg { leg, at } => {
-                Json::checked((*facts.legs.get(*leg)?)?).text(at).ok()??.into()
+                Json::from_validated((*vars.legs.get(*leg)?)?).text(at).ok()??.into()
             }
-            Self::OfError(part) => {
-                let error = facts.error?;
+            Self::ErrorField(part) => {
+                let error = vars.error?;
                 match part {
-                    OfError::Status => error.status.as_str().into(),
-                    OfError::Reason => error.status.canonical_reason().unwrap_or("Error").into(),
-                    OfError::Error => Cow::Borrowed(&error.error),
-                    OfError::Message => Cow::Borrowed(&error.message),
-                    OfError::Body => Cow::Borrowed(&error.body),
+                    ErrorField::Status => error.status.as_str().into(),
+                    ErrorField::Reason => error.status.canonical_reason().unwrap_or("Error").into(),
+                    ErrorField::Error => Cow::Borrowed(&error.error),
+                    ErrorField::Message => Cow::Borrowed(&error.message),
+                    ErrorField::Body => Cow::Borrowed(&error.body),
                 }
             }
         })
@@ -269,24 +269,28 @@ impl TextTemplate {
     /// Reads a text for requests whose paths fit `pattern`.
     ///
     /// # Errors
-    /// [`BadTemplate`].
-    pub fn parse(text: &str, pattern: &PathPattern, scope: Scope<'_>) -> Result<Self, BadTemplate> {
+    /// [`TemplateError`].
+    pub fn parse(
+        text: &str,
+        pattern: &PathPattern,
+        scope: Scope<'_>,
+    ) -> Result<Self, TemplateError> {
         let (mut pieces, mut plain, mut rest) = (Vec::new(), String::new(), text);
-        while let Some((before, behind)) = rest.split_once('{') {
+        while let Some((before, tail)) = rest.split_once('{') {
             plain.push_str(before);
-            if let Some(behind) = behind.strip_prefix('{') {
+            if let Some(tail) = tail.strip_prefix('{') {
                 plain.push('{');
-                rest = behind;
+                rest = tail;
                 continue;
             }
-            let (name, behind) = behind.split_once('}').ok_or(BadTemplate::Open)?;
+            let (name, tail) = tail.split_once('}').ok_or(TemplateError::Unclosed)?;
             let piece = scope.piece(name, pattern);
-            let piece = piece.ok_or_else(|| BadTemplate::Unknown(name.into(), scope.known()))?;
+            let piece = piece.ok_or_else(|| TemplateError::Unknown(name.into(), scope.names()))?;
             if !plain.is_empty() {
                 pieces.push(Piece::Text(std::mem::take(&mut plain).into()));
             }
             pieces.push(piece);
-            rest = behind;
+            rest = tail;
         }
         plain.push_str(rest);
         if !plain.is_empty() {
@@ -308,12 +312,12 @@ impl TextTemplate {
         &self.0
     }
 
-    /// The text for one request; nothing, if something in it is missing there.
-    pub(crate) fn of(&self, facts: &Facts<'_>) -> Option<String> {
-        self.0.iter().map(|piece| piece.value(facts)).collect()
+    /// Renders the template; `None` if a value is missing.
+    pub(crate) fn render(&self, vars: &TemplateVars<'_>) -> Option<String> {
+        self.0.iter().map(|piece| piece.value(vars)).collect()
     }
 
-    /// What it names of who somebody is.
+    /// The identity attributes that it uses.
     pub fn identity(&self) -> impl Iterator<Item = &Arc<str>> {
         self.0.iter().filter_map(|piece| match piece {
             Piece::Identity(name) => Some(name),

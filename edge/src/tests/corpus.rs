@@ -1,12 +1,12 @@
-//! The corpus of requests that are refused: none of them reaches an upstream, in whole or in part. And that of
-//! those which are unusual, and do.
+//! Request corpora: refused requests never reach an upstream, even in part; unusual but valid ones
+//! do.
 
 use std::io::Write as _;
 
-use super::world::{World, rest, status};
+use super::fixture::{Fixture, read_to_end, status};
 
 const REFUSED: &str = include_str!("../../corpus/refused.txt");
-const TAKEN: &str = include_str!("../../corpus/taken.txt");
+const ACCEPTED: &str = include_str!("../../corpus/taken.txt");
 
 /// The bytes that a line of the corpus stands for.
 fn bytes(mut text: &str) -> Vec<u8> {
@@ -42,62 +42,64 @@ fn bytes(mut text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn what_can_be_read_in_two_ways_is_refused_and_reaches_nobody() {
-    let world = World::new();
-    let mut wrong = Vec::new();
+fn ambiguous_requests_never_reach_upstream() {
+    let fixture = Fixture::new();
+    let mut failures = Vec::new();
     for line in REFUSED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let (due, rest) = line.split_once(' ').unwrap();
+        let (expected, rest) = line.split_once(' ').unwrap();
         let (name, text) = rest.trim_start().split_once(' ').unwrap();
-        let before = world.upstream.seen().len();
-        let answer = world.ask(&bytes(text.trim_start()));
-        let reached = world.upstream.seen().len() - before;
-        let records = world.records.take(1);
-        let is_recorded = matches!(&*records, [one] if one.status.as_str() == due
-            && answer.contains(&format!("{{\"error\":\"{}\"", one.reason))
-            && answer.contains(&format!("x-request-id: {}", one.id.to_str().unwrap())));
+        let before = fixture.upstream.received().len();
+        let response = fixture.send(&bytes(text.trim_start()));
+        let reached = fixture.upstream.received().len() - before;
+        let records = fixture.records.take(1);
+        let is_recorded = matches!(&*records, [one] if one.status.as_str() == expected
+            && response.contains(&format!("{{\"error\":\"{}\"", one.reason))
+            && response.contains(&format!("x-request-id: {}", one.id.to_str().unwrap())));
         if !is_recorded {
-            wrong.push(format!("{name}: {answer}, but {records:?}"));
+            failures.push(format!("{name}: {response}, but {records:?}"));
         }
-        if (status(&answer), reached) != (due.parse().unwrap(), 0) {
-            let first = answer.lines().next().unwrap_or("nothing").to_owned();
-            wrong.push(format!("{name}: {first} instead of {due}, {reached} reached the upstream"));
+        if (status(&response), reached) != (expected.parse().unwrap(), 0) {
+            let first = response.lines().next().unwrap_or("nothing").to_owned();
+            failures.push(format!(
+                "{name}: {first} instead of {expected}, {reached} reached the upstream"
+            ));
         }
-        // Whoever comes next over the same connection to the upstream gets their own answer.
-        assert!(world.get("/next", "").contains("GET /next HTTP/1.1"), "after {name}");
-        world.records.take(1);
+        // The next request on the same upstream connection gets its own response.
+        assert!(fixture.get("/next", "").contains("GET /next HTTP/1.1"), "after {name}");
+        fixture.records.take(1);
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn what_is_unusual_and_clear_reaches_the_upstream() {
-    let world = World::new();
-    for line in TAKEN.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let (due, text) = line.split_once("  ").unwrap();
-        let mut stream = world.connect();
+fn unusual_valid_requests_reach_upstream() {
+    let fixture = Fixture::new();
+    for line in ACCEPTED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (expected, text) = line.split_once("  ").unwrap();
+        let mut stream = fixture.connect();
         stream.write_all(&bytes(text.trim_start())).unwrap();
         stream.write_all(b"GET /next HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").unwrap();
-        let answer = rest(&mut stream);
-        assert_eq!(status(&answer), 200, "{line}: {answer}");
-        let seen = world.upstream.seen();
-        let due = [bytes(due), b" HTTP/1.1\r\n".to_vec()].concat();
-        let arrived = seen.iter().any(|head| head.as_bytes().starts_with(&due));
-        assert!(arrived, "{line}: {seen:?}");
+        let response = read_to_end(&mut stream);
+        assert_eq!(status(&response), 200, "{line}: {response}");
+        let received = fixture.upstream.received();
+        let expected = [bytes(expected), b" HTTP/1.1\r\n".to_vec()].concat();
+        let arrived = received.iter().any(|head| head.as_bytes().starts_with(&expected));
+        assert!(arrived, "{line}: {received:?}");
     }
 }
 
-/// What is refused may stand behind a request that is not: that one is answered.
+/// A valid request pipelined before a refused one is still served.
 #[test]
-fn a_request_before_one_that_is_refused_is_answered() {
-    let world = World::new();
+fn request_before_refusal_is_served() {
+    let fixture = Fixture::new();
     let both =
         b"GET /first HTTP/1.1\r\nhost: a\r\n\r\nGET /second HTTP/1.1\r\nhost: a\r\nhost: b\r\n\r\n\
         GET /third HTTP/1.1\r\nhost: a\r\n\r\n";
-    let answer = world.ask(both);
+    let response = fixture.send(both);
     assert_eq!(
-        (answer.matches("HTTP/1.1 200").count(), answer.matches("HTTP/1.1 400").count()),
+        (response.matches("HTTP/1.1 200").count(), response.matches("HTTP/1.1 400").count()),
         (1, 1)
     );
-    assert!(answer.contains("GET /first") && !answer.contains("/third"), "{answer}");
-    assert_eq!(world.upstream.seen().len(), 1);
+    assert!(response.contains("GET /first") && !response.contains("/third"), "{response}");
+    assert_eq!(fixture.upstream.received().len(), 1);
 }

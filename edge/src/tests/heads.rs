@@ -1,5 +1,5 @@
-//! Whatever a client sends, the edge answers it in full, and nobody answers for the edge: what the framing passes,
-//! hyper has to take.
+//! The edge itself responds to every request head: hyper must accept whatever the framing layer
+//! passes.
 
 use std::net::Ipv4Addr;
 use std::rc::Rc;
@@ -14,57 +14,57 @@ use tollgate_core::route::{Match, PathPattern, Routes};
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_runtime::drain::Drain;
 
-use super::world::{Everybody, Records};
+use super::fixture::{AllowAll, Records};
 use crate::*;
 
-/// What is answered, and recorded, when a client has sent `bytes` and waits.
-fn exchange(bytes: &[u8], leaves: bool) -> (String, Vec<Record>) {
-    let reply = Reply { status: http::StatusCode::OK, body: "ok".into() };
+/// The responses and records for a client that sends `bytes`.
+fn exchange(bytes: &[u8], half_closes: bool) -> (String, Vec<AccessRecord>) {
+    let reply = DirectResponse { status: http::StatusCode::OK, body: "ok".into() };
     let route = Route { action: Action::Reply(reply), ..Route::default() };
     let path = PathPattern::parse("/*").unwrap();
     let routes = Routes::new(vec![(Match { path, ..Match::default() }, route)]).unwrap();
-    let table = Table { routes, ..Table::default() };
+    let table = RouteTable { routes, ..RouteTable::default() };
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
     let records = Records::default();
-    let edge = Edge::new(Everybody(Arc::new(table)), [7; 16], clock, Rc::new(records.clone()));
+    let edge = Edge::new(AllowAll(Arc::new(table)), [7; 16], clock, Rc::new(records.clone()));
     let (near, far) = duplex(1 << 20);
-    let client = Client { peer: Some(Ipv4Addr::LOCALHOST.into()), ..Client::default() };
+    let client = Downstream { peer: Some(Ipv4Addr::LOCALHOST.into()), ..Downstream::default() };
     let drain = Drain::new();
     let served = serve(Rc::new(edge), far, client, None, Settings::default(), drain.watch());
-    let talk = async {
+    let peer = async {
         let (mut reader, mut writer) = tokio::io::split(near);
         let _ = writer.write_all(bytes).await;
-        if leaves {
+        if half_closes {
             let _ = writer.shutdown().await;
         }
-        let mut answer = Vec::new();
-        let _ = reader.read_to_end(&mut answer).await;
-        String::from_utf8_lossy(&answer).into_owned()
+        let mut response = Vec::new();
+        let _ = reader.read_to_end(&mut response).await;
+        String::from_utf8_lossy(&response).into_owned()
     };
-    // Clients that say no more are waited for; here that takes no time.
+    // Paused time makes the read timeouts instant.
     let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
-    let (answer, ()) = LocalSet::new().block_on(&runtime, async { tokio::join!(talk, served) });
-    (answer, records.take(0))
+    let (response, ()) = LocalSet::new().block_on(&runtime, async { tokio::join!(peer, served) });
+    (response, records.take(0))
 }
 
-/// Each answer is one of the edge's own, and each request has a record.
-fn assert_in_full(bytes: &[u8], leaves: bool) {
-    let (answer, records) = exchange(bytes, leaves);
-    let case = format!("{:?}\n{answer}\n{records:?}", String::from_utf8_lossy(bytes));
-    let answers = answer.matches("HTTP/1.").count();
-    assert!(answers > 0 && answers == records.len(), "{case}");
-    assert_eq!(answer.matches("x-request-id: ").count(), answers, "{case}");
+/// Asserts that every response comes from the edge and has a record.
+fn assert_handled(bytes: &[u8], half_closes: bool) {
+    let (response, records) = exchange(bytes, half_closes);
+    let case = format!("{:?}\n{response}\n{records:?}", String::from_utf8_lossy(bytes));
+    let responses = response.matches("HTTP/1.").count();
+    assert!(responses > 0 && responses == records.len(), "{case}");
+    assert_eq!(response.matches("x-request-id: ").count(), responses, "{case}");
     for record in &records {
         let is_refused = record.status.as_u16() >= 400;
         assert_eq!(is_refused, !record.reason.is_empty(), "{case}");
         let method = record.refused_head.as_ref().map_or(record.method.as_str(), |it| &it.method);
         let error = format!(r#"{{"error":"{}""#, record.reason);
-        assert!(!is_refused || method == "HEAD" || answer.contains(&error), "{case}");
+        assert!(!is_refused || method == "HEAD" || response.contains(&error), "{case}");
     }
 }
 
 fn target() -> impl Strategy<Value = Vec<u8>> {
-    let begins =
+    let prefix =
         select(vec!["/", "/", "/", "/?", "", "*", "a", "//", "http://a", "HTTPS://a/", "x://a/"]);
     let byte =
         prop_oneof![8 => b'!'..=b'~', 1 => any::<u8>(), 1 => select(b"\"<>`#?/%@:[]".to_vec())];
@@ -72,7 +72,7 @@ fn target() -> impl Strategy<Value = Vec<u8>> {
         8 => prop::collection::vec(byte, 0..12),
         1 => (select(b"a\"\xff".to_vec()), 1_000_usize..70_000).prop_map(|(byte, count)| vec![byte; count]),
     ];
-    (begins, rest).prop_map(|(begins, rest)| [begins.as_bytes(), &rest].concat())
+    (prefix, rest).prop_map(|(prefix, rest)| [prefix.as_bytes(), &rest].concat())
 }
 
 fn header() -> impl Strategy<Value = Vec<u8>> {
@@ -121,34 +121,34 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn every_head_is_answered_by_the_edge(head in head()) {
-        assert_in_full(&head, false);
+    fn edge_responds_to_every_head(head in head()) {
+        assert_handled(&head, false);
     }
 }
 
-/// Every byte, in every place of a target: what hyper makes of it is no matter of luck.
+/// Covers every byte in every part of a target.
 #[test]
-fn every_byte_of_a_target_is_judged_before_hyper() {
+fn every_target_byte_is_validated() {
     for byte in 0..=u8::MAX {
-        for (before, behind) in
+        for (before, tail) in
             [("/a", "b"), ("/a?b", "c"), ("", "a"), ("http://a", "/"), ("http://a/", "?")]
         {
-            let target = [before.as_bytes(), &[byte], behind.as_bytes()].concat();
+            let target = [before.as_bytes(), &[byte], tail.as_bytes()].concat();
             let head = [b"GET ", &target[..], b" HTTP/1.1\r\nHost: a\r\n\r\n"].concat();
-            assert_in_full(&head, false);
+            assert_handled(&head, false);
         }
     }
 }
 
-/// Whoever has sent a part of a head and leaves, or says no more, has asked for something.
+/// A partial head followed by a close or silence counts as a request.
 #[test]
-fn a_head_that_ends_early_is_recorded() {
+fn truncated_head_is_recorded() {
     let head = b"GET /a?b=secret HTTP/1.1\r\nHost: shop\r\nUser-Agent: probe\r\nX-A: b\r\n";
     for length in [1, 5, 20, 45, head.len()] {
-        for (leaves, due) in [(true, "unfinished_head"), (false, "request_timeout")] {
-            assert_in_full(&head[..length], leaves);
-            let (_, records) = exchange(&head[..length], leaves);
-            assert_eq!(records[0].reason, due, "{length}: {records:?}");
+        for (half_closes, expected) in [(true, "unfinished_head"), (false, "request_timeout")] {
+            assert_handled(&head[..length], half_closes);
+            let (_, records) = exchange(&head[..length], half_closes);
+            assert_eq!(records[0].reason, expected, "{length}: {records:?}");
         }
     }
     let (_, records) = exchange(head, false);
@@ -156,8 +156,8 @@ fn a_head_that_ends_early_is_recorded() {
     assert_eq!((&*refused.method, &*refused.path), ("GET", "/a"));
     assert_eq!(records[0].host.as_ref().unwrap(), "shop");
     assert_eq!(records[0].user_agent.as_ref().unwrap(), "probe");
-    for nothing in [&b""[..], b"\r\n"] {
-        let (answer, records) = exchange(nothing, false);
-        assert!(answer.is_empty() && records.is_empty(), "whoever asks nothing: {answer}");
+    for empty in [&b""[..], b"\r\n"] {
+        let (response, records) = exchange(empty, false);
+        assert!(response.is_empty() && records.is_empty(), "whoever asks nothing: {response}");
     }
 }

@@ -1,20 +1,20 @@
-//! The edge with real connections: an upstream that tells what it has got, and clients that write bytes.
+//! Edge tests over real connections, with an echo upstream and raw clients.
 
 mod actions;
 mod attacks;
-mod context;
 mod corpus;
+mod early_response;
+mod echo_upstream;
 mod failures;
+mod fixture;
+mod forwarded_headers;
 mod forwarding;
 mod h2;
-mod hasty;
 mod heads;
-mod https;
-mod old_peers;
+mod http10;
+mod https_redirect;
 mod paths;
 mod preflights;
 mod protocols;
 mod refusals;
 mod tunnels;
-mod upstream;
-mod world;

@@ -2,62 +2,62 @@
 
 use std::io::Write as _;
 
-use super::world::{World, rest, status};
+use super::fixture::{Fixture, read_to_end, status};
 
 /// Slowloris: each byte comes in time, the head does not.
 #[test]
-fn a_head_that_does_not_end_in_time_is_refused() {
-    let world = World::new();
-    let mut stream = world.connect();
+fn incomplete_head_times_out() {
+    let fixture = Fixture::new();
+    let mut stream = fixture.connect();
     stream.write_all(b"GET / HTTP/1.1\r\nhost: a\r\nx-a").unwrap();
-    assert_eq!(status(&rest(&mut stream)), 408);
-    assert!(world.upstream.seen().is_empty());
+    assert_eq!(status(&read_to_end(&mut stream)), 408);
+    assert!(fixture.upstream.received().is_empty());
 }
 
 #[test]
-fn whoever_asks_nothing_is_let_go() {
-    let world = World::new();
-    let mut stream = world.connect();
-    assert_eq!(rest(&mut stream), "");
-    stream = world.connect();
+fn idle_connection_is_closed() {
+    let fixture = Fixture::new();
+    let mut stream = fixture.connect();
+    assert_eq!(read_to_end(&mut stream), "");
+    stream = fixture.connect();
     stream.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
-    assert_eq!(status(&rest(&mut stream)), 200, "and whoever has asked, after the answer");
+    assert_eq!(status(&read_to_end(&mut stream)), 200, "and whoever has asked, after the answer");
 }
 
 #[test]
-fn a_body_beyond_its_bound_is_refused_whether_it_says_so_or_not() {
-    let world = World::new();
+fn oversized_body_is_always_refused() {
+    let fixture = Fixture::new();
     let long = "x".repeat(1_001);
     let head = "POST / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n";
     let declared = format!("{head}content-length: 1001\r\n\r\n{long}");
-    assert_eq!(status(&world.ask(declared.as_bytes())), 413);
-    assert!(world.upstream.seen().is_empty(), "what says so reaches nobody");
+    assert_eq!(status(&fixture.send(declared.as_bytes())), 413);
+    assert!(fixture.upstream.received().is_empty(), "what says so reaches nobody");
     let chunked = format!("{head}transfer-encoding: chunked\r\n\r\n3e9\r\n{long}\r\n0\r\n\r\n");
-    assert_eq!(status(&world.ask(chunked.as_bytes())), 413);
+    assert_eq!(status(&fixture.send(chunked.as_bytes())), 413);
 }
 
-/// Nobody is asked for a body that is not wanted.
+/// A denied request gets no `100 Continue`.
 #[test]
-fn whoever_is_denied_is_told_so_before_the_body() {
-    let world = World::new();
-    let mut stream = world.connect();
+fn denial_precedes_the_body() {
+    let fixture = Fixture::new();
+    let mut stream = fixture.connect();
     let head =
         "POST /denied HTTP/1.1\r\nhost: a\r\nexpect: 100-continue\r\ncontent-length: 900\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
-    let answer = rest(&mut stream);
-    assert_eq!(status(&answer), 429, "{answer}");
-    assert!(!answer.contains("100 Continue") && world.upstream.seen().is_empty());
+    let response = read_to_end(&mut stream);
+    assert_eq!(status(&response), 429, "{response}");
+    assert!(!response.contains("100 Continue") && fixture.upstream.received().is_empty());
 }
 
 #[test]
-fn a_request_that_its_client_cancels_is_recorded() {
-    let world = World::new();
-    let mut stream = world.connect();
+fn cancelled_request_is_recorded() {
+    let fixture = Fixture::new();
+    let mut stream = fixture.connect();
     stream.write_all(b"GET /silent HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
-    while world.upstream.seen().is_empty() {
+    while fixture.upstream.received().is_empty() {
         std::thread::yield_now();
     }
     drop(stream);
-    let records = world.records.take(1);
+    let records = fixture.records.take(1);
     assert!(matches!(&*records, [one] if one.status == 499 && one.reason == "cancelled"));
 }

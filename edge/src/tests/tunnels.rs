@@ -1,11 +1,11 @@
-//! Connections that go over to another protocol.
+//! Tests protocol upgrades.
 
 use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
 
-use super::world::{World, rest, status};
+use super::fixture::{Fixture, read_to_end, status};
 
-fn asking(path: &str, protocol: &str) -> String {
+fn upgrade_request(path: &str, protocol: &str) -> String {
     format!(
         "GET {path} HTTP/1.1\r\nhost: a\r\nconnection: Upgrade\r\nupgrade: {protocol}\r\n\
          sec-websocket-key: x\r\n\r\n"
@@ -13,43 +13,48 @@ fn asking(path: &str, protocol: &str) -> String {
 }
 
 #[test]
-fn a_websocket_carries_whatever_both_sides_say() {
-    let world = World::new();
-    let mut stream = world.connect();
-    stream.write_all(asking("/socket", "websocket").as_bytes()).unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"first") {
+fn websocket_relays_both_directions() {
+    let fixture = Fixture::new();
+    let mut stream = fixture.connect();
+    stream.write_all(upgrade_request("/socket", "websocket").as_bytes()).unwrap();
+    let mut response = Vec::new();
+    while !response.ends_with(b"first") {
         let mut more = [0; 1_024];
         let read = stream.read(&mut more).unwrap();
-        assert!(read > 0, "{}", String::from_utf8_lossy(&answer));
-        answer.extend_from_slice(&more[..read]);
+        assert!(read > 0, "{}", String::from_utf8_lossy(&response));
+        response.extend_from_slice(&more[..read]);
     }
-    let head = String::from_utf8(answer).unwrap();
+    let head = String::from_utf8(response).unwrap();
     assert_eq!(status(&head), 101);
     assert!(head.contains("upgrade: websocket") && head.contains("sec-websocket-accept: x"));
     // No HTTP at all, and more than any buffer has.
-    let said = "\0\n\r\nGET ".repeat(50_000);
+    let payload = "\0\n\r\nGET ".repeat(50_000);
     let mut sender = stream.try_clone().unwrap();
-    let sent = said.clone();
+    let sent = payload.clone();
     let sending = std::thread::spawn(move || {
         sender.write_all(sent.as_bytes()).unwrap();
         sender.shutdown(Shutdown::Write).unwrap();
     });
-    assert!(rest(&mut stream) == said, "all of it comes back, also after one side has ended");
+    assert!(
+        read_to_end(&mut stream) == payload,
+        "all of it comes back, also after one side has ended"
+    );
     sending.join().unwrap();
 }
 
-/// CVE-2026-2833: what stands behind a request that asks for another protocol is a request, until an upstream
-/// has agreed.
+/// CVE-2026-2833: bytes after an upgrade request are requests until the upstream accepts.
 #[test]
-fn nothing_is_a_tunnel_before_the_upstream_says_so() {
-    let world = World::new();
+fn tunnel_needs_upstream_acceptance() {
+    let fixture = Fixture::new();
     for protocol in ["websocket", "foo", "h2c"] {
-        let before = world.upstream.seen().len();
-        let asked = asking("/plain", protocol);
-        let behind = "GET /denied HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
-        let answer = world.ask(format!("{asked}{behind}").as_bytes());
-        assert!(answer.contains("HTTP/1.1 200") && answer.contains("HTTP/1.1 429"), "{answer}");
-        assert_eq!(world.upstream.seen().len() - before, 1, "{protocol}");
+        let before = fixture.upstream.received().len();
+        let request = upgrade_request("/plain", protocol);
+        let tail = "GET /denied HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
+        let response = fixture.send(format!("{request}{tail}").as_bytes());
+        assert!(
+            response.contains("HTTP/1.1 200") && response.contains("HTTP/1.1 429"),
+            "{response}"
+        );
+        assert_eq!(fixture.upstream.received().len() - before, 1, "{protocol}");
     }
 }

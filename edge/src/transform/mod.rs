@@ -1,11 +1,11 @@
-//! What a route changes about messages beside their headers: bodies of JSON, statuses, and the form of errors.
+//! Route transforms beyond headers: JSON bodies, statuses and error formats.
 //!
-//! Only routes that ask for it have their bodies read; all others pass as they come.
+//! Only routes with body transforms buffer bodies; all others stream.
 
-mod errors;
+mod describe;
+mod error_format;
 mod query;
-mod statuses;
-mod words;
+mod status_map;
 
 use std::sync::Arc;
 
@@ -14,17 +14,17 @@ use http::header::{
     HeaderMap, IF_RANGE, RANGE,
 };
 use http::{HeaderName, HeaderValue, StatusCode};
-use tollgate_json::{BadJson, Edits, Json, trimmed};
+use tollgate_json::{Edits, Json, JsonError, trim};
 
-pub use self::errors::ErrorFormat;
-pub(crate) use self::errors::error_facts;
+pub use self::error_format::ErrorFormat;
+pub(crate) use self::error_format::error_vars;
 pub use self::query::QueryEdits;
-pub(crate) use self::statuses::has_body;
-pub use self::statuses::{Statuses, StatusesOf};
-use crate::bodies::{Unread, Whole};
-use crate::failure::{Failure, TOO_LONG};
+pub(crate) use self::status_map::has_body;
+pub use self::status_map::{StatusMap, StatusMatch};
+use crate::buffer::{BufferError, BufferedBody};
+use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::header_value::value;
-use crate::template::{Facts, JsonTemplate};
+use crate::template::{JsonTemplate, TemplateVars};
 
 const DIGESTS: [HeaderName; 4] = [
     HeaderName::from_static("content-digest"),
@@ -33,15 +33,15 @@ const DIGESTS: [HeaderName; 4] = [
     HeaderName::from_static("content-md5"),
 ];
 
-/// What a route changes about requests and answers.
+/// A route's request and response transforms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transform {
-    /// About bodies of requests.
+    /// Edits to request bodies.
     pub request: Option<BodyEdits>,
-    /// About bodies of answers that are no errors.
+    /// Edits to non-error response bodies.
     pub response: Option<BodyEdits>,
-    /// Other statuses for answers of the upstream.
-    pub statuses: Statuses,
+    /// Upstream status remapping.
+    pub statuses: StatusMap,
 }
 
 /// Changes to bodies of JSON.
@@ -51,109 +51,113 @@ pub struct BodyEdits {
     pub edits: Edits<JsonTemplate>,
     /// Bytes of a body, at most, before it is changed and after.
     pub bytes_max: u64,
-    /// Whether bodies pass as they are that are no JSON.
-    pub passes_others: bool,
+    /// Whether non-JSON bodies pass unchanged.
+    pub passes_non_json: bool,
 }
 
-/// Why a body was not changed.
+/// Why a body transform failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unchanged {
-    Unread(Unread),
-    /// It is no JSON, or has too much in it.
+pub(crate) enum TransformError {
+    Buffer(BufferError),
+    /// Invalid or too complex JSON.
     Json,
 }
 
-impl From<Unread> for Unchanged {
-    fn from(unread: Unread) -> Self {
-        Self::Unread(unread)
+impl From<BufferError> for TransformError {
+    fn from(error: BufferError) -> Self {
+        Self::Buffer(error)
     }
 }
 
 impl BodyEdits {
-    /// What it names of who somebody is.
+    /// The identity attributes that it uses.
     pub(crate) fn identity(&self) -> impl Iterator<Item = Arc<str>> {
         self.edits.set.iter().flat_map(|(_, value)| value.identity())
     }
 
     /// A body as it is after the changes.
-    pub(crate) fn change(&self, whole: Whole, facts: &Facts<'_>) -> Result<Whole, Unchanged> {
-        let json = str::from_utf8(&whole.bytes).ok().map(Json::parse);
+    pub(crate) fn apply(
+        &self,
+        buffered: BufferedBody,
+        vars: &TemplateVars<'_>,
+    ) -> Result<BufferedBody, TransformError> {
+        let json = str::from_utf8(&buffered.bytes).ok().map(Json::parse);
         let json = match json {
             Some(Ok(json)) => json,
-            None | Some(Err(BadJson::Syntax(_))) if self.passes_others => return Ok(whole),
-            _ => return Err(Unchanged::Json),
+            None | Some(Err(JsonError::Syntax(_))) if self.passes_non_json => return Ok(buffered),
+            _ => return Err(TransformError::Json),
         };
-        if self.edits.is_empty() && trimmed(&whole.bytes).len() == whole.bytes.len() {
-            return Ok(whole);
+        if self.edits.is_empty() && trim(&buffered.bytes).len() == buffered.bytes.len() {
+            return Ok(buffered);
         }
-        let edited = self.edits.apply(json, |value| value.of(facts));
-        let text = edited.map_err(|_| Unchanged::Json)?.to_string();
+        let edited = self.edits.apply(json, |value| value.render(vars));
+        let text = edited.map_err(|_| TransformError::Json)?.to_string();
         if text.len() as u64 > self.bytes_max {
-            return Err(Unread::TooLong.into());
+            return Err(BufferError::TooLong.into());
         }
-        Ok(whole.with(text.into_bytes())?)
+        Ok(buffered.replace(text.into_bytes())?)
     }
 }
 
-impl Unchanged {
-    /// What a client is told whose request it is about.
-    pub(crate) fn of_request(self) -> Failure {
-        let (status, word, message) = match self {
+impl TransformError {
+    /// The client error for a failed request transform.
+    pub(crate) fn to_request_error(self) -> EdgeError {
+        let (status, reason, message) = match self {
             Self::Json => {
                 (StatusCode::BAD_REQUEST, "json", "the body is no JSON, or has too much in it")
             }
-            Self::Unread(Unread::TooLong) => return TOO_LONG,
-            Self::Unread(Unread::Full) => return full(),
-            Self::Unread(Unread::Encoding) => (
+            Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,
+            Self::Buffer(BufferError::Full) => return overflow(),
+            Self::Buffer(BufferError::Encoding) => (
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 "encoding",
                 "the route takes bodies that are compressed with gzip, deflate or not at all",
             ),
-            Self::Unread(Unread::Broken | Unread::Late) => {
+            Self::Buffer(BufferError::Truncated | BufferError::Timeout) => {
                 (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
             }
         };
-        Failure::new(status, word, message)
+        EdgeError::new(status, reason, message)
     }
 
-    /// Whether whoever has sent the body is to blame.
-    pub(crate) fn is_of_answer(self) -> bool {
-        self != Self::Unread(Unread::Full)
+    /// Whether the body's sender is at fault.
+    pub(crate) fn is_upstream_fault(self) -> bool {
+        self != Self::Buffer(BufferError::Full)
     }
 
-    /// What a client is told whose upstream's answer it is about.
-    pub(crate) fn of_answer(self) -> Failure {
-        let (status, word, message) = match self {
+    /// The client error for a failed response transform.
+    pub(crate) fn to_response_error(self) -> EdgeError {
+        let (status, reason, message) = match self {
             Self::Json => (
                 StatusCode::BAD_GATEWAY,
                 "answer_not_json",
                 "the service's answer is no JSON, or has too much in it",
             ),
-            Self::Unread(Unread::TooLong) => {
+            Self::Buffer(BufferError::TooLong) => {
                 let message = "the service's answer is longer than its route allows";
                 (StatusCode::BAD_GATEWAY, "answer_too_long", message)
             }
-            Self::Unread(Unread::Full) => return full(),
-            Self::Unread(Unread::Encoding) => {
+            Self::Buffer(BufferError::Full) => return overflow(),
+            Self::Buffer(BufferError::Encoding) => {
                 let message = "the service's answer is compressed in a way that is not known";
                 (StatusCode::BAD_GATEWAY, "answer_encoding", message)
             }
-            Self::Unread(Unread::Broken) => {
+            Self::Buffer(BufferError::Truncated) => {
                 (StatusCode::BAD_GATEWAY, "upstream_broken", "the service broke off its answer")
             }
-            Self::Unread(Unread::Late) => {
+            Self::Buffer(BufferError::Timeout) => {
                 (StatusCode::GATEWAY_TIMEOUT, "upstream_late", "the service did not answer in time")
             }
         };
-        Failure::new(status, word, message)
+        EdgeError::new(status, reason, message)
     }
 }
 
-fn full() -> Failure {
+fn overflow() -> EdgeError {
     let message = "too much is buffered for other requests at the moment";
-    Failure {
+    EdgeError {
         retry_after: Some(1),
-        ..Failure::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
+        ..EdgeError::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
     }
 }
 
@@ -165,14 +169,14 @@ pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     kind.ends_with("/json") || kind.ends_with("+json")
 }
 
-/// Has the upstream answer whole, and in a form that can be read here.
-pub(crate) fn ask_for_readable(headers: &mut HeaderMap) {
+/// Requests a complete response in an encoding that the edge can decode.
+pub(crate) fn request_readable(headers: &mut HeaderMap) {
     headers.remove(RANGE);
     headers.remove(IF_RANGE);
     let accepted = headers.get_all(ACCEPT_ENCODING).iter();
-    let takes_gzip = accepted.filter_map(|value| value.to_str().ok()).any(accepts_gzip);
+    let gzip_ok = accepted.filter_map(|value| value.to_str().ok()).any(accepts_gzip);
     headers.remove(ACCEPT_ENCODING);
-    if takes_gzip {
+    if gzip_ok {
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
     }
 }
@@ -187,12 +191,12 @@ fn accepts_gzip(list: &str) -> bool {
     })
 }
 
-/// Takes away what was said of the body that it was.
-pub(crate) fn forget(headers: &mut HeaderMap) {
+/// Removes headers that described the original body.
+pub(crate) fn strip_body_headers(headers: &mut HeaderMap) {
     for name in [CONTENT_LENGTH, CONTENT_ENCODING, ACCEPT_RANGES].iter().chain(&DIGESTS) {
         headers.remove(name);
     }
-    // The same as far as the upstream's own goes, but no more to the byte (RFC 9110 §8.8.1).
+    // Weaken the ETag: the body is equivalent but no longer byte-identical (RFC 9110 §8.8.1).
     let weak = headers.get(ETAG).and_then(|tag| tag.to_str().ok());
     let weak = weak.filter(|tag| !tag.starts_with("W/")).map(|tag| value(format!("W/{tag}")));
     weak.into_iter().for_each(|weak| drop(headers.insert(ETAG, weak)));
@@ -203,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_says_itself_whether_it_is_json() {
+    fn content_type_identifies_json() {
         let is = |kind: &'static str| {
             is_json(&HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]))
         };
@@ -217,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn gzip_is_asked_for_where_the_client_takes_it() {
+    fn gzip_follows_client_accept_encoding() {
         for (list, expected) in [
             ("gzip", true),
             ("br;q=1.0, GZIP ; q=0.5", true),

@@ -1,48 +1,48 @@
-//! What a route changes about the query that its upstream gets, always in this order: remove, rename, set, add.
+//! A route's edits to the upstream query, always in this order: remove, rename, set, add.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use percent_encoding::utf8_percent_encode;
-use tollgate_core::query::decoded;
+use tollgate_core::query::decode;
 
 use crate::rewrite::ENCODED;
-use crate::template::{Facts, TextTemplate};
+use crate::template::{TemplateVars, TextTemplate};
 
-/// Changes to parameters. Names are as they are read.
+/// Query parameter edits, by decoded name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryEdits {
-    /// Parameters that go.
+    /// Parameters to remove.
     pub remove: Vec<Box<str>>,
-    /// Parameters that get another name, in place of what had it.
+    /// Parameters to rename, overwriting any of the new name.
     pub rename: Vec<(Box<str>, Box<str>)>,
-    /// Parameters that have this value and no other.
+    /// Parameters to overwrite.
     pub set: Vec<(Box<str>, TextTemplate)>,
-    /// Parameters that have this value, too.
+    /// Parameters to append.
     pub add: Vec<(Box<str>, TextTemplate)>,
 }
 
 impl QueryEdits {
-    /// What it names of who somebody is.
+    /// The identity attributes that it uses.
     pub(crate) fn identity(&self) -> impl Iterator<Item = &Arc<str>> {
         self.set.iter().chain(&self.add).flat_map(|(_, value)| value.identity())
     }
 
     /// A path with its query after the changes. What is not named stays as it was spelled.
-    pub(crate) fn apply(&self, target: &str, facts: &Facts<'_>) -> String {
+    pub(crate) fn apply(&self, target: &str, vars: &TemplateVars<'_>) -> String {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let mut all: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::new();
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let name = parameter.split('=').next().unwrap_or_default();
-            all.push((decoded(name), parameter.into()));
+            all.push((decode(name), parameter.into()));
         }
         for name in &self.remove {
-            all.retain(|(known, _)| **known != **name);
+            all.retain(|(key, _)| **key != **name);
         }
         for (from, to) in &self.rename {
-            if from != to && all.iter().any(|(known, _)| **known == **from) {
-                all.retain(|(known, _)| **known != **to);
-                for (name, parameter) in all.iter_mut().filter(|(known, _)| **known == **from) {
+            if from != to && all.iter().any(|(key, _)| **key == **from) {
+                all.retain(|(key, _)| **key != **to);
+                for (name, parameter) in all.iter_mut().filter(|(key, _)| **key == **from) {
                     let value = parameter.split_once('=').map(|(_, value)| value);
                     let value = value.map_or_else(String::new, |value| format!("={value}"));
                     *parameter = format!("{}{value}", utf8_percent_encode(to, ENCODED)).into();
@@ -51,11 +51,11 @@ impl QueryEdits {
             }
         }
         for (name, _) in &self.set {
-            all.retain(|(known, _)| **known != **name);
+            all.retain(|(key, _)| **key != **name);
         }
         for (name, value) in self.set.iter().chain(&self.add) {
-            // What is missing in this request is no empty text.
-            if let Some(value) = value.of(facts) {
+            // A missing value omits the parameter.
+            if let Some(value) = value.render(vars) {
                 let name = utf8_percent_encode(name, ENCODED);
                 let parameter = format!("{name}={}", utf8_percent_encode(&value, ENCODED));
                 all.push((Cow::Borrowed(""), parameter.into()));

@@ -1,4 +1,4 @@
-//! One server, and how it has answered lately. All cores know the same of it.
+//! An endpoint with its peak-EWMA latency and health, shared by all cores.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -6,67 +6,67 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Ejection, Outcome, Pass, Sample, VersionStats};
+use tollgate_core::traffic::{BreakerConfig, Outcome, Permit, Sample, VersionStats};
 
-use super::gate::{Change, Gate};
-use super::passage::{Guarded, Passage};
-use super::pool::Clocked;
-use super::room::Room;
+use super::breaker_permit::{BreakerPermit, HasBreaker};
+use super::circuit_breaker::{CircuitBreaker, Transition};
+use super::concurrency_limit::ConcurrencySlot;
+use super::pool::SharedClock;
 
-/// How fast an answer's time is forgotten, in nanoseconds: after this, a third of it counts.
-const MEMORY: f64 = 10e9;
+/// The latency decay time in nanoseconds: after it, a third of a sample remains.
+const DECAY_NANOS: f64 = 10e9;
 
-/// What a failure counts as, so that a server which fails at once does not look fast.
-const FAILED: Duration = Duration::from_secs(5);
+/// The latency charged for a failure, so that failing fast does not look fast.
+const FAILURE_PENALTY: Duration = Duration::from_secs(5);
 
-/// After a failure was logged, how long others of the same server are only counted.
-const QUIET: Duration = Duration::from_secs(10);
+/// After a logged failure, further ones of that endpoint are only counted for this long.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Where a server is.
+/// An endpoint's address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct EndpointAddr {
     /// `HOST:PORT`: an IP address, once one is known.
     pub(super) address: Arc<str>,
-    /// The same as it was written, by which the server knows itself.
+    /// The configured name, by which the server identifies itself.
     pub(super) name: Arc<str>,
 }
 
-/// A server of a service.
+/// One endpoint of a service.
 #[derive(Debug)]
 pub(super) struct Endpoint {
     /// The name of its service, for people.
     service: Arc<str>,
-    pub(super) place: Place,
-    /// Requests that it has not answered to their end.
-    pending: AtomicU32,
-    /// The mean time of its answers in nanoseconds, in which a slow one counts at once: the bits of an `f64`.
+    pub(super) addr: EndpointAddr,
+    /// Requests in flight.
+    in_flight: AtomicU32,
+    /// Peak EWMA of latency in nanoseconds, as `f64` bits.
     cost: AtomicU64,
-    /// When that was.
-    noted: AtomicU64,
-    /// Whether it gets requests.
-    pub(super) gate: Gate,
-    /// What checks say of it.
+    /// When the cost was last updated.
+    updated_at: AtomicU64,
+    /// Its circuit breaker.
+    pub(super) breaker: CircuitBreaker,
+    /// Whether health checks mark it down.
     pub(super) is_down: AtomicBool,
-    pub(super) complaints: Complaints,
-    /// Whether it is compared with others.
-    pub(super) is_compared: AtomicBool,
-    /// What ended since it was compared the last time.
+    pub(super) failure_log: FailureLog,
+    /// Whether outlier detection is on.
+    pub(super) detects_outliers: AtomicBool,
+    /// Stats since the last outlier detection round.
     stats: Mutex<VersionStats>,
 }
 
-/// Failures of a server that are to be logged: clients can cause as many as they like.
+/// Throttles an endpoint's failure logs, since clients can cause any number.
 #[derive(Debug, Default)]
-pub(super) struct Complaints {
-    /// Before then, none is.
+pub(super) struct FailureLog {
+    /// Nothing is logged before this time.
     quiet_until: AtomicU64,
-    /// Those that were not.
-    others: AtomicU32,
+    /// Failures not logged.
+    suppressed: AtomicU32,
 }
 
-impl Place {
-    /// What was written, before anybody has looked it up.
-    pub(super) fn of(written: &Arc<str>) -> Self {
-        Self { address: Arc::clone(written), name: Arc::clone(written) }
+impl EndpointAddr {
+    /// A configured address before DNS resolution.
+    pub(super) fn unresolved(configured: &Arc<str>) -> Self {
+        Self { address: Arc::clone(configured), name: Arc::clone(configured) }
     }
 
     /// The host that was written, without its port.
@@ -76,176 +76,177 @@ impl Place {
     }
 }
 
-/// A request that a server has.
+/// Tracks a request in flight at an endpoint.
 #[derive(Debug)]
-pub(super) struct Turn {
-    pub(super) passage: Passage<Endpoint>,
-    /// Whether the rest of the answer can be held against the server: else the rest of the request may be missing.
+pub(super) struct InFlightGuard {
+    pub(super) permit: BreakerPermit<Endpoint>,
+    /// Whether the request was fully sent; only then do body failures count against the endpoint.
     pub(super) is_sent: bool,
-    room: Option<Room>,
+    slot: Option<ConcurrencySlot>,
 }
 
 impl Endpoint {
-    pub(super) fn new(service: &Arc<str>, place: Place, rules: &Ejection) -> Self {
+    pub(super) fn new(service: &Arc<str>, addr: EndpointAddr, rules: &BreakerConfig) -> Self {
         Self {
             service: Arc::clone(service),
-            place,
-            pending: AtomicU32::default(),
+            addr,
+            in_flight: AtomicU32::default(),
             cost: AtomicU64::default(),
-            noted: AtomicU64::default(),
-            gate: Gate::new(rules.clone()),
+            updated_at: AtomicU64::default(),
+            breaker: CircuitBreaker::new(rules.clone()),
             is_down: AtomicBool::default(),
-            complaints: Complaints::default(),
-            is_compared: AtomicBool::default(),
+            failure_log: FailureLog::default(),
+            detects_outliers: AtomicBool::default(),
             stats: Mutex::default(),
         }
     }
 
-    /// Whether it gets requests like others.
-    pub(super) fn is_well(&self, now: Monotonic) -> bool {
-        !self.is_down.load(Relaxed) && !self.gate.is_open(now)
+    /// Whether it is neither down nor ejected.
+    pub(super) fn is_healthy(&self, now: Monotonic) -> bool {
+        !self.is_down.load(Relaxed) && !self.breaker.is_open(now)
     }
 
-    pub(super) fn pending(&self) -> u32 {
-        self.pending.load(Relaxed)
+    pub(super) fn in_flight(&self) -> u32 {
+        self.in_flight.load(Relaxed)
     }
 
-    /// How long whoever asks it now may have to wait; one that nobody knows is tried once.
+    /// The expected wait for a new request; an unmeasured endpoint gets one request.
     pub(super) fn load(&self, now: Monotonic) -> f64 {
-        let cost = f64::from_bits(self.cost.load(Relaxed)) * self.memory(now);
-        let pending = f64::from(self.pending());
-        if cost == 0.0 && pending > 0.0 { f64::MAX } else { cost * (pending + 1.0) }
+        let cost = f64::from_bits(self.cost.load(Relaxed)) * self.decay(now);
+        let in_flight = f64::from(self.in_flight());
+        if cost == 0.0 && in_flight > 0.0 { f64::MAX } else { cost * (in_flight + 1.0) }
     }
 
-    /// What is left of what was noted, as a part of one.
-    fn memory(&self, now: Monotonic) -> f64 {
-        let since = now.as_nanos().saturating_sub(self.noted.load(Relaxed));
-        (-(since as f64) / MEMORY).exp()
+    /// The remaining weight of the last update, from 0 to 1.
+    fn decay(&self, now: Monotonic) -> f64 {
+        let since = now.as_nanos().saturating_sub(self.updated_at.load(Relaxed));
+        (-(since as f64) / DECAY_NANOS).exp()
     }
 
-    fn note(&self, took: Duration, now: Monotonic) {
-        let (took, before) = (took.as_nanos() as f64, f64::from_bits(self.cost.load(Relaxed)));
-        let memory = self.memory(now);
-        let cost = if took > before { took } else { before * memory + took * (1.0 - memory) };
+    fn observe(&self, elapsed: Duration, now: Monotonic) {
+        let (elapsed, before) =
+            (elapsed.as_nanos() as f64, f64::from_bits(self.cost.load(Relaxed)));
+        let decay = self.decay(now);
+        let cost =
+            if elapsed > before { elapsed } else { before * decay + elapsed * (1.0 - decay) };
         self.cost.store(cost.to_bits(), Relaxed);
-        self.noted.store(now.as_nanos(), Relaxed);
+        self.updated_at.store(now.as_nanos(), Relaxed);
     }
 
-    /// Forgets how long its answers took.
-    fn forget(&self) {
+    /// Resets the latency estimate.
+    fn reset_cost(&self) {
         self.cost.store(0, Relaxed);
     }
 
-    /// Notes how a request ended. `took` is the time until its answer, if that was the server's own and not that of a
-    /// client that had more to send.
-    fn count(&self, outcome: Outcome, took: Option<Duration>, now: Monotonic) {
+    /// Records a request's outcome, with its latency unless the client was still uploading.
+    fn record(&self, outcome: Outcome, elapsed: Option<Duration>, now: Monotonic) {
         match outcome {
-            Outcome::Failure { .. } => self.note(FAILED, now),
-            Outcome::Answered | Outcome::Begun | Outcome::Error => {
-                took.into_iter().for_each(|took| self.note(took, now));
+            Outcome::Failure { .. } => self.observe(FAILURE_PENALTY, now),
+            Outcome::Success | Outcome::Started | Outcome::Error => {
+                elapsed.into_iter().for_each(|elapsed| self.observe(elapsed, now));
             }
             Outcome::Unknown => {}
         }
-        if self.is_compared.load(Relaxed) && outcome != Outcome::Unknown {
+        if self.detects_outliers.load(Relaxed) && outcome != Outcome::Unknown {
             let mut stats = self.stats.lock();
             stats.requests += 1;
-            stats.errors += u64::from(outcome != Outcome::Answered);
-            took.into_iter().for_each(|took| stats.latency.record(took));
+            stats.errors += u64::from(outcome != Outcome::Success);
+            elapsed.into_iter().for_each(|elapsed| stats.latency.record(elapsed));
         }
     }
 
-    /// What it did since the last time.
+    /// Takes the stats since the last call.
     pub(super) fn sample(&self, now: Monotonic) -> Sample {
         let stats = std::mem::take(&mut *self.stats.lock());
         let (requests, errors) = (stats.requests, stats.errors);
         let median = stats.latency.quantile(0.5);
-        Sample { requests, errors, median, is_ejected: !self.is_well(now) }
+        Sample { requests, errors, median, is_ejected: !self.is_healthy(now) }
     }
 
-    /// Has it get no requests for a while, because others do better.
+    /// Ejects it as an outlier.
     pub(super) fn eject(&self, now: Monotonic) {
-        self.gate.eject(now).into_iter().for_each(|change| self.on_change(change));
+        self.breaker.eject(now).into_iter().for_each(|change| self.on_transition(change));
     }
 }
 
-impl Guarded for Endpoint {
-    fn gate(&self) -> &Gate {
-        &self.gate
+impl HasBreaker for Endpoint {
+    fn breaker(&self) -> &CircuitBreaker {
+        &self.breaker
     }
 
-    fn on_change(&self, change: Change) {
-        let (service, endpoint) = (&*self.service, &*self.place.address);
+    fn on_transition(&self, change: Transition) {
+        let (service, endpoint) = (&*self.service, &*self.addr.address);
         match change {
-            Change::Opened { length, cause } => {
-                let (seconds, cause) = (length.as_secs_f64(), cause.in_words());
+            Transition::Opened { length, cause } => {
+                let (seconds, cause) = (length.as_secs_f64(), cause.description());
                 tracing::warn!(event = "upstream_out", service, endpoint, seconds, cause);
             }
-            Change::Closed => {
-                // That it was slow to fail is over: others would be preferred for long.
-                self.forget();
+            Transition::Closed => {
+                // Drop the failure penalty, or others would be preferred for long.
+                self.reset_cost();
                 tracing::info!(event = "upstream_back", service, endpoint);
             }
         }
     }
 }
 
-impl Complaints {
-    /// Counts one; if it is to be logged, the number of those since the last one.
-    pub(super) fn count(&self, now: Monotonic) -> Option<u32> {
+impl FailureLog {
+    /// Counts a failure; if it should be logged, returns how many were suppressed.
+    pub(super) fn record(&self, now: Monotonic) -> Option<u32> {
         let quiet_until = self.quiet_until.load(Relaxed);
-        let next = now.plus(QUIET).as_nanos();
+        let next = now.plus(LOG_INTERVAL).as_nanos();
         let is_logged = quiet_until <= now.as_nanos()
             && self.quiet_until.compare_exchange(quiet_until, next, Relaxed, Relaxed).is_ok();
         if is_logged {
-            return Some(self.others.swap(0, Relaxed));
+            return Some(self.suppressed.swap(0, Relaxed));
         }
-        self.others.fetch_add(1, Relaxed);
+        self.suppressed.fetch_add(1, Relaxed);
         None
     }
 }
 
-impl Turn {
+impl InFlightGuard {
     pub(super) fn new(
         endpoint: &Arc<Endpoint>,
-        pass: Pass,
-        room: Option<Room>,
-        clock: Clocked,
+        pass: Permit,
+        slot: Option<ConcurrencySlot>,
+        clock: SharedClock,
     ) -> Self {
-        endpoint.pending.fetch_add(1, Relaxed);
-        Self { passage: Passage::new(endpoint, pass, clock), is_sent: false, room }
+        endpoint.in_flight.fetch_add(1, Relaxed);
+        Self { permit: BreakerPermit::new(endpoint, pass, clock), is_sent: false, slot }
     }
 
-    /// Notes what the head of its answer says, or that there is none; `has_more` is to come of it.
-    pub(super) fn end(
+    /// Reports the response head or its absence; `has_more` means that a body follows.
+    pub(super) fn report(
         &mut self,
         outcome: Outcome,
-        took: Option<Duration>,
+        elapsed: Option<Duration>,
         has_more: bool,
         now: Monotonic,
     ) {
-        self.is_sent = took.is_some();
-        self.passage.end(outcome, has_more, now);
-        self.passage.to.count(outcome, took, now);
+        self.is_sent = elapsed.is_some();
+        self.permit.report(outcome, has_more, now);
+        self.permit.target.record(outcome, elapsed, now);
     }
 
-    /// Notes that what followed the head of the answer was an error, or did not come.
-    pub(super) fn spoil(&mut self, outcome: Outcome) {
-        let endpoint = &self.passage.to;
-        if self.passage.has_begun() && endpoint.is_compared.load(Relaxed) {
+    /// Reports that the response body failed or ended in an error.
+    pub(super) fn fail_body(&mut self, outcome: Outcome) {
+        let endpoint = &self.permit.target;
+        if self.permit.is_streaming() && endpoint.detects_outliers.load(Relaxed) {
             endpoint.stats.lock().errors += 1;
         }
-        self.passage.spoil(outcome);
+        self.permit.fail_body(outcome);
     }
 
-    /// Gives back what it holds of the service's room, for another try.
-    pub(super) fn leave_room(&mut self) -> Option<Room> {
-        self.room.take()
+    /// Takes the concurrency slot for the next attempt.
+    pub(super) fn take_slot(&mut self) -> Option<ConcurrencySlot> {
+        self.slot.take()
     }
 }
 
-impl Drop for Turn {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.passage.to.pending.fetch_sub(1, Relaxed);
+        self.permit.target.in_flight.fetch_sub(1, Relaxed);
     }
 }
 

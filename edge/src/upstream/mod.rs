@@ -1,33 +1,33 @@
-//! Forwards requests over connections that are kept.
+//! Forwards requests over pooled connections.
 //!
-//! A connection that speaks HTTP/1.1 is no task of its own: whoever has it drives it, so that a proxied request
-//! wakes one task and crosses no channel between threads. Kept connections are driven by nobody, and looked at
-//! when they are taken: one that its server has closed meanwhile says so then.
+//! An HTTP/1.1 connection has no task: its holder drives it, so a proxied request wakes one task
+//! and crosses no channel between threads. Idle connections are not driven; a close by the server
+//! is detected at checkout.
 
-mod budget;
-mod call;
+mod attempt_error;
+mod breaker_permit;
+mod circuit_breaker;
+mod classify;
+mod concurrency_limit;
+mod dns;
 mod endpoint;
-mod gate;
-mod health;
-mod judged;
-mod lenient;
-mod link;
+mod grpc_client;
+mod health_check;
+mod http1;
+mod http2;
+mod lenient_stream;
 mod maglev;
-mod names;
-mod outliers;
-mod passage;
+mod outlier_detection;
 mod pool;
-mod relayed;
-mod room;
+mod request_body;
+mod response_body;
+mod retry;
+mod retry_budget;
 mod route_breaker;
-mod sent;
 mod service;
-mod streams;
-mod times;
-mod tries;
+mod timeouts;
+mod transport;
 mod tunnel;
-mod unanswered;
-mod wire;
 
 use std::cell::Cell;
 use std::io;
@@ -41,82 +41,82 @@ use http_body::Body as _;
 use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 
-pub use self::call::{CallFailed, Caller};
+use self::attempt_error::AttemptError;
+pub(crate) use self::breaker_permit::BreakerPermit;
+pub(crate) use self::classify::{is_grpc_server_error, outcome};
 use self::endpoint::Endpoint;
-pub(crate) use self::health::monitor;
-pub use self::health::{Check, CheckBy};
-pub(crate) use self::judged::{is_error_of_grpc, outcome};
-use self::link::Link;
-pub(crate) use self::passage::Passage;
+pub use self::grpc_client::{GrpcClient, GrpcError};
+pub(crate) use self::health_check::monitor;
+pub use self::health_check::{HealthCheck, HealthCheckKind};
+use self::http1::Http1Connection;
 use self::pool::{Pools, Reuse};
-pub(crate) use self::relayed::Relayed;
-pub(crate) use self::route_breaker::OnWay;
+pub(crate) use self::request_body::{ReplayBody, Upload};
+pub(crate) use self::response_body::UpstreamBody;
+pub(crate) use self::retry::{AttemptLog, Call};
 pub use self::route_breaker::RouteBreaker;
-pub(crate) use self::sent::{Sent, Upload};
-pub use self::service::{Balance, Server, Service, Tls};
-pub(crate) use self::tries::{Call, Tried};
-pub(crate) use self::tunnel::{Answered, Tunnel};
-use self::unanswered::Unanswered;
+pub(crate) use self::route_breaker::RouteCircuit;
+pub use self::service::{Balance, EndpointStatus, Service, UpstreamTls};
+pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
 use crate::protocol::Protocol;
 
 /// Connections of one core to all upstreams.
 pub(crate) struct Upstreams {
     pools: Rc<Pools>,
     /// Counts requests, for balancing.
-    turn: Cell<u64>,
+    counter: Cell<u64>,
     clock: Arc<dyn Clock>,
 }
 
-/// What an upstream is asked.
+/// The head of an upstream request.
 #[derive(Clone, Debug)]
-pub(crate) struct Head {
+pub(crate) struct RequestHead {
     pub(crate) method: Method,
     /// Path and query.
     pub(crate) uri: Uri,
     pub(crate) headers: HeaderMap,
 }
 
-/// Why nothing came back.
+/// Why there is no upstream response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Failed {
-    /// Every endpoint has failed too often lately; when one gets a request again.
+pub(crate) enum UpstreamError {
+    /// The circuit breaker is open, for this much longer.
     Open(Duration),
-    /// As many requests are under way as may be.
+    /// The concurrency limit is reached.
     Busy,
     /// No endpoint takes connections.
     Unreachable,
-    /// The connection ended, or what came is no HTTP.
+    /// The connection closed, or the response is not HTTP.
     Broken,
-    /// It did not come in time.
+    /// The response timed out.
     Late,
-    /// It did not come in the time that the client had set.
+    /// The client's deadline expired.
     Deadline,
     /// The client's own body is longer than it may be.
-    TooLong,
-    /// The client's own body did not come, or is not as HTTP has it.
-    Unread,
-    /// The client has sent nothing of its own body for too long.
-    Slow,
+    BodyTooLong,
+    /// The client's body was aborted or malformed.
+    BodyAborted,
+    /// The client's body timed out.
+    BodyTimeout,
 }
 
-impl Failed {
+impl UpstreamError {
     /// Whether the upstream is to blame, and not the client.
-    pub(crate) const fn is_of_upstream(self) -> bool {
+    pub(crate) const fn is_upstream_fault(self) -> bool {
         matches!(self, Self::Open(_) | Self::Busy | Self::Unreachable | Self::Broken | Self::Late)
     }
 }
 
-impl Head {
-    fn request(&self, body: Sent, call: &Call<'_>) -> Request<Sent> {
+impl RequestHead {
+    fn request(&self, body: ReplayBody, call: &Call<'_>) -> Request<ReplayBody> {
         let Self { method, mut uri, mut headers } = self.clone();
         let service = call.service;
         if call.trailers && service.protocol != Protocol::Http1 {
             headers.insert(TE, HeaderValue::from_static("trailers"));
         }
-        // What its client said of the body's end was for the client's own connection.
+        // The client's framing applied only to its own connection.
         headers.remove(CONTENT_LENGTH);
         if body.size_hint().exact().is_none() && service.protocol == Protocol::Http1 {
-            // Without it, hyper takes it for granted that whoever asks with `GET` has nothing to say.
+            // Otherwise hyper assumes that a `GET` has no body.
             headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
         } else if body.is_end_stream()
             && [Method::POST, Method::PUT, Method::PATCH].contains(&method)
@@ -147,72 +147,75 @@ impl Head {
     }
 }
 
-/// A try at one server.
+/// One attempt at one endpoint.
 #[derive(Clone, Copy)]
-struct Try<'a> {
+struct Attempt<'a> {
     service: &'a Service,
     endpoint: &'a Arc<Endpoint>,
     /// Which connections it may go over.
     reuse: Reuse,
-    /// Whether the server may be silent for as long as it likes.
-    is_endless: bool,
-    began: Monotonic,
+    /// Whether the response timeout is off.
+    no_timeout: bool,
+    started: Monotonic,
 }
 
 impl Upstreams {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { pools: Rc::new(Pools::new(Arc::clone(&clock))), turn: Cell::default(), clock }
+        Self { pools: Rc::new(Pools::new(Arc::clone(&clock))), counter: Cell::default(), clock }
     }
 
-    /// Sends a request to one endpoint, on a connection that is kept, if it may be, or a new one; whether that
-    /// had answered others before.
-    async fn send(
+    /// Sends a request to one endpoint on a pooled or new connection; also returns whether it was
+    /// reused.
+    async fn send_once(
         &self,
-        one: Try<'_>,
-        request: Request<Sent>,
-    ) -> (Result<Response<Relayed>, Unanswered>, bool) {
-        let Try { service, endpoint, reuse, .. } = one;
-        let pool = self.pools.of(endpoint, service.idle_max);
+        attempt: Attempt<'_>,
+        request: Request<ReplayBody>,
+    ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
+        let Attempt { service, endpoint, reuse, .. } = attempt;
+        let pool = self.pools.get(endpoint, service.idle_max);
         if service.protocol == Protocol::Http2 {
-            let is_fresh = |used| pool.is_fresh(used, one.began);
+            let is_fresh = |used| pool.is_fresh(used, attempt.started);
             let open = || connect(service, endpoint);
-            return match pool.streams.take(reuse, is_fresh, open).await {
+            return match pool.http2.take(reuse, is_fresh, open).await {
                 Ok(stream) => stream.send(request).await,
-                Err(unanswered) => (Err(unanswered), false),
+                Err(error) => (Err(error), false),
             };
         }
-        // A new one is seldom made, and long: in a box, what waits for answers stays short.
-        let link = match (reuse == Reuse::Any).then(|| pool.take(one.began)).flatten() {
-            Some(link) => link,
-            None => match Box::pin(link(service, endpoint, false)).await {
-                Ok(link) => link,
-                Err(unanswered) => return (Err(unanswered), false),
+        // Connecting is rare and its future large: boxed to keep the common future small.
+        let conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
+            Some(conn) => conn,
+            None => match Box::pin(connect_http1(service, endpoint, false)).await {
+                Ok(conn) => conn,
+                Err(error) => return (Err(error), false),
             },
         };
-        link.wait_endlessly(one.is_endless);
-        let was_kept = link.was_kept();
-        (link.send(request, pool).await, was_kept)
+        conn.set_no_timeout(attempt.no_timeout);
+        let was_reused = conn.was_reused();
+        (conn.send(request, pool).await, was_reused)
     }
 }
 
-async fn connect(service: &Service, endpoint: &Endpoint) -> Result<wire::Wire, Unanswered> {
-    let open = wire::open(&endpoint.place, service.tls.as_ref());
-    match timeout(service.connect_max, open).await {
-        Ok(Ok(wire)) => Ok(wire),
-        Ok(Err(error)) => Err(Unanswered::unconnected(Failed::Unreachable, &error)),
+async fn connect(
+    service: &Service,
+    endpoint: &Endpoint,
+) -> Result<transport::Transport, AttemptError> {
+    let open = transport::open(&endpoint.addr, service.tls.as_ref());
+    match timeout(service.connect_timeout, open).await {
+        Ok(Ok(stream)) => Ok(stream),
+        Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
         Err(_) => {
             let error = io::Error::new(io::ErrorKind::TimedOut, "no connection in time");
-            Err(Unanswered::unconnected(Failed::Late, &error))
+            Err(AttemptError::unconnected(UpstreamError::Late, &error))
         }
     }
 }
 
-async fn link(
+async fn connect_http1(
     service: &Service,
     endpoint: &Endpoint,
-    is_to_switch: bool,
-) -> Result<Box<Link>, Unanswered> {
-    let wire = connect(service, endpoint).await?;
-    let opened = Link::over(wire, is_to_switch).await;
-    opened.map_err(|error| Unanswered::unconnected(Failed::Unreachable, &error))
+    is_upgrade: bool,
+) -> Result<Box<Http1Connection>, AttemptError> {
+    let stream = connect(service, endpoint).await?;
+    let opened = Http1Connection::handshake(stream, is_upgrade).await;
+    opened.map_err(|error| AttemptError::unconnected(UpstreamError::Unreachable, &error))
 }

@@ -1,4 +1,4 @@
-//! Connections that wait for their next request, by endpoint.
+//! Connection pools, by endpoint.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -11,11 +11,11 @@ use tokio::task::JoinSet;
 use tollgate_core::time::{Clock, Monotonic};
 
 use super::endpoint::Endpoint;
-use super::link::Link;
-use super::streams::Streams;
+use super::http1::Http1Connection;
+use super::http2::Http2Pool;
 
-/// Connections to one endpoint that one core keeps.
-const KEPT_MAX: usize = 256;
+/// Idle connections per endpoint and core.
+const IDLE_MAX: usize = 256;
 
 /// How often idle ones are ended.
 const SWEEP: Duration = Duration::from_secs(1);
@@ -25,42 +25,42 @@ const SWEEP: Duration = Duration::from_secs(1);
 pub(super) enum Reuse {
     /// Also one that was used before.
     Any,
-    /// One that was opened after the one with this number: its server closed the one that was tried, and maybe all
-    /// of that time.
+    /// Only one opened after this connection number: the server closed the one tried, and maybe all
+    /// of that age.
     NewerThan(u64),
 }
 
-/// The pools of one core, by the address in memory of what is known of their endpoint: other settings are another
-/// endpoint, and no connection is used under settings that it was not made for.
+/// One core's pools, keyed by the endpoint's address in memory. New settings create a new endpoint,
+/// so no connection is reused under different settings.
 #[derive(Debug)]
 pub(super) struct Pools {
-    all: RefCell<HashMap<usize, OfEndpoint>>,
-    /// Ends what nobody needs, for as long as the pools are there.
-    sweeping: RefCell<JoinSet<()>>,
+    all: RefCell<HashMap<usize, PoolEntry>>,
+    /// The task that closes idle connections.
+    sweeper: RefCell<JoinSet<()>>,
     /// Connections over HTTP/2 that were opened so far.
     opened: Rc<Cell<u64>>,
-    clock: Clocked,
+    clock: SharedClock,
 }
 
-type OfEndpoint = (sync::Weak<Endpoint>, Rc<Pool>);
+type PoolEntry = (sync::Weak<Endpoint>, Rc<Pool>);
 
-/// What is kept of one endpoint.
+/// The connections to one endpoint.
 #[derive(Debug)]
 #[expect(clippy::vec_box, reason = "they come in boxes, and go in them")]
 pub(super) struct Pool {
-    /// The one that was used last is taken first, so that the others can end: they stand in the order of their use.
-    links: RefCell<Vec<Box<Link>>>,
-    pub(super) streams: Streams,
-    /// How long one is kept without a request.
+    /// Used LIFO, so that the others can expire.
+    http1: RefCell<Vec<Box<Http1Connection>>>,
+    pub(super) http2: Http2Pool,
+    /// The idle timeout.
     idle_max: Cell<Duration>,
-    clock: Clocked,
+    clock: SharedClock,
 }
 
-/// A clock that says nothing of itself.
+/// A clock with an opaque `Debug`.
 #[derive(Clone)]
-pub(super) struct Clocked(Arc<dyn Clock>);
+pub(super) struct SharedClock(Arc<dyn Clock>);
 
-impl Clocked {
+impl SharedClock {
     #[cfg(test)]
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         Self(clock)
@@ -71,7 +71,7 @@ impl Clocked {
     }
 }
 
-impl fmt::Debug for Clocked {
+impl fmt::Debug for SharedClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Clocked")
     }
@@ -79,11 +79,11 @@ impl fmt::Debug for Clocked {
 
 impl Pools {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        let (all, sweeping, opened) = Default::default();
-        Self { all, sweeping, opened, clock: Clocked(clock) }
+        let (all, sweeper, opened) = Default::default();
+        Self { all, sweeper, opened, clock: SharedClock(clock) }
     }
 
-    pub(super) const fn clock(&self) -> &Clocked {
+    pub(super) const fn clock(&self) -> &SharedClock {
         &self.clock
     }
 
@@ -91,33 +91,33 @@ impl Pools {
         self.opened.get()
     }
 
-    /// What is kept of an endpoint, each connection for `idle_max` without a request.
-    pub(super) fn of(self: &Rc<Self>, endpoint: &Arc<Endpoint>, idle_max: Duration) -> Rc<Pool> {
-        let place = Arc::as_ptr(endpoint) as usize;
-        if let Some((_, pool)) = self.all.borrow().get(&place) {
+    /// The endpoint's pool, with `idle_max` as its idle timeout.
+    pub(super) fn get(self: &Rc<Self>, endpoint: &Arc<Endpoint>, idle_max: Duration) -> Rc<Pool> {
+        let key = Arc::as_ptr(endpoint) as usize;
+        if let Some((_, pool)) = self.all.borrow().get(&key) {
             pool.idle_max.set(idle_max);
             return Rc::clone(pool);
         }
-        let mut sweeping = self.sweeping.borrow_mut();
-        if sweeping.is_empty() {
-            sweeping.spawn_local(sweep(Rc::downgrade(self)));
+        let mut sweeper = self.sweeper.borrow_mut();
+        if sweeper.is_empty() {
+            sweeper.spawn_local(sweep(Rc::downgrade(self)));
         }
         let mut all = self.all.borrow_mut();
         let pool = || {
             Rc::new(Pool {
-                links: RefCell::default(),
-                streams: Streams::new(Rc::clone(&self.opened), self.clock.clone()),
+                http1: RefCell::default(),
+                http2: Http2Pool::new(Rc::clone(&self.opened), self.clock.clone()),
                 idle_max: Cell::new(idle_max),
                 clock: self.clock.clone(),
             })
         };
-        // The weak handle keeps the place: nothing else can be there while the pool is.
-        let (_, pool) = all.entry(place).or_insert_with(|| (Arc::downgrade(endpoint), pool()));
+        // The weak handle keeps the address from being reused while the pool exists.
+        let (_, pool) = all.entry(key).or_insert_with(|| (Arc::downgrade(endpoint), pool()));
         Rc::clone(pool)
     }
 }
 
-/// Ends connections that nobody needs: their servers may have left them long ago, and nobody reads of it.
+/// Closes idle connections; nothing polls them, so a close by the server goes unnoticed.
 async fn sweep(pools: Weak<Pools>) {
     loop {
         tokio::time::sleep(SWEEP).await;
@@ -130,22 +130,23 @@ async fn sweep(pools: Weak<Pools>) {
 }
 
 impl Pool {
-    /// One that can take a request now; those that their server has closed, or may close soon, are dropped.
-    pub(super) fn take(&self, now: Monotonic) -> Option<Box<Link>> {
+    /// One that can take a request now; those that their server has closed, or may close soon, are
+    /// dropped.
+    pub(super) fn take(&self, now: Monotonic) -> Option<Box<Http1Connection>> {
         loop {
-            let mut link = self.links.borrow_mut().pop()?;
-            if self.is_fresh(link.used, now) && link.is_ready() {
-                return Some(link);
+            let mut conn = self.http1.borrow_mut().pop()?;
+            if self.is_fresh(conn.last_used, now) && conn.is_ready() {
+                return Some(conn);
             }
         }
     }
 
-    /// Keeps one for its next request.
-    pub(super) fn keep(&self, mut link: Box<Link>) {
-        link.used = self.clock.now();
-        let mut links = self.links.borrow_mut();
-        if links.len() < KEPT_MAX && !self.idle_max.get().is_zero() {
-            links.push(link);
+    /// Adds an idle connection.
+    pub(super) fn put(&self, mut conn: Box<Http1Connection>) {
+        conn.last_used = self.clock.now();
+        let mut http1 = self.http1.borrow_mut();
+        if http1.len() < IDLE_MAX && !self.idle_max.get().is_zero() {
+            http1.push(conn);
         }
     }
 
@@ -155,9 +156,9 @@ impl Pool {
     }
 
     fn sweep(&self, now: Monotonic) {
-        let mut links = self.links.borrow_mut();
-        let idle = links.iter().take_while(|link| !self.is_fresh(link.used, now)).count();
-        links.drain(..idle);
-        self.streams.sweep(|used| self.is_fresh(used, now));
+        let mut http1 = self.http1.borrow_mut();
+        let idle = http1.iter().take_while(|conn| !self.is_fresh(conn.last_used, now)).count();
+        http1.drain(..idle);
+        self.http2.sweep(|used| self.is_fresh(used, now));
     }
 }

@@ -1,95 +1,101 @@
-//! A breaker of one route: a service may fail there alone.
+//! Per-route circuit breakers, since a service may fail on one route only.
 
 use std::sync::{Arc, OnceLock};
 
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Ejection, Open, State};
+use tollgate_core::traffic::{BreakerConfig, OpenError, State};
 
 use super::Upstreams;
-use super::gate::{Change, Gate};
-use super::passage::{Guarded, Passage};
+use super::breaker_permit::{BreakerPermit, HasBreaker};
+use super::circuit_breaker::{CircuitBreaker, Transition};
 
 /// A circuit breaker of one service on one route.
 #[derive(Clone, Debug)]
 pub struct RouteBreaker {
-    rules: Ejection,
-    way: Way,
-    live: Arc<OnceLock<Arc<OnWay>>>,
+    rules: BreakerConfig,
+    key: BreakerKey,
+    live: Arc<OnceLock<Arc<RouteCircuit>>>,
 }
 
-/// What it stands between.
+/// Identifies a route's breaker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Way {
+pub(crate) struct BreakerKey {
     route: Arc<str>,
     service: Arc<str>,
 }
 
-/// What is known of it now.
+/// The live state of a route's breaker.
 #[derive(Debug)]
-pub(crate) struct OnWay {
-    way: Way,
-    gate: Gate,
+pub(crate) struct RouteCircuit {
+    key: BreakerKey,
+    breaker: CircuitBreaker,
 }
 
 impl RouteBreaker {
     /// A closed one.
-    pub fn new(route: Arc<str>, service: Arc<str>, rules: Ejection) -> Self {
-        Self { rules, way: Way { route, service }, live: Arc::default() }
+    pub fn new(route: Arc<str>, service: Arc<str>, rules: BreakerConfig) -> Self {
+        Self { rules, key: BreakerKey { route, service }, live: Arc::default() }
     }
 
     /// Its route.
     pub fn route(&self) -> &str {
-        &self.way.route
+        &self.key.route
     }
 
     /// Its service.
     pub fn service(&self) -> &str {
-        &self.way.service
+        &self.key.service
     }
 
-    pub(crate) const fn way(&self) -> &Way {
-        &self.way
+    pub(crate) const fn key(&self) -> &BreakerKey {
+        &self.key
     }
 
-    /// Goes on with the state of `before`.
-    pub fn resume(&self, before: &Self) {
-        let live = self.live.get_or_init(|| Arc::clone(before.live()));
-        live.gate.set_rules(&self.rules);
+    /// Takes over the state of the previous configuration's breaker.
+    pub fn inherit(&self, previous: &Self) {
+        let live = self.live.get_or_init(|| Arc::clone(previous.live()));
+        live.breaker.set_rules(&self.rules);
     }
 
-    fn live(&self) -> &Arc<OnWay> {
-        let live = || OnWay { way: self.way.clone(), gate: Gate::new(self.rules.clone()) };
+    fn live(&self) -> &Arc<RouteCircuit> {
+        let live = || RouteCircuit {
+            key: self.key.clone(),
+            breaker: CircuitBreaker::new(self.rules.clone()),
+        };
         self.live.get_or_init(|| Arc::new(live()))
     }
 
-    /// What it is at the moment, and how often it has opened.
+    /// Its current state, and how often it has opened.
     pub fn state(&self, now: Monotonic) -> (State, u64) {
-        (self.live().gate.state(now), self.live().gate.openings())
+        (self.live().breaker.state(now), self.live().breaker.openings())
     }
 }
 
-impl Guarded for OnWay {
-    fn gate(&self) -> &Gate {
-        &self.gate
+impl HasBreaker for RouteCircuit {
+    fn breaker(&self) -> &CircuitBreaker {
+        &self.breaker
     }
 
-    fn on_change(&self, change: Change) {
-        let Way { route, service } = &self.way;
+    fn on_transition(&self, change: Transition) {
+        let BreakerKey { route, service } = &self.key;
         match change {
-            Change::Opened { length, cause } => {
-                let (seconds, cause) = (length.as_secs_f64(), cause.in_words());
+            Transition::Opened { length, cause } => {
+                let (seconds, cause) = (length.as_secs_f64(), cause.description());
                 tracing::warn!(event = "breaker_open", %route, %service, seconds, cause);
             }
-            Change::Closed => tracing::info!(event = "breaker_closed", %route, %service),
+            Transition::Closed => tracing::info!(event = "breaker_closed", %route, %service),
         }
     }
 }
 
 impl Upstreams {
     /// Lets a request of a route through to its service.
-    pub(crate) fn pass(&self, breaker: &RouteBreaker) -> Result<Passage<OnWay>, Open> {
+    pub(crate) fn admit(
+        &self,
+        breaker: &RouteBreaker,
+    ) -> Result<BreakerPermit<RouteCircuit>, OpenError> {
         let (live, clock) = (breaker.live(), self.pools.clock());
         let pass = live.admit(clock.now())?;
-        Ok(Passage::new(live, pass, clock.clone()))
+        Ok(BreakerPermit::new(live, pass, clock.clone()))
     }
 }

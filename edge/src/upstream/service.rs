@@ -1,4 +1,4 @@
-//! Servers of which each can answer, and which of them is asked next.
+//! An upstream service and load balancing across its endpoints.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
@@ -13,131 +13,131 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Ejection, HalfOpen, Open, Outliers, Pass, State};
+use tollgate_core::traffic::{BreakerConfig, HalfOpen, OpenError, OutlierDetection, Permit, State};
 
-use super::budget::Budget;
-use super::endpoint::{Endpoint, Place};
-use super::health::Check;
+use super::attempt_error::AttemptError;
+use super::breaker_permit::HasBreaker as _;
+use super::concurrency_limit::ConcurrencySlot;
+use super::endpoint::{Endpoint, EndpointAddr};
+use super::health_check::HealthCheck;
 use super::maglev;
-use super::passage::Guarded as _;
-use super::room::Room;
-use super::unanswered::Unanswered;
-use super::wire::open;
+use super::retry_budget::SharedRetryBudget;
+use super::transport::open;
 use crate::protocol::Protocol;
 
-/// How long a connection is kept without a request, if nothing else is said.
+/// The default idle connection timeout.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// When a server gets no requests for a while, if nothing else is said.
-pub(super) const EJECTION: Ejection = Ejection {
+/// The default ejection rules.
+pub(super) const EJECTION: BreakerConfig = BreakerConfig {
     failures: 5,
     rate: None,
     open: Duration::from_secs(30),
     open_max: Duration::from_secs(300),
-    half_open: HalfOpen::Everybody,
+    half_open: HalfOpen::AllRequests,
 };
 
-/// Servers of which each can answer.
+/// A set of interchangeable endpoints (an Envoy cluster).
 #[derive(Clone, Debug)]
 pub struct Service {
     /// Its name.
     pub name: Arc<str>,
     /// `HOST:PORT` of each; of a name, every address is one.
     pub endpoints: Box<[Arc<str>]>,
-    /// What they speak.
+    /// The upstream protocol.
     pub protocol: Protocol,
-    /// How they show who they are; nothing: in the clear.
-    pub tls: Option<Tls>,
-    /// Which of them is asked next.
+    /// Upstream TLS; `None` for cleartext.
+    pub tls: Option<UpstreamTls>,
+    /// The load balancing policy.
     pub balance: Balance,
-    /// How they are asked whether they are well.
-    pub check: Option<Check>,
-    /// How long a connection may take to be made.
-    pub connect_max: Duration,
-    /// How long an answer may take to begin once the request has been sent, all tries together.
-    pub answer_max: Duration,
-    /// How long that may take in one try; nothing: as long as there is.
-    pub try_max: Option<Duration>,
-    /// How often a request may be tried again.
+    /// The active health check.
+    pub check: Option<HealthCheck>,
+    /// The connect timeout.
+    pub connect_timeout: Duration,
+    /// Timeout from the end of the request to the response head, across all attempts.
+    pub response_timeout: Duration,
+    /// The same per attempt, if bounded.
+    pub attempt_timeout: Option<Duration>,
+    /// Maximum retries per request.
     pub retries_max: u32,
-    /// How long a connection is kept without a request.
+    /// The idle connection timeout.
     pub idle_max: Duration,
-    /// When a server gets no requests for a while. If that is [`HalfOpen::OneProbe`], no request is sent where all
-    /// are shut; otherwise they get requests all the same, when most of them are.
-    pub ejection: Ejection,
-    /// How they are compared with each other; nothing: they are not.
-    pub outliers: Option<Outliers>,
-    /// Requests that may be under way at once; nothing: any number.
+    /// Ejection rules. With [`HalfOpen::OneProbe`], requests fail fast when all breakers are open;
+    /// otherwise panic mode applies when most are.
+    pub ejection: BreakerConfig,
+    /// Outlier detection, if enabled.
+    pub outliers: Option<OutlierDetection>,
+    /// Maximum requests in flight, if bounded.
     pub requests_max: Option<u32>,
-    /// What is known of them now.
-    pub(super) live: Arc<OnceLock<Live>>,
+    /// The runtime state.
+    pub(super) live: Arc<OnceLock<ServiceState>>,
 }
 
 /// TLS towards servers.
 #[derive(Clone, Debug)]
-pub struct Tls {
-    /// Who vouches for them, and what they are shown.
+pub struct UpstreamTls {
+    /// The trusted CAs and the client certificate.
     pub config: Arc<ClientConfig>,
-    /// Who they have to be; nothing: whoever their address names.
+    /// The expected server name; by default the endpoint's host.
     pub name: Option<ServerName<'static>>,
-    /// Another one for other settings: connections under the old ones are not kept.
-    pub mark: u64,
+    /// Changes with the settings, so that old connections are not reused.
+    pub fingerprint: u64,
 }
 
-/// Which server is asked next.
+/// A load balancing policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Balance {
-    /// Of two by chance, the one that is likely to answer first.
+    /// Power of two choices by peak-EWMA latency.
     #[default]
     Fastest,
-    /// Of two by chance, the one with fewer requests.
+    /// Power of two choices by requests in flight.
     LeastRequests,
     /// Each in turn.
     RoundRobin,
-    /// The one that this header's value belongs to; without a name, the client's address.
+    /// Consistent hashing on this header, or else on the client's address.
     Hash(Option<HeaderName>),
 }
 
-/// What is known of a service now.
+/// The runtime state of a service.
 #[derive(Debug)]
-pub(super) struct Live {
-    members: ArcSwap<Members>,
-    pub(super) budget: Budget,
-    /// Requests that are under way, where somebody counts them.
+pub(super) struct ServiceState {
+    members: ArcSwap<EndpointSet>,
+    pub(super) budget: SharedRetryBudget,
+    /// Requests in flight, counted only if limited.
     requests: Arc<AtomicU32>,
-    /// Connections that were opened for themselves.
+    /// Counts dedicated connections, to rotate among endpoints.
     dials: AtomicUsize,
 }
 
-/// A server as it is at the moment.
+/// An endpoint's current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct EndpointStatus {
     /// Where it is.
     pub address: Arc<str>,
-    /// Whether checks say that it is not well.
+    /// Whether health checks mark it down.
     pub is_down: bool,
-    /// Whether it gets requests.
+    /// Its circuit breaker's state.
     pub breaker: State,
-    /// How often it got none for a while.
+    /// How often its breaker has opened.
     pub openings: u64,
-    /// Requests that it has not answered to their end.
-    pub pending: u32,
+    /// Requests in flight.
+    pub in_flight: u32,
 }
 
 #[derive(Debug)]
-pub(super) struct Members {
+pub(super) struct EndpointSet {
     pub(super) endpoints: Box<[Arc<Endpoint>]>,
-    /// Of which keys each is asked.
-    places: Box<[u16]>,
+    /// The Maglev lookup table.
+    maglev: Box<[u16]>,
 }
 
-/// What a server is chosen by.
-pub(super) struct Wish<'a> {
+/// The inputs for picking an endpoint.
+pub(super) struct PickContext<'a> {
     pub(super) now: Monotonic,
-    /// Any number, another one each time.
+    /// A fresh random number.
     pub(super) random: u64,
     pub(super) key: u64,
-    /// Who has been asked.
+    /// Endpoints already tried.
     pub(super) tried: &'a [Arc<Endpoint>],
 }
 
@@ -151,9 +151,9 @@ impl Service {
             tls: None,
             balance: Balance::default(),
             check: None,
-            connect_max: Duration::from_secs(1),
-            answer_max: Duration::from_secs(15),
-            try_max: None,
+            connect_timeout: Duration::from_secs(1),
+            response_timeout: Duration::from_secs(15),
+            attempt_timeout: None,
             retries_max: 2,
             idle_max: IDLE,
             ejection: EJECTION,
@@ -163,18 +163,19 @@ impl Service {
         }
     }
 
-    /// Goes on with what is known of the servers that `before` had, too.
-    pub fn resume(&self, before: &Self) {
-        let mark = |service: &Self| service.tls.as_ref().map(|tls| tls.mark);
-        let known = before.live().members.load();
-        let is_same = self.protocol == before.protocol && mark(self) == mark(before);
-        let known = if is_same { &*known.endpoints } else { &[] };
-        let requests = Arc::clone(&before.live().requests);
-        self.live.get_or_init(|| Live::new(self, known, requests));
+    /// Takes over the endpoint state of the previous configuration.
+    pub fn inherit(&self, previous: &Self) {
+        let fingerprint = |service: &Self| service.tls.as_ref().map(|tls| tls.fingerprint);
+        let existing = previous.live().members.load();
+        let is_same =
+            self.protocol == previous.protocol && fingerprint(self) == fingerprint(previous);
+        let existing = if is_same { &*existing.endpoints } else { &[] };
+        let requests = Arc::clone(&previous.live().requests);
+        self.live.get_or_init(|| ServiceState::new(self, existing, requests));
     }
 
-    /// Connects to a server for a conversation that lasts, to one that is well if there is any. The next call begins
-    /// with another one.
+    /// Opens a dedicated long-lived connection, preferring healthy endpoints. Each call starts at
+    /// the next one.
     ///
     /// # Errors
     /// Why the last one that was tried takes no connection.
@@ -187,8 +188,8 @@ impl Service {
         endpoints.sort_by_key(|endpoint| endpoint.is_down.load(Relaxed));
         let mut failed = io::Error::from(io::ErrorKind::NotFound);
         for endpoint in endpoints {
-            match timeout(self.connect_max, open(&endpoint.place, self.tls.as_ref())).await {
-                Ok(Ok(wire)) => return Ok(wire),
+            match timeout(self.connect_timeout, open(&endpoint.addr, self.tls.as_ref())).await {
+                Ok(Ok(transport)) => return Ok(transport),
                 Ok(Err(error)) => failed = error,
                 Err(_) => failed = io::ErrorKind::TimedOut.into(),
             }
@@ -197,197 +198,204 @@ impl Service {
     }
 
     /// Its servers.
-    pub fn servers(&self, now: Monotonic) -> Vec<Server> {
-        let server = |endpoint: &Arc<Endpoint>| Server {
-            address: Arc::clone(&endpoint.place.address),
+    pub fn endpoint_statuses(&self, now: Monotonic) -> Vec<EndpointStatus> {
+        let status = |endpoint: &Arc<Endpoint>| EndpointStatus {
+            address: Arc::clone(&endpoint.addr.address),
             is_down: endpoint.is_down.load(Relaxed),
-            breaker: endpoint.gate.state(now),
-            openings: endpoint.gate.openings(),
-            pending: endpoint.pending(),
+            breaker: endpoint.breaker.state(now),
+            openings: endpoint.breaker.openings(),
+            in_flight: endpoint.in_flight(),
         };
-        self.members().endpoints.iter().map(server).collect()
+        self.members().endpoints.iter().map(status).collect()
     }
 
-    /// Whether those that are out get requests all the same, because most are.
+    /// Whether panic mode is on: most endpoints are unhealthy, so all get requests.
     pub fn is_in_panic(&self, now: Monotonic) -> bool {
         self.has_panic(&self.members(), now)
     }
 
-    /// A place among the requests that are under way; an error, if all are taken.
-    pub(super) fn room(&self) -> Result<Option<Room>, Full> {
-        let Some(most) = self.requests_max else { return Ok(None) };
-        Room::take(&self.live().requests, most).map(Some).ok_or(Full)
+    /// Takes a concurrency slot; an error if none is free.
+    pub(super) fn acquire_slot(&self) -> Result<Option<ConcurrencySlot>, OverflowError> {
+        let Some(max) = self.requests_max else { return Ok(None) };
+        ConcurrencySlot::try_acquire(&self.live().requests, max).map(Some).ok_or(OverflowError)
     }
 
-    /// Says why a server has not answered: at most one line in ten seconds for each, with the number of others.
-    pub(super) fn complain(&self, endpoint: &Endpoint, unanswered: &Unanswered, now: Monotonic) {
-        let Unanswered { failed, cause, .. } = unanswered;
-        if let Some(others) = endpoint.complaints.count(now) {
-            let (service, endpoint) = (&*self.name, &*endpoint.place.address);
+    /// Logs an endpoint failure, at most once in ten seconds each, with the suppressed count.
+    pub(super) fn log_failure(&self, endpoint: &Endpoint, error: &AttemptError, now: Monotonic) {
+        let AttemptError { failed, cause, .. } = error;
+        if let Some(others) = endpoint.failure_log.record(now) {
+            let (service, endpoint) = (&*self.name, &*endpoint.addr.address);
             tracing::warn!(event = "upstream_failed", service, endpoint, ?failed, %cause, others);
         }
     }
 
-    /// What its servers are asked over.
+    /// The upstream URL scheme.
     pub(super) fn scheme(&self) -> Scheme {
         if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP }
     }
 
-    pub(super) fn live(&self) -> &Live {
-        self.live.get_or_init(|| Live::new(self, &[], Arc::default()))
+    pub(super) fn live(&self) -> &ServiceState {
+        self.live.get_or_init(|| ServiceState::new(self, &[], Arc::default()))
     }
 
-    pub(super) fn members(&self) -> arc_swap::Guard<Arc<Members>> {
+    pub(super) fn members(&self) -> arc_swap::Guard<Arc<EndpointSet>> {
         self.live().members.load()
     }
 
-    /// Has these servers from now on. Nothing is forgotten of those that stay.
-    pub(super) fn replace(&self, places: &[Place]) {
+    /// Replaces the endpoints, keeping the state of those that remain.
+    pub(super) fn replace(&self, addrs: &[EndpointAddr]) {
         let members = self.members();
-        if !members.endpoints.iter().map(|endpoint| &endpoint.place).eq(places) {
-            let next = Members::new(self, places, &members.endpoints);
+        if !members.endpoints.iter().map(|endpoint| &endpoint.addr).eq(addrs) {
+            let next = EndpointSet::new(self, addrs, &members.endpoints);
             self.live().members.store(Arc::new(next));
         }
     }
 
-    /// Whether no request is sent where all servers are shut.
+    /// Whether requests fail fast when all breakers are open.
     fn fails_fast(&self) -> bool {
-        self.ejection.half_open != HalfOpen::Everybody
+        self.ejection.half_open != HalfOpen::AllRequests
     }
 
-    /// Whether all servers get requests, because most are out: it is likelier then that something else is wrong.
-    fn has_panic(&self, members: &Members, now: Monotonic) -> bool {
-        let well = || members.endpoints.iter().filter(|one| one.is_well(now)).count();
-        !self.fails_fast() && well() * 2 < members.endpoints.len()
+    /// Whether panic mode applies: when most endpoints are unhealthy, the cause is likely
+    /// elsewhere.
+    fn has_panic(&self, members: &EndpointSet, now: Monotonic) -> bool {
+        let healthy = || members.endpoints.iter().filter(|one| one.is_healthy(now)).count();
+        !self.fails_fast() && healthy() * 2 < members.endpoints.len()
     }
 
-    /// Whether a request that some have had could go to another one.
-    pub(super) fn has_others(&self, tried: &[Arc<Endpoint>], now: Monotonic) -> bool {
-        let may = |one: &Arc<Endpoint>| {
-            let is_shut = self.fails_fast() && one.gate.is_open(now);
-            !is_shut && !tried.iter().any(|tried| Arc::ptr_eq(tried, one))
+    /// Whether an untried endpoint is available.
+    pub(super) fn has_untried(&self, tried: &[Arc<Endpoint>], now: Monotonic) -> bool {
+        let eligible = |one: &Arc<Endpoint>| {
+            let is_open = self.fails_fast() && one.breaker.is_open(now);
+            !is_open && !tried.iter().any(|tried| Arc::ptr_eq(tried, one))
         };
-        self.members().endpoints.iter().any(may)
+        self.members().endpoints.iter().any(eligible)
     }
 
-    /// The server that gets the request, and its leave.
+    /// Picks an endpoint and gets its breaker's pass.
     ///
     /// # Errors
-    /// All have had it, or those that have not get none now.
-    pub(super) fn choose(&self, wish: &Wish<'_>) -> Result<(Arc<Endpoint>, Pass), Nobody> {
+    /// If every endpoint was tried or has an open breaker.
+    pub(super) fn choose(
+        &self,
+        ctx: &PickContext<'_>,
+    ) -> Result<(Arc<Endpoint>, Permit), PickError> {
         let members = self.members();
         if !self.fails_fast() {
-            let chosen = self.pick(&members, wish).ok_or(Nobody::Left)?;
-            let pass = chosen.admit(wish.now).unwrap_or_else(|_| chosen.gate.force());
+            let chosen = self.pick(&members, ctx).ok_or(PickError::Exhausted)?;
+            let pass = chosen.admit(ctx.now).unwrap_or_else(|_| chosen.breaker.force());
             return Ok((chosen, pass));
         }
-        // Another core may take a probe meanwhile. Then its server is shut for this one, which looks for another.
+        // Another core may take the probe first; then pick again.
         for _ in 0..=members.endpoints.len() {
-            let Some(chosen) = self.pick(&members, wish) else { break };
-            if let Ok(pass) = chosen.admit(wish.now) {
+            let Some(chosen) = self.pick(&members, ctx) else { break };
+            if let Ok(pass) = chosen.admit(ctx.now) {
                 return Ok((chosen, pass));
             }
         }
-        let shut = members.endpoints.iter().filter(|one| one.gate.is_open(wish.now));
-        let first = shut.map(|one| one.gate.retry_after(wish.now)).min();
-        Err(first.map_or(Nobody::Left, |retry_after| Nobody::Open(Open { retry_after })))
+        let ejected = members.endpoints.iter().filter(|one| one.breaker.is_open(ctx.now));
+        let first = ejected.map(|one| one.breaker.retry_after(ctx.now)).min();
+        Err(first
+            .map_or(PickError::Exhausted, |retry_after| PickError::Open(OpenError { retry_after })))
     }
 
-    /// The server that gets the request next; nothing, if there is none left.
-    fn pick(&self, members: &Members, wish: &Wish<'_>) -> Option<Arc<Endpoint>> {
+    /// The next endpoint; `None` if none is left.
+    fn pick(&self, members: &EndpointSet, ctx: &PickContext<'_>) -> Option<Arc<Endpoint>> {
         let (endpoints, fails_fast) = (&members.endpoints, self.fails_fast());
         if let ([only], false) = (&**endpoints, fails_fast) {
-            return wish.tried.is_empty().then(|| Arc::clone(only));
+            return ctx.tried.is_empty().then(|| Arc::clone(only));
         }
-        let is_panic = self.has_panic(members, wish.now);
-        let untried =
-            |one: &&Arc<Endpoint>| !wish.tried.iter().any(|tried| Arc::ptr_eq(tried, one));
-        let may = |one: &&Arc<Endpoint>| (is_panic || one.is_well(wish.now)) && untried(one);
+        let is_panic = self.has_panic(members, ctx.now);
+        let untried = |one: &&Arc<Endpoint>| !ctx.tried.iter().any(|tried| Arc::ptr_eq(tried, one));
+        let eligible = |one: &&Arc<Endpoint>| (is_panic || one.is_healthy(ctx.now)) && untried(one);
         let from = |first: u64| {
             let first = (first % endpoints.len().max(1) as u64) as usize;
             endpoints[first..].iter().chain(&endpoints[..first])
         };
-        let is_by_key = matches!(self.balance, Balance::Hash(_));
-        if !is_by_key {
-            // A server that has failed looks slow: without this, others would be preferred for long.
-            let awaits = |one: &&Arc<Endpoint>| one.gate.awaits_probe(wish.now) && may(one);
+        let is_hashed = matches!(self.balance, Balance::Hash(_));
+        if !is_hashed {
+            // A server that has failed looks slow: without this, others would be preferred for
+            // long.
+            let awaits = |one: &&Arc<Endpoint>| one.breaker.awaits_probe(ctx.now) && eligible(one);
             if let Some(one) = endpoints.iter().find(awaits) {
                 return Some(Arc::clone(one));
             }
         }
         let two = || {
-            let one = from(wish.random).find(may)?;
+            let one = from(ctx.random).find(eligible)?;
             let other =
-                from(wish.random >> 32).find(|other| may(other) && !Arc::ptr_eq(one, other));
+                from(ctx.random >> 32).find(|other| eligible(other) && !Arc::ptr_eq(one, other));
             Some((one, other.unwrap_or(one)))
         };
         let chosen = match &self.balance {
             Balance::Fastest => {
-                two().map(|(a, b)| if b.load(wish.now) < a.load(wish.now) { b } else { a })
+                two().map(|(a, b)| if b.load(ctx.now) < a.load(ctx.now) { b } else { a })
             }
             Balance::LeastRequests => {
-                two().map(|(a, b)| if b.pending() < a.pending() { b } else { a })
+                two().map(|(a, b)| if b.in_flight() < a.in_flight() { b } else { a })
             }
-            Balance::RoundRobin => from(wish.key).find(may),
+            Balance::RoundRobin => from(ctx.key).find(eligible),
             Balance::Hash(_) => {
-                let mut all = maglev::of(&members.places, wish.key);
-                all.find_map(|place| endpoints.get(place).filter(may))
+                let mut all = maglev::lookup(&members.maglev, ctx.key);
+                all.find_map(|index| endpoints.get(index).filter(eligible))
             }
         };
-        // Nobody is well who was not asked: better one who is not than nobody. What a breaker has shut stays shut.
+        // No healthy endpoint is untried: an unhealthy one is better than none. Open breakers still
+        // apply.
         let last =
-            |one: &&Arc<Endpoint>| untried(one) && !(fails_fast && one.gate.is_open(wish.now));
-        chosen.or_else(|| from(wish.random).find(last)).cloned()
+            |one: &&Arc<Endpoint>| untried(one) && !(fails_fast && one.breaker.is_open(ctx.now));
+        chosen.or_else(|| from(ctx.random).find(last)).cloned()
     }
 }
 
-/// As many requests are under way as may be.
+/// The concurrency limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Full;
+pub(super) struct OverflowError;
 
-/// Why no server gets a request.
+/// Why no endpoint was picked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Nobody {
-    /// All have had it.
-    Left,
-    /// Those that are left are shut.
-    Open(Open),
+pub(super) enum PickError {
+    /// All were tried.
+    Exhausted,
+    /// The remaining ones have open breakers.
+    Open(OpenError),
 }
 
-impl Live {
-    fn new(service: &Service, known: &[Arc<Endpoint>], requests: Arc<AtomicU32>) -> Self {
-        let places: Vec<_> = service.endpoints.iter().map(Place::of).collect();
-        // What a name stood for stays until it is looked up again.
-        let of_names = |place: &Place| -> Vec<Place> {
-            let found = known.iter().map(|known| &known.place);
-            let found: Vec<_> = found.filter(|known| known.name == place.name).cloned().collect();
-            if found.is_empty() { vec![place.clone()] } else { found }
+impl ServiceState {
+    fn new(service: &Service, existing: &[Arc<Endpoint>], requests: Arc<AtomicU32>) -> Self {
+        let addrs: Vec<_> = service.endpoints.iter().map(EndpointAddr::unresolved).collect();
+        // Keep resolved addresses until the next lookup.
+        let resolved = |addr: &EndpointAddr| -> Vec<EndpointAddr> {
+            let found = existing.iter().map(|existing| &existing.addr);
+            let found: Vec<_> =
+                found.filter(|existing| existing.name == addr.name).cloned().collect();
+            if found.is_empty() { vec![addr.clone()] } else { found }
         };
-        let places: Vec<_> = places.iter().flat_map(of_names).collect();
-        let members = Members::new(service, &places, known);
-        let (members, budget) = (ArcSwap::from_pointee(members), Budget::default());
+        let addrs: Vec<_> = addrs.iter().flat_map(resolved).collect();
+        let members = EndpointSet::new(service, &addrs, existing);
+        let (members, budget) = (ArcSwap::from_pointee(members), SharedRetryBudget::default());
         Self { members, budget, requests, dials: AtomicUsize::default() }
     }
 }
 
-impl Members {
-    fn new(service: &Service, places: &[Place], known: &[Arc<Endpoint>]) -> Self {
+impl EndpointSet {
+    fn new(service: &Service, addrs: &[EndpointAddr], existing: &[Arc<Endpoint>]) -> Self {
         let Service { name, balance, ejection, outliers, .. } = service;
-        let endpoint = |place: &Place| {
-            let known = known.iter().find(|known| known.place == *place).cloned();
-            let endpoint = match known {
-                Some(known) => {
-                    known.gate.set_rules(ejection);
-                    known
+        let endpoint = |addr: &EndpointAddr| {
+            let existing = existing.iter().find(|existing| existing.addr == *addr).cloned();
+            let endpoint = match existing {
+                Some(existing) => {
+                    existing.breaker.set_rules(ejection);
+                    existing
                 }
-                None => Arc::new(Endpoint::new(name, place.clone(), ejection)),
+                None => Arc::new(Endpoint::new(name, addr.clone(), ejection)),
             };
-            endpoint.is_compared.store(outliers.is_some(), Relaxed);
+            endpoint.detects_outliers.store(outliers.is_some(), Relaxed);
             endpoint
         };
-        let names: Vec<_> = places.iter().map(|place| &*place.address).collect();
-        let is_by_key = matches!(balance, Balance::Hash(_));
-        let of_keys = if is_by_key { maglev::places(&names) } else { Box::default() };
-        Self { endpoints: places.iter().map(endpoint).collect(), places: of_keys }
+        let names: Vec<_> = addrs.iter().map(|addr| &*addr.address).collect();
+        let is_hashed = matches!(balance, Balance::Hash(_));
+        let table = if is_hashed { maglev::build_table(&names) } else { Box::default() };
+        Self { endpoints: addrs.iter().map(endpoint).collect(), maglev: table }
     }
 }

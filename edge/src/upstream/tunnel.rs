@@ -1,4 +1,4 @@
-//! Connections that go over to another protocol, as WebSocket does (RFC 9110 §7.8).
+//! Protocol upgrades such as WebSocket (RFC 9110 §7.8).
 
 use std::io;
 use std::sync::Arc;
@@ -10,46 +10,49 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::time::timeout;
 use tollgate_core::traffic::Outcome;
-use tollgate_runtime::patience::Patient;
+use tollgate_runtime::io_timeout::TimeoutStream;
 
-use super::endpoint::{Endpoint, Turn};
-use super::judged::outcome;
-use super::tries::Failures;
-use super::unanswered::{Reach, Unanswered};
-use super::wire::Wire;
-use super::{Call, Failed, Head, Relayed, Sent, Service, Tried, Upload, Upstreams, link};
+use super::attempt_error::{AttemptError, Delivery};
+use super::classify::outcome;
+use super::endpoint::{Endpoint, InFlightGuard};
+use super::retry::Failures;
+use super::transport::Transport;
+use super::{
+    AttemptLog, Call, ReplayBody, RequestHead, Service, Upload, UpstreamBody, UpstreamError,
+    Upstreams, connect_http1,
+};
 
-/// An upstream's connection that speaks another protocol from here on.
+/// An upgraded upstream connection.
 #[derive(Debug)]
-pub(crate) struct Switched {
-    pub(super) stream: Patient<Wire>,
-    /// What the upstream has said already.
-    pub(super) said: Bytes,
+pub(crate) struct UpgradedStream {
+    pub(super) stream: TimeoutStream<Transport>,
+    /// Bytes already read from the upstream.
+    pub(super) buffered: Bytes,
 }
 
-/// What an upstream says that was asked to go over.
-pub(crate) enum Answered {
-    /// It does.
-    Switched(Response<()>, Switched),
-    /// It does not: this is an answer like any other.
-    Stays(Response<Relayed>),
+/// The upstream's response to an upgrade request.
+pub(crate) enum UpgradeResponse {
+    /// It switched protocols.
+    Accepted(Response<()>, UpgradedStream),
+    /// It sent an ordinary response.
+    Declined(Response<UpstreamBody>),
 }
 
-impl Answered {
-    /// What it says of the upstream.
+impl UpgradeResponse {
+    /// The outcome for the endpoint.
     pub(super) fn outcome(&self) -> Outcome {
         match self {
-            Self::Switched(..) => Outcome::Answered,
-            Self::Stays(response) => outcome(response.status(), response.headers()),
+            Self::Accepted(..) => Outcome::Success,
+            Self::Declined(response) => outcome(response.status(), response.headers()),
         }
     }
 }
 
-/// Both ends of a tunnel, of which the client's is there once it has its answer.
+/// Both ends of a tunnel; the client's is available once the response is sent.
 #[derive(Debug)]
 pub(crate) struct Tunnel {
     pub(crate) client: OnUpgrade,
-    pub(crate) upstream: Switched,
+    pub(crate) upstream: UpgradedStream,
 }
 
 impl Tunnel {
@@ -57,49 +60,49 @@ impl Tunnel {
     pub(crate) async fn run(self) -> io::Result<()> {
         let client: Upgraded = self.client.await.map_err(io::Error::other)?;
         let mut client = TokioIo::new(client);
-        let Switched { mut stream, said } = self.upstream;
-        client.write_all(&said).await?;
+        let UpgradedStream { mut stream, buffered } = self.upstream;
+        client.write_all(&buffered).await?;
         copy_bidirectional(&mut client, &mut stream).await.map(drop)
     }
 }
 
 impl Upstreams {
-    /// Asks a service to go over to another protocol, on a connection of its own.
-    pub(crate) async fn switch(
+    /// Requests an upgrade on a dedicated connection.
+    pub(crate) async fn upgrade(
         &self,
         call: Call<'_>,
-        head: &Head,
-        tried: &mut Tried,
-    ) -> Result<Answered, Failed> {
-        let (service, began) = (call.service, self.clock.monotonic());
+        head: &RequestHead,
+        attempts: &mut AttemptLog,
+    ) -> Result<UpgradeResponse, UpstreamError> {
+        let (service, started) = (call.service, self.clock.monotonic());
         let mut failures = Failures::default();
-        let mut now = began;
+        let mut now = started;
         loop {
-            let (endpoint, pass) = self.choose(&call, head, &failures, tried, now)?;
-            let mut turn = Turn::new(&endpoint, pass, None, self.pools.clock().clone());
-            let request = head.request(Upload::nothing().send(), &call);
-            let left = call.answer_max.map(|most| most.saturating_sub(now.since(began)));
-            let asked = Box::pin(self.request_upgrade(service, &endpoint, request));
-            let answered = match left {
-                // Whoever takes too long has failed like any other.
-                Some(left) => timeout(left, asked)
+            let (endpoint, pass) = self.choose(&call, head, &failures, attempts, now)?;
+            let mut guard = InFlightGuard::new(&endpoint, pass, None, self.pools.clock().clone());
+            let request = head.request(Upload::empty().body(), &call);
+            let left = call.response_timeout.map(|max| max.saturating_sub(now.since(started)));
+            let attempt = Box::pin(self.request_upgrade(service, &endpoint, request));
+            let result = match left {
+                // A timeout counts like any other failure.
+                Some(left) => timeout(left, attempt)
                     .await
-                    .unwrap_or_else(|_| Err(Unanswered::late(Failed::Late))),
-                None => asked.await,
+                    .unwrap_or_else(|_| Err(AttemptError::timeout(UpstreamError::Late))),
+                None => attempt.await,
             };
             now = self.clock.monotonic();
-            let unanswered = match answered {
-                Ok(answered) => {
-                    turn.end(answered.outcome(), None, false, now);
-                    return Ok(answered);
+            let error = match result {
+                Ok(result) => {
+                    guard.report(result.outcome(), None, false, now);
+                    return Ok(result);
                 }
-                Err(unanswered) => unanswered,
+                Err(error) => error,
             };
-            service.complain(&endpoint, &unanswered, now);
-            tried.cause = Some(unanswered.cause);
-            turn.end(Outcome::Failure { retry_after: None }, None, false, now);
-            failures.last = unanswered.failed;
-            if unanswered.reach != Reach::Unconnected {
+            service.log_failure(&endpoint, &error, now);
+            attempts.cause = Some(error.cause);
+            guard.report(Outcome::Failure { retry_after: None }, None, false, now);
+            failures.last = error.failed;
+            if error.delivery != Delivery::Unconnected {
                 return Err(failures.last);
             }
             failures.endpoints.push(endpoint);
@@ -110,9 +113,9 @@ impl Upstreams {
         &self,
         service: &Service,
         endpoint: &Arc<Endpoint>,
-        request: Request<Sent>,
-    ) -> Result<Answered, Unanswered> {
-        let link = link(service, endpoint, true).await?;
-        link.switch(request, self.pools.of(endpoint, service.idle_max)).await
+        request: Request<ReplayBody>,
+    ) -> Result<UpgradeResponse, AttemptError> {
+        let conn = connect_http1(service, endpoint, true).await?;
+        conn.upgrade(request, self.pools.get(endpoint, service.idle_max)).await
     }
 }

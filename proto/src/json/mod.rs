@@ -1,6 +1,6 @@
 //! Rate-limit messages in protobuf's JSON form (the ProtoJSON mapping of the protobuf guide).
 //!
-//! Only the messages of `/json` are mapped, by hand-kept twins: names in lowerCamelCase or as the
+//! Only the messages of `/json` are mapped, by mirror types: names in lowerCamelCase or as the
 //! proto has them, enums by name or number, 64-bit numbers as text or number, `null` as absent,
 //! unknown names refused. What is written leaves out default values.
 

@@ -5,20 +5,20 @@ use std::fmt;
 use serde::de::{self, Deserializer, Visitor};
 
 /// A whole number from zero to the greatest `T`.
-pub(super) struct Whole<T>(pub(super) T);
+pub(super) struct Unsigned<T>(pub(super) T);
 
-impl<'de, T: TryFrom<u64>> de::Deserialize<'de> for Whole<T> {
+impl<'de, T: TryFrom<u64>> de::Deserialize<'de> for Unsigned<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let number = deserializer.deserialize_any(WholeVisitor)?;
+        let number = deserializer.deserialize_any(UnsignedVisitor)?;
         T::try_from(number)
             .map(Self)
             .map_err(|_| de::Error::custom(format!("{number} is too large for this field")))
     }
 }
 
-struct WholeVisitor;
+struct UnsignedVisitor;
 
-impl Visitor<'_> for WholeVisitor {
+impl Visitor<'_> for UnsignedVisitor {
     type Value = u64;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,5 +1,5 @@
-//! Messages are objects. Serde's derived types would take a list of their fields, too, and so a name
-//! left out would go unnoticed.
+//! Requires a JSON object. Serde's derived types also accept an array of fields, which would hide a
+//! missing name.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -5,34 +5,34 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, Visitor};
 
-use super::number::Whole;
+use super::number::Unsigned;
 use super::object::Object;
 use crate::rls;
 use crate::rls::rate_limit_descriptor::{Entry, RateLimitOverride};
 use crate::rls::rate_limit_response::rate_limit::Unit;
 
-/// Bytes of a sentence about what is wrong: it repeats names and values of the text.
+/// Maximum length of an error message, which quotes the input.
 const ERROR_BYTES_MAX: usize = 512;
 
 /// Reads a request. The caller bounds the text's length.
 ///
 /// # Errors
-/// A sentence of at most 512 bytes with line and column, for text that is no JSON or no
+/// A message of at most 512 bytes with line and column, if the text is not a JSON
 /// `RateLimitRequest`.
 pub fn parse_request(text: &[u8]) -> Result<rls::RateLimitRequest, String> {
     match serde_json::from_slice(text) {
         Ok(Object(request)) => Ok(Request::into_wire(request)),
-        Err(error) => Err(sentence(&error)),
+        Err(error) => Err(error_message(&error)),
     }
 }
 
-/// What is wrong, cut before its place where it is long.
-fn sentence(error: &serde_json::Error) -> String {
+/// Formats the error, truncating a long one but keeping its position.
+fn error_message(error: &serde_json::Error) -> String {
     let mut text = error.to_string();
     if text.len() > ERROR_BYTES_MAX {
-        let place = format!("… at line {} column {}", error.line(), error.column());
-        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX - place.len()));
-        text.push_str(&place);
+        let position = format!("… at line {} column {}", error.line(), error.column());
+        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX - position.len()));
+        text.push_str(&position);
     }
     text
 }
@@ -43,7 +43,7 @@ struct Request {
     domain: Option<String>,
     descriptors: Option<Vec<Object<Descriptor>>>,
     #[serde(alias = "hitsAddend")]
-    hits_addend: Option<Whole<u32>>,
+    hits_addend: Option<Unsigned<u32>>,
 }
 
 #[derive(Deserialize)]
@@ -52,7 +52,7 @@ struct Descriptor {
     entries: Option<Vec<Object<Pair>>>,
     limit: Option<Object<Limit>>,
     #[serde(alias = "hitsAddend")]
-    hits_addend: Option<Whole<u64>>,
+    hits_addend: Option<Unsigned<u64>>,
     #[serde(alias = "isNegativeHits")]
     is_negative_hits: Option<bool>,
 }
@@ -68,11 +68,11 @@ struct Pair {
 #[serde(deny_unknown_fields)]
 struct Limit {
     #[serde(alias = "requestsPerUnit")]
-    requests_per_unit: Option<Whole<u32>>,
+    requests_per_unit: Option<Unsigned<u32>>,
     unit: Option<UnitNumber>,
 }
 
-/// A unit by name or by number; any number is kept, to be judged with the rest of the message.
+/// A unit by name or by number; any number is kept, to be validated with the rest of the message.
 struct UnitNumber(i32);
 
 impl<'de> Deserialize<'de> for UnitNumber {
@@ -145,28 +145,28 @@ mod tests {
     }
 
     #[test]
-    fn both_spellings_of_a_name_and_all_forms_of_a_number_are_read() {
+    fn all_name_and_number_forms_parse() {
         let camel = r#"{"domain":"d","hitsAddend":"2","descriptors":[{"entries":[{"key":"a","value":"b"}],
             "limit":{"requestsPerUnit":5.0,"unit":"MINUTE"},"hitsAddend":3,"isNegativeHits":true}]}"#;
         let snake = r#"{"domain":"d","hits_addend":2,"descriptors":[{"entries":[{"key":"a","value":"b"}],
             "limit":{"requests_per_unit":"5","unit":2},"hits_addend":"3","is_negative_hits":true}]}"#;
-        let read = parse(camel).unwrap();
-        assert_eq!(read, parse(snake).unwrap());
-        assert_eq!(read.hits_addend, 2);
-        let descriptor = &read.descriptors[0];
+        let parsed = parse(camel).unwrap();
+        assert_eq!(parsed, parse(snake).unwrap());
+        assert_eq!(parsed.hits_addend, 2);
+        let descriptor = &parsed.descriptors[0];
         assert_eq!(descriptor.limit, Some(RateLimitOverride { requests_per_unit: 5, unit: 2 }));
         assert_eq!(descriptor.hits_addend, Some(rls::UInt64Value { value: 3 }));
         assert!(descriptor.is_negative_hits);
     }
 
     #[test]
-    fn null_is_absent() {
-        let read = parse(r#"{"domain":"d","descriptors":null,"hitsAddend":null}"#).unwrap();
-        assert_eq!(read, rls::RateLimitRequest { domain: "d".into(), ..Default::default() });
+    fn null_is_treated_as_absent() {
+        let parsed = parse(r#"{"domain":"d","descriptors":null,"hitsAddend":null}"#).unwrap();
+        assert_eq!(parsed, rls::RateLimitRequest { domain: "d".into(), ..Default::default() });
     }
 
     #[test]
-    fn a_list_is_no_message() {
+    fn array_is_refused_as_message() {
         for text in [
             r#"["d"]"#,
             r#"{"descriptors":[[[{"key":"a"}]]]}"#,
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_briefly() {
+    fn long_error_is_truncated() {
         let long = "ä".repeat(450_000);
         for text in [format!(r#"{{"{long}":1}}"#), format!(r#"{{"hitsAddend":"{long}"}}"#)] {
             let error = parse(&text).unwrap_err();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_its_place() {
+    fn errors_state_problem_and_position() {
         for (text, part) in [
             ("", "line 1 column 0"),
             (r#"{"domian":"d"}"#, "unknown field `domian`"),

@@ -7,13 +7,13 @@ use crate::rls;
 use crate::rls::rate_limit_response as wire;
 use crate::rls::value::Kind;
 
-/// Writes an answer: lowerCamelCase names, enums by name, durations such as `37s`, default values
+/// Writes a response: lowerCamelCase names, enums by name, durations such as `37s`, default values
 /// left out.
 ///
 /// # Errors
-/// Never in practice: the twins hold nothing that JSON cannot.
+/// Never in practice: the mirror types hold nothing that JSON cannot.
 pub fn write_response(response: &rls::RateLimitResponse) -> Result<Vec<u8>, serde_json::Error> {
-    serde_json::to_vec(&Response::of(response))
+    serde_json::to_vec(&Response::from_wire(response))
 }
 
 #[derive(Serialize)]
@@ -62,12 +62,12 @@ struct Header<'a> {
 }
 
 impl<'a> Response<'a> {
-    fn of(response: &'a rls::RateLimitResponse) -> Self {
+    fn from_wire(response: &'a rls::RateLimitResponse) -> Self {
         let header =
             |header: &'a rls::HeaderValue| Header { key: &header.key, value: &header.value };
         Self {
             overall_code: response.overall_code().as_str_name(),
-            statuses: response.statuses.iter().map(Status::of).collect(),
+            statuses: response.statuses.iter().map(Status::from_wire).collect(),
             response_headers_to_add: response.response_headers_to_add.iter().map(header).collect(),
             dynamic_metadata: response.dynamic_metadata.as_ref().map(object),
         }
@@ -75,7 +75,7 @@ impl<'a> Response<'a> {
 }
 
 impl<'a> Status<'a> {
-    fn of(status: &'a wire::DescriptorStatus) -> Self {
+    fn from_wire(status: &'a wire::DescriptorStatus) -> Self {
         let limit = |limit: &'a wire::RateLimit| Limit {
             requests_per_unit: limit.requests_per_unit,
             unit: limit.unit().as_str_name(),
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_reads_as_the_reference_writes_it() {
+    fn response_json_matches_the_reference() {
         let limit = wire::RateLimit {
             requests_per_unit: 1,
             unit: wire::rate_limit::Unit::Minute.into(),

@@ -1,38 +1,41 @@
-//! Calls: commands, and by what they are known when they come again.
+//! Codec for calls: commands and their idempotency keys.
 
 use std::time::Duration;
 
-use tollgate_core::command::{Call, Command, Once};
+use tollgate_core::command::{Call, Command, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
 use tollgate_core::key::{Fingerprint, Key};
 use tollgate_core::limit::Quota;
 use tollgate_core::time::saturating_nanos;
 
-use super::bounds::{CHARGES_MAX, FORGET_MAX};
-use super::charging::{charge, read_charge};
+use super::bounds::{CHARGES_MAX, RESET_MAX};
+use super::charge_op::{read_charge, write_charge};
+use super::error::MalformedError;
 use super::generated as wire;
-use super::malformed::Malformed;
-use super::plain::{all, needed};
+use super::primitives::{read_all, required};
 use wire::call::Command as Kind;
 
 impl From<&Call> for wire::Call {
     fn from(call: &Call) -> Self {
-        let once = call.once.as_ref().map(wire::Once::from);
+        let once = call.idempotency.as_ref().map(wire::Once::from);
         Self { once, command: Some(Kind::from(&call.command)) }
     }
 }
 
 impl TryFrom<wire::Call> for Call {
-    type Error = Malformed;
+    type Error = MalformedError;
 
-    fn try_from(call: wire::Call) -> Result<Self, Malformed> {
-        let once = call.once.map(Once::try_from).transpose()?;
-        Ok(Self { once, command: needed("a command that is known", call.command)?.try_into()? })
+    fn try_from(call: wire::Call) -> Result<Self, MalformedError> {
+        let idempotency = call.once.map(Idempotency::try_from).transpose()?;
+        Ok(Self {
+            idempotency,
+            command: required("a command that is known", call.command)?.try_into()?,
+        })
     }
 }
 
-impl From<&Once> for wire::Once {
-    fn from(once: &Once) -> Self {
+impl From<&Idempotency> for wire::Once {
+    fn from(once: &Idempotency) -> Self {
         Self {
             key: once.key.to_string(),
             fingerprint_high: once.fingerprint.high(),
@@ -41,11 +44,11 @@ impl From<&Once> for wire::Once {
     }
 }
 
-impl TryFrom<wire::Once> for Once {
-    type Error = Malformed;
+impl TryFrom<wire::Once> for Idempotency {
+    type Error = MalformedError;
 
-    fn try_from(once: wire::Once) -> Result<Self, Malformed> {
-        Malformed::unless_at_most(KEY_BYTES_MAX, "bytes of an idempotency key", once.key.len())?;
+    fn try_from(once: wire::Once) -> Result<Self, MalformedError> {
+        MalformedError::check_max(KEY_BYTES_MAX, "bytes of an idempotency key", once.key.len())?;
         let fingerprint = Fingerprint::from_halves(once.fingerprint_high, once.fingerprint_low);
         Ok(Self { key: once.key.into_boxed_str(), fingerprint })
     }
@@ -54,21 +57,25 @@ impl TryFrom<wire::Once> for Once {
 impl From<&Command> for Kind {
     fn from(command: &Command) -> Self {
         match command {
-            Command::Charge { charges, rule } => Self::Charge(charge(charges, rule)),
-            Command::Preview { charges, rule } => Self::Preview(charge(charges, rule)),
-            Command::TakeBack { charges, charged_at } => Self::TakeBack(wire::TakeBack {
+            Command::Charge { charges, atomicity } => {
+                Self::Charge(write_charge(charges, atomicity))
+            }
+            Command::Preview { charges, atomicity } => {
+                Self::Preview(write_charge(charges, atomicity))
+            }
+            Command::RollBack { charges, charged_at } => Self::TakeBack(wire::TakeBack {
                 charges: charges.iter().map(wire::Charging::from).collect(),
                 charged_at: Some((*charged_at).into()),
             }),
-            Command::Impatient { charges } => Self::Impatient(wire::Charge {
+            Command::Penalize { charges } => Self::Impatient(wire::Charge {
                 charges: charges.iter().map(wire::Charging::from).collect(),
                 ..wire::Charge::default()
             }),
-            Command::Hold { id, hold_for, holdings, combining } => Self::Hold(wire::Hold {
+            Command::Hold { id, hold_for, holds, combiner } => Self::Hold(wire::Hold {
                 id: Some((*id).into()),
                 hold_for: saturating_nanos(*hold_for),
-                holdings: holdings.iter().map(wire::Holding::from).collect(),
-                combining: Some(combining.into()),
+                holdings: holds.iter().map(wire::Holding::from).collect(),
+                combining: Some(combiner.into()),
             }),
             Command::Describe { id } => Self::Describe((*id).into()),
             Command::Settle { id, hits, quotas } => Self::Settle(wire::Settle {
@@ -77,54 +84,54 @@ impl From<&Command> for Kind {
                 quotas: quotas.iter().map(|(key, quota)| key_quota(key, quota)).collect(),
             }),
             Command::Release { id } => Self::Release((*id).into()),
-            Command::Forget { keys } => {
+            Command::Reset { keys } => {
                 Self::Forget(wire::Forget { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
-            Command::Bound(bounds) => Self::Bound((*bounds).into()),
+            Command::SetBounds(bounds) => Self::Bound((*bounds).into()),
             Command::Tick => Self::Tick(wire::Tick {}),
         }
     }
 }
 
 impl TryFrom<Kind> for Command {
-    type Error = Malformed;
+    type Error = MalformedError;
 
-    fn try_from(command: Kind) -> Result<Self, Malformed> {
+    fn try_from(command: Kind) -> Result<Self, MalformedError> {
         Ok(match command {
-            Kind::Charge(found) => {
-                let (charges, rule) = read_charge(found)?;
-                Self::Charge { charges, rule }
+            Kind::Charge(message) => {
+                let (charges, atomicity) = read_charge(message)?;
+                Self::Charge { charges, atomicity }
             }
-            Kind::Preview(found) => {
-                let (charges, rule) = read_charge(found)?;
-                Self::Preview { charges, rule }
+            Kind::Preview(message) => {
+                let (charges, atomicity) = read_charge(message)?;
+                Self::Preview { charges, atomicity }
             }
-            Kind::TakeBack(found) => Self::TakeBack {
-                charges: all(CHARGES_MAX, "charges", found.charges)?,
-                charged_at: needed("the time of a charge", found.charged_at)?.into(),
+            Kind::TakeBack(message) => Self::RollBack {
+                charges: read_all(CHARGES_MAX, "charges", message.charges)?,
+                charged_at: required("the time of a charge", message.charged_at)?.into(),
             },
-            Kind::Impatient(found) => Self::Impatient { charges: read_charge(found)?.0 },
-            Kind::Hold(found) => Self::Hold {
-                id: needed("the name of a reservation", found.id)?.into(),
-                hold_for: Duration::from_nanos(found.hold_for),
-                holdings: all(CHARGES_MAX, "holdings", found.holdings)?,
-                combining: needed("how holdings combine", found.combining)?.try_into()?,
+            Kind::Impatient(message) => Self::Penalize { charges: read_charge(message)?.0 },
+            Kind::Hold(message) => Self::Hold {
+                id: required("the name of a reservation", message.id)?.into(),
+                hold_for: Duration::from_nanos(message.hold_for),
+                holds: read_all(CHARGES_MAX, "holdings", message.holdings)?,
+                combiner: required("how holdings combine", message.combining)?.try_into()?,
             },
             Kind::Describe(id) => Self::Describe { id: id.into() },
-            Kind::Settle(found) => {
-                Malformed::unless_at_most(CHARGES_MAX, "quotas", found.quotas.len())?;
+            Kind::Settle(message) => {
+                MalformedError::check_max(CHARGES_MAX, "quotas", message.quotas.len())?;
                 Self::Settle {
-                    id: needed("the name of a reservation", found.id)?.into(),
-                    hits: found.hits,
-                    quotas: found.quotas.into_iter().map(read_quota).collect::<Result<_, _>>()?,
+                    id: required("the name of a reservation", message.id)?.into(),
+                    hits: message.hits,
+                    quotas: message.quotas.into_iter().map(read_quota).collect::<Result<_, _>>()?,
                 }
             }
             Kind::Release(id) => Self::Release { id: id.into() },
-            Kind::Forget(found) => {
-                Malformed::unless_at_most(FORGET_MAX, "keys", found.keys.len())?;
-                Self::Forget { keys: found.keys.into_iter().map(Key::from).collect() }
+            Kind::Forget(message) => {
+                MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
+                Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
             }
-            Kind::Bound(bounds) => Self::Bound(bounds.try_into()?),
+            Kind::Bound(bounds) => Self::SetBounds(bounds.try_into()?),
             Kind::Tick(wire::Tick {}) => Self::Tick,
         })
     }
@@ -134,7 +141,7 @@ fn key_quota(key: &Key, quota: &Quota) -> wire::KeyQuota {
     wire::KeyQuota { key_high: key.high(), key_low: key.low(), quota: Some(quota.into()) }
 }
 
-fn read_quota(found: wire::KeyQuota) -> Result<(Key, Quota), Malformed> {
-    let key = Key::from_halves(found.key_high, found.key_low);
-    Ok((key, needed("the quota of a part", found.quota)?.try_into()?))
+fn read_quota(message: wire::KeyQuota) -> Result<(Key, Quota), MalformedError> {
+    let key = Key::from_halves(message.key_high, message.key_low);
+    Ok((key, required("the quota of a part", message.quota)?.try_into()?))
 }

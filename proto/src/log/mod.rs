@@ -1,25 +1,27 @@
-//! What stands in the log of a group of counters, package `tollgate.log.v1`: batches of calls, their
-//! answers, and the pieces of a snapshot; to the core's types and back.
+//! Codec for a counter group's log, package `tollgate.log.v1`: batches of calls, their replies, and
+//! snapshot chunks.
 //!
-//! A replica decodes what another node wrote, so everything is bounded and nothing is believed: what
-//! cannot be read is a [`Malformed`], the same on every node. Fields that are not known are skipped.
+//! A replica decodes what another node wrote, so all input is bounded and untrusted. Invalid input
+//! yields the same [`MalformedError`] on every node. Unknown fields are skipped.
 
-mod answer;
 mod batch;
 mod bounds;
 mod bucket;
 mod call;
-mod charging;
-mod malformed;
-mod part;
-mod plain;
+mod charge_op;
+mod error;
+mod primitives;
+mod reply;
+mod reservation;
 mod snapshot;
 
-pub use answer::{decode_answers, encode_answers};
-pub use batch::{decode_batch, encode_batch, encode_call, encode_session, stamp_of, stamped};
-pub use bounds::{BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, FORGET_MAX, ITEMS_MAX, TEXT_BYTES_MAX};
-pub use malformed::Malformed;
-pub use snapshot::{BadSnapshot, Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, chunks};
+pub use batch::{
+    decode_batch, encode_batch, encode_call, encode_session, peek_timestamp, with_timestamp,
+};
+pub use bounds::{BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, TEXT_BYTES_MAX};
+pub use error::MalformedError;
+pub use reply::{decode_replies, encode_replies};
+pub use snapshot::{Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SnapshotError, chunks};
 
 #[expect(unreachable_pub, reason = "written by a program")]
 mod generated {
@@ -27,7 +29,7 @@ mod generated {
 }
 
 #[cfg(test)]
-mod rig;
+mod fixtures;
 
 #[cfg(test)]
 mod batch_tests;

@@ -1,22 +1,22 @@
-//! Headers that tell a client of its limits, added to the response by the proxy.
+//! Rate-limit headers that the proxy adds to the response.
 
 use std::sync::Arc;
 
-use tollgate_core::decision::{Code, Current, Decision, Status};
+use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::{HeaderStyle, headers};
 use tollgate_core::time::{NANOS_PER_SECOND, Now};
 
-use super::write::seconds_up;
+use super::write::ceil_seconds;
 use crate::rls::{HeaderValue, RateLimitResponse};
 
 /// The names of the headers of [`HeaderStyle::RateLimit`]; all others are fixed by their drafts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderNames {
-    /// The limit's number.
+    /// The limit.
     pub limit: Arc<str>,
     /// What remains of it.
     pub remaining: Arc<str>,
-    /// Seconds until it is whole again.
+    /// Seconds until it resets.
     pub reset: Arc<str>,
 }
 
@@ -30,8 +30,8 @@ impl Default for HeaderNames {
     }
 }
 
-/// Adds the headers of `style`, which describe the tightest status; none where no limit was met.
-/// A denied request also gets `Retry-After`, at least one second.
+/// Adds the headers of `style`, which describe the tightest status; none where no limit matched. A
+/// denied request also gets `Retry-After`, at least one second.
 pub fn add_headers(
     response: &mut RateLimitResponse,
     decision: &Decision<'_>,
@@ -40,7 +40,7 @@ pub fn add_headers(
     now: Now,
 ) {
     let names = [&*names.limit, &*names.remaining, &*names.reset];
-    each_header(decision, style, names, now, |key, value| {
+    for_each_header(decision, style, names, now, |key, value| {
         let header = HeaderValue { key: key.to_owned(), value, ..HeaderValue::default() };
         response.response_headers_to_add.push(header);
     });
@@ -48,7 +48,7 @@ pub fn add_headers(
 
 /// Gives each header of [`add_headers`] to `add`, its name and its value; `names` are those of
 /// [`HeaderNames`], in their order.
-pub fn each_header<'n>(
+pub fn for_each_header<'n>(
     decision: &Decision<'_>,
     style: HeaderStyle,
     [limit, remaining, reset]: [&'n str; 3],
@@ -57,30 +57,30 @@ pub fn each_header<'n>(
 ) {
     let Some(status) = decision.tightest() else { return };
     let Some(current) = &status.current else { return };
-    let whole_in = seconds_up(current.reset_after);
+    let reset_in = ceil_seconds(current.reset_after);
     match style {
         HeaderStyle::Off => return,
         HeaderStyle::RateLimit => {
             add(limit, text(current.quota.limit));
             add(remaining, text(status.remaining));
-            add(reset, text(whole_in));
+            add(reset, text(reset_in));
         }
         HeaderStyle::XRateLimit | HeaderStyle::XRateLimitEpoch => {
             add(headers::X_LIMIT, text(current.quota.burst()));
             add(headers::X_REMAINING, text(status.remaining));
             let epoch = now.epoch.as_nanos() / NANOS_PER_SECOND;
             let is_epoch = style == HeaderStyle::XRateLimitEpoch;
-            let whole_at = if is_epoch { epoch + whole_in } else { whole_in };
-            add(headers::X_RESET, text(whole_at));
+            let reset_at = if is_epoch { epoch + reset_in } else { reset_in };
+            add(headers::X_RESET, text(reset_at));
         }
         HeaderStyle::Draft11 => {
             add(headers::POLICY, list(decision, policy));
-            add(headers::LEFT, list(decision, left));
+            add(headers::RATE_LIMIT, list(decision, remaining_params));
         }
     }
     if decision.overall == Code::OverLimit {
         // Of all limits that deny, not only of the one that is described.
-        let wait = decision.retry_after.map_or(whole_in, seconds_up);
+        let wait = decision.retry_after.map_or(reset_in, ceil_seconds);
         add(headers::RETRY_AFTER, text(wait.max(1)));
     }
 }
@@ -93,11 +93,11 @@ fn text(number: impl itoa::Integer) -> String {
     itoa::Buffer::new().format(number).to_owned()
 }
 
-/// A structured-field list of one item for each status that met a limit: its name, then the two
+/// A structured-field list of one item for each status that has a limit: its name, then the two
 /// `parameters`, each a key and a number.
 fn list(
     decision: &Decision<'_>,
-    parameters: fn(&Status<'_>, &Current<'_>) -> Parameters,
+    parameters: fn(&Status<'_>, &CurrentLimit<'_>) -> Parameters,
 ) -> String {
     let mut list = String::with_capacity(ITEM_BYTES * decision.statuses.len());
     for (index, status) in decision.statuses.iter().enumerate() {
@@ -115,16 +115,16 @@ fn list(
     list
 }
 
-/// What stands behind a name.
+/// The parameters of a list item.
 type Parameters = [(&'static str, u64); 2];
 
-fn policy(_: &Status<'_>, current: &Current<'_>) -> Parameters {
+fn policy(_: &Status<'_>, current: &CurrentLimit<'_>) -> Parameters {
     let window = (current.quota.window.nanos() / NANOS_PER_SECOND).max(1);
     [(";q=", current.quota.limit.into()), (";w=", window)]
 }
 
-fn left(status: &Status<'_>, current: &Current<'_>) -> Parameters {
-    [(";r=", status.remaining.into()), (";t=", seconds_up(current.reset_after))]
+fn remaining_params(status: &Status<'_>, current: &CurrentLimit<'_>) -> Parameters {
+    [(";r=", status.remaining.into()), (";t=", ceil_seconds(current.reset_after))]
 }
 
 fn push(list: &mut String, before: &str, number: u64) {

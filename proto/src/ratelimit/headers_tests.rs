@@ -15,13 +15,13 @@ fn headers_named(style: HeaderStyle, names: &HeaderNames, over: bool) -> Vec<(St
     let name: Arc<str> = Arc::from("per \"user\"");
     let status = |number, remaining, over: bool, name| Status {
         code: if over { Code::OverLimit } else { Code::Ok },
-        current: Some(Current {
+        current: Some(CurrentLimit {
             quota: Quota::per_unit(number, Unit::Minute),
             name,
             reset_after: Duration::from_millis(36_100),
         }),
         remaining,
-        left: 3,
+        available: 3,
         quota_mode: false,
     };
     let overall = if over { Code::OverLimit } else { Code::Ok };
@@ -43,19 +43,19 @@ fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn off_adds_nothing() {
+fn off_style_adds_no_headers() {
     assert_eq!(headers(HeaderStyle::Off, true), []);
 }
 
 #[test]
-fn the_reference_style_describes_the_tightest_limit() {
+fn reference_style_describes_tightest_limit() {
     let expected =
         pairs(&[("RateLimit-Limit", "5"), ("RateLimit-Remaining", "1"), ("RateLimit-Reset", "37")]);
     assert_eq!(headers(HeaderStyle::RateLimit, false), expected);
 }
 
 #[test]
-fn the_classic_style_tells_the_reset_as_a_delta_or_as_an_instant() {
+fn classic_reset_is_delta_or_epoch() {
     let reset = |style| headers(style, false).pop().unwrap();
     assert_eq!(reset(HeaderStyle::XRateLimit).1, "37");
     assert_eq!(reset(HeaderStyle::XRateLimitEpoch).1, "1700000040");
@@ -70,9 +70,9 @@ fn the_current_draft_lists_every_limit() {
     assert_eq!(headers(HeaderStyle::Draft11, false), expected);
 }
 
-/// Browsers let scripts read the listed ones alone.
+/// Browsers expose only the listed headers to scripts.
 #[test]
-fn every_header_that_is_added_is_listed() {
+fn every_added_header_is_listed() {
     use HeaderStyle::{Draft11, Off, RateLimit, XRateLimit, XRateLimitEpoch};
     for style in [Off, RateLimit, XRateLimit, XRateLimitEpoch, Draft11] {
         for (name, _) in headers(style, true) {
@@ -82,7 +82,7 @@ fn every_header_that_is_added_is_listed() {
 }
 
 #[test]
-fn a_denied_request_is_told_when_to_come_back() {
+fn denial_includes_retry_after() {
     for style in [HeaderStyle::RateLimit, HeaderStyle::XRateLimit, HeaderStyle::Draft11] {
         let last = headers(style, true).pop().unwrap();
         assert_eq!(last, ("Retry-After".to_owned(), "90".to_owned()));
@@ -90,7 +90,7 @@ fn a_denied_request_is_told_when_to_come_back() {
 }
 
 #[test]
-fn the_reference_s_headers_may_have_other_names_and_the_drafts_may_not() {
+fn only_reference_headers_can_be_renamed() {
     let names = HeaderNames { remaining: "X-Left".into(), ..HeaderNames::default() };
     let reference = headers_named(HeaderStyle::RateLimit, &names, false);
     assert_eq!(reference[1], ("X-Left".to_owned(), "1".to_owned()));

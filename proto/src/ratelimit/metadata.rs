@@ -1,5 +1,5 @@
-//! Dynamic metadata: what was asked and what the limits' operators attached, for filters behind the
-//! rate-limit filter.
+//! Dynamic metadata for filters after the rate-limit filter: the request, and the limits'
+//! configured metadata.
 
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::metadata::{Map, Value, merge};
@@ -10,8 +10,8 @@ use crate::rls::{
     ListValue, RateLimitDescriptor, RateLimitRequest, RateLimitUnit, Struct, Value as WireValue,
 };
 
-/// The domain, the descriptors, the hits and the merged metadata of the limits that were met and
-/// are not over; a shadow counts as not over, unlimited and replaced limits do not count. A denied
+/// The domain, the descriptors, the hits and the merged metadata of the limits that matched and are
+/// not over; a shadow counts as not over, unlimited and replaced limits do not count. A denied
 /// request has the limit that denied it, too: `deniedBy`, which is not the reference's.
 pub fn dynamic_metadata(
     request: &RateLimitRequest,
@@ -62,8 +62,8 @@ fn denied_by<'a>(plan: &Plan<'a>, decision: &Decision<'a>) -> Option<&'a str> {
     let Item::Counted(range) = item else { return None };
     let mut operations = plan.operations.get(range.clone())?.iter();
     // The caller's own limit has neither.
-    let met = operations.find(|operation| operation.quota == current.quota)?;
-    Some(met.limit.map_or("override", |limit| &limit.path))
+    let matched = operations.find(|operation| operation.quota == current.quota)?;
+    Some(matched.limit.map_or("override", |limit| &limit.path))
 }
 
 fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
@@ -71,16 +71,16 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
     let entries = descriptor.entries.iter().map(|pair| entry(&pair.key, &pair.value));
     let mut fields = vec![("entries".to_owned(), list(entries))];
     if let Some(limit) = &descriptor.limit {
-        // The override's enum names no week: its number stands there, as the reference prints it.
+        // The override enum has no week, so print its number, as the reference does.
         let unit = RateLimitUnit::try_from(limit.unit)
             .map_or_else(|_| limit.unit.to_string(), |unit| unit.as_str_name().to_owned());
-        let shown = match (limit.requests_per_unit, limit.unit) {
+        let rendered = match (limit.requests_per_unit, limit.unit) {
             (0, 0) => String::new(),
             (0, _) => format!("unit:{unit}"),
             (number, 0) => format!("requests_per_unit:{number}"),
             (number, _) => format!("requests_per_unit:{number} unit:{unit}"),
         };
-        fields.push(("limit".to_owned(), text(&shown)));
+        fields.push(("limit".to_owned(), text(&rendered)));
     }
     if let Some(hits) = &descriptor.hits_addend {
         fields.push(("hitsAddend".to_owned(), number(hits.value as f64)));
@@ -88,19 +88,19 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
     struct_value(fields)
 }
 
-fn of(value: &Value) -> WireValue {
+fn to_wire(value: &Value) -> WireValue {
     match value {
         Value::Null => WireValue { kind: Some(Kind::NullValue(0)) },
         Value::Boolean(value) => WireValue { kind: Some(Kind::BoolValue(*value)) },
         Value::Number(value) => number(*value),
         Value::Text(value) => text(value),
-        Value::List(values) => list(values.iter().map(of)),
+        Value::List(values) => list(values.iter().map(to_wire)),
         Value::Map(values) => map(values),
     }
 }
 
 fn map(values: &Map) -> WireValue {
-    struct_value(values.iter().map(|(name, value)| (name.to_string(), of(value))).collect())
+    struct_value(values.iter().map(|(name, value)| (name.to_string(), to_wire(value))).collect())
 }
 
 fn struct_value(fields: Vec<(String, WireValue)>) -> WireValue {

@@ -9,7 +9,7 @@ mod read;
 mod write;
 
 pub use crate::Bounds;
-pub use headers::{HeaderNames, add_headers, each_header};
+pub use headers::{HeaderNames, add_headers, for_each_header};
 pub use metadata::dynamic_metadata;
-pub use read::{Refusal, descriptors, entries};
+pub use read::{RequestError, descriptors, entries};
 pub use write::response;

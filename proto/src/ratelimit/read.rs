@@ -6,11 +6,11 @@ use tollgate_core::limit::Unit;
 use crate::Bounds;
 use crate::rls::{RateLimitDescriptor, RateLimitRequest};
 
-/// Why a request is not answered.
+/// Why a request is invalid.
 ///
 /// The first two have the reference service's texts, which its clients may match on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RequestError {
     /// No domain.
     #[error("rate limit domain must not be empty")]
     EmptyDomain,
@@ -20,7 +20,7 @@ pub enum Refusal {
     /// More of something than is allowed.
     #[error("{what}: {found} is more than the {max} that this server allows")]
     TooMany {
-        /// What there is too much of, with its place in the message.
+        /// What there is too much of, with its path in the message.
         what: String,
         /// How much the request has.
         found: usize,
@@ -37,8 +37,8 @@ pub enum Refusal {
     },
 }
 
-impl Refusal {
-    fn unless_at_most(max: usize, found: usize, what: impl FnOnce() -> String) -> Result<(), Self> {
+impl RequestError {
+    fn check_max(max: usize, found: usize, what: impl FnOnce() -> String) -> Result<(), Self> {
         if found > max { Err(Self::TooMany { what: what(), found, max }) } else { Ok(()) }
     }
 }
@@ -46,21 +46,21 @@ impl Refusal {
 /// All entries of all descriptors, one after another, once the whole request is within `bounds`.
 ///
 /// # Errors
-/// The first [`Refusal`] that holds, in the order: domain empty, no descriptors, sizes.
+/// The first [`RequestError`] that holds, in the order: domain empty, no descriptors, sizes.
 pub fn entries<'a>(
     request: &'a RateLimitRequest,
     bounds: &Bounds,
-) -> Result<Vec<Entry<'a>>, Refusal> {
+) -> Result<Vec<Entry<'a>>, RequestError> {
     if request.domain.is_empty() {
-        return Err(Refusal::EmptyDomain);
+        return Err(RequestError::EmptyDomain);
     }
     if request.descriptors.is_empty() {
-        return Err(Refusal::NoDescriptors);
+        return Err(RequestError::NoDescriptors);
     }
     let domain = request.domain.len();
-    Refusal::unless_at_most(bounds.domain_bytes_max, domain, || "bytes in domain".to_owned())?;
+    RequestError::check_max(bounds.domain_bytes_max, domain, || "bytes in domain".to_owned())?;
     let count = request.descriptors.len();
-    Refusal::unless_at_most(bounds.descriptors_max, count, || "descriptors".to_owned())?;
+    RequestError::check_max(bounds.descriptors_max, count, || "descriptors".to_owned())?;
     let total = request.descriptors.iter().map(|descriptor| descriptor.entries.len()).sum();
     let mut all = Vec::with_capacity(std::cmp::min(total, count * bounds.entries_max));
     for (index, descriptor) in request.descriptors.iter().enumerate() {
@@ -72,11 +72,11 @@ pub fn entries<'a>(
 /// The descriptors of `request`, over the entries that [`entries`] returned for it.
 ///
 /// # Errors
-/// [`Refusal::UnknownUnit`] for an override whose unit is no unit.
+/// [`RequestError::UnknownUnit`] for an override whose unit is undefined.
 pub fn descriptors<'a>(
     request: &RateLimitRequest,
     mut entries: &'a [Entry<'a>],
-) -> Result<Vec<Descriptor<'a>>, Refusal> {
+) -> Result<Vec<Descriptor<'a>>, RequestError> {
     let mut all = Vec::with_capacity(request.descriptors.len());
     for (index, wire) in request.descriptors.iter().enumerate() {
         let (own, rest) = entries.split_at(wire.entries.len().min(entries.len()));
@@ -92,29 +92,32 @@ fn read_entries<'a>(
     descriptor: &'a RateLimitDescriptor,
     bounds: &Bounds,
     all: &mut Vec<Entry<'a>>,
-) -> Result<(), Refusal> {
+) -> Result<(), RequestError> {
     let count = descriptor.entries.len();
-    Refusal::unless_at_most(bounds.entries_max, count, || format!("descriptors[{index}].entries"))?;
+    RequestError::check_max(bounds.entries_max, count, || format!("descriptors[{index}].entries"))?;
     for (at, entry) in descriptor.entries.iter().enumerate() {
-        let place = |part| move || format!("bytes in descriptors[{index}].entries[{at}].{part}");
-        Refusal::unless_at_most(bounds.key_bytes_max, entry.key.len(), place("key"))?;
-        Refusal::unless_at_most(bounds.value_bytes_max, entry.value.len(), place("value"))?;
+        let path = |part| move || format!("bytes in descriptors[{index}].entries[{at}].{part}");
+        RequestError::check_max(bounds.key_bytes_max, entry.key.len(), path("key"))?;
+        RequestError::check_max(bounds.value_bytes_max, entry.value.len(), path("value"))?;
         all.push(Entry { key: &entry.key, value: &entry.value });
     }
     Ok(())
 }
 
-fn read_override(index: usize, wire: &RateLimitDescriptor) -> Result<Option<Override>, Refusal> {
+fn read_override(
+    index: usize,
+    wire: &RateLimitDescriptor,
+) -> Result<Option<Override>, RequestError> {
     let Some(limit) = &wire.limit else {
         return Ok(None);
     };
-    let unit =
-        unit(limit.unit).ok_or(Refusal::UnknownUnit { descriptor: index, unit: limit.unit })?;
+    let unit = unit(limit.unit)
+        .ok_or(RequestError::UnknownUnit { descriptor: index, unit: limit.unit })?;
     Ok(Some(Override::PerUnit { requests_per_unit: limit.requests_per_unit, unit }))
 }
 
 /// The unit of this number. An override's own enum has no week, but week's number is taken: it is
-/// the same in the answer's enum, and the reference service takes it too.
+/// the same in the response's enum, and the reference service takes it too.
 fn unit(number: i32) -> Option<Unit> {
     match number {
         1 => Some(Unit::Second),
@@ -132,8 +135,8 @@ fn unit(number: i32) -> Option<Unit> {
 fn read_charge(request: &RateLimitRequest, wire: &RateLimitDescriptor) -> Option<Charge> {
     let hits = wire.hits_addend.as_ref().map(|addend| addend.value);
     if wire.is_negative_hits {
-        let asked = u64::from(request.hits_addend.max(1));
-        return Some(Charge::Refund(hits.unwrap_or(asked)));
+        let default_hits = u64::from(request.hits_addend.max(1));
+        return Some(Charge::Refund(hits.unwrap_or(default_hits)));
     }
     hits.map(Charge::Hits)
 }

@@ -29,14 +29,14 @@ fn refusal(request: &RateLimitRequest) -> String {
 }
 
 #[test]
-fn the_reference_texts_come_first_and_in_its_order() {
+fn reference_errors_take_precedence() {
     let nothing = RateLimitRequest::default();
     assert_eq!(refusal(&nothing), "rate limit domain must not be empty");
     assert_eq!(refusal(&request(vec![])), "rate limit descriptor list must not be empty");
 }
 
 #[test]
-fn every_bound_is_named_with_its_place() {
+fn bound_errors_name_the_field() {
     let cases = [
         (request(vec![descriptor(&[]); 4]), "descriptors: 4 is more than the 3"),
         (request(vec![descriptor(&[("a", "b"); 3])]), "descriptors[0].entries: 3 is more than"),
@@ -60,7 +60,7 @@ fn every_bound_is_named_with_its_place() {
 }
 
 #[test]
-fn an_override_with_an_undefined_unit_is_refused() {
+fn undefined_override_unit_is_refused() {
     for number in [0, 8, 99, -1, i32::MIN] {
         let limit = Some(RateLimitOverride { requests_per_unit: 1, unit: number });
         let wire = RateLimitDescriptor { limit, ..descriptor(&[("a", "b")]) };
@@ -84,7 +84,7 @@ fn entries_stay_with_their_descriptor() {
 }
 
 #[test]
-fn charges_are_spent_looked_at_or_given_back() {
+fn hits_peeks_and_refunds_are_decoded() {
     let with = |hits: Option<u64>, is_negative_hits| {
         let hits_addend = hits.map(|value| UInt64Value { value });
         let wire = RateLimitDescriptor { hits_addend, is_negative_hits, ..descriptor(&[]) };

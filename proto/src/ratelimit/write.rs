@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use tollgate_core::decision::{Code, Current, Decision, Status};
+use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::Unit;
 
 use crate::rls::RateLimitResponse;
 use crate::rls::rate_limit_response::rate_limit::Unit as WireUnit;
 use crate::rls::rate_limit_response::{Code as WireCode, DescriptorStatus, RateLimit};
 
-/// The answer on the wire: one status a descriptor, in the request's order.
+/// Builds the response: one status per descriptor, in request order.
 pub fn response(decision: &Decision<'_>) -> RateLimitResponse {
     RateLimitResponse {
         overall_code: code(decision.overall).into(),
@@ -28,7 +28,7 @@ fn status(status: &Status<'_>) -> DescriptorStatus {
     }
 }
 
-fn limit(current: &Current<'_>) -> RateLimit {
+fn limit(current: &CurrentLimit<'_>) -> RateLimit {
     RateLimit {
         name: current.name.map(|name| name.to_string()).unwrap_or_default(),
         requests_per_unit: current.quota.limit,
@@ -39,12 +39,12 @@ fn limit(current: &Current<'_>) -> RateLimit {
 }
 
 fn whole_seconds(duration: Duration) -> crate::rls::Duration {
-    let seconds = i64::try_from(seconds_up(duration)).unwrap_or(i64::MAX);
+    let seconds = i64::try_from(ceil_seconds(duration)).unwrap_or(i64::MAX);
     crate::rls::Duration { seconds, nanos: 0 }
 }
 
-/// Whole seconds, rounded up: whoever waits that long finds the window over.
-pub(super) fn seconds_up(duration: Duration) -> u64 {
+/// Whole seconds, rounded up so that waiting that long outlasts the window.
+pub(super) fn ceil_seconds(duration: Duration) -> u64 {
     duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
 }
 
@@ -76,9 +76,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_decision_is_written_with_every_field_that_envoy_reads() {
+    fn response_has_all_envoy_fields() {
         let name: Arc<str> = Arc::from("per-user");
-        let current = Current {
+        let current = CurrentLimit {
             quota: Quota::per_unit(5, Unit::Minute),
             name: Some(&name),
             reset_after: Duration::from_millis(36_001),
@@ -87,14 +87,14 @@ mod tests {
             code: Code::OverLimit,
             current: Some(current),
             remaining: 0,
-            left: 2,
+            available: 2,
             quota_mode: false,
         };
         let free = Status {
             code: Code::Ok,
             current: None,
             remaining: u32::MAX,
-            left: u32::MAX,
+            available: u32::MAX,
             quota_mode: false,
         };
         let decision = Decision {
@@ -116,20 +116,23 @@ mod tests {
     }
 
     #[test]
-    fn envoy_is_told_whole_units_and_no_wrong_window() {
-        let told = |window| {
+    fn irregular_window_reports_unknown_unit() {
+        let wire_unit = |window| {
             let quota = Quota { window, ..Quota::per_unit(20, Unit::Second) };
-            limit(&Current { quota, name: None, reset_after: Duration::ZERO }).unit()
+            limit(&CurrentLimit { quota, name: None, reset_after: Duration::ZERO }).unit()
         };
-        for known in Unit::ALL {
-            let length = Duration::from_secs(known.seconds().into());
-            assert_eq!(told(Window::of_length(length).unwrap()), unit(known));
+        for base in Unit::ALL {
+            let length = Duration::from_secs(base.seconds().into());
+            assert_eq!(wire_unit(Window::from_duration(length).unwrap()), unit(base));
             for other in [length * 5, length * 2, length * 3 / 2, length + Duration::from_millis(1)]
             {
-                let found = told(Window::of_length(other).unwrap());
-                assert_eq!(found, WireUnit::Unknown, "{other:?}");
+                let actual = wire_unit(Window::from_duration(other).unwrap());
+                assert_eq!(actual, WireUnit::Unknown, "{other:?}");
             }
         }
-        assert_eq!(told(Window::of_length(Duration::from_millis(100)).unwrap()), WireUnit::Unknown);
+        assert_eq!(
+            wire_unit(Window::from_duration(Duration::from_millis(100)).unwrap()),
+            WireUnit::Unknown
+        );
     }
 }

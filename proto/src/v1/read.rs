@@ -1,4 +1,4 @@
-//! Requests to the core's borrowed ones.
+//! Converts native API requests to the core's borrowed types.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -12,7 +12,7 @@ use tollgate_core::limit::{Quota, Window};
 
 use super::subject::Kind;
 use super::{Algorithm, CheckBatchRequest, Descriptors, InlineLimit, NamedLimit, Subject};
-use super::{Fault, Malformed, Refused, duration};
+use super::{FieldError, FieldErrorKind, RequestError, duration};
 use crate::Bounds;
 
 /// Checks in one batch.
@@ -28,39 +28,40 @@ const INLINE_KEY: &str = "inline";
 const WINDOW: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_secs(365 * 24 * 3_600);
 
-/// How long a reservation may be held, and is where nothing is said.
+/// The range and default of a reservation's TTL.
 const HOLD: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
 const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 
 /// Characters of an idempotency key.
 const IDEMPOTENCY_KEY_MAX: usize = 128;
 
-/// What is asked about, as the core wants it: [`Asked::descriptors`], then [`Asked::request`].
+/// A validated subject. To get a core request, call [`ParsedSubject::descriptors`], then
+/// [`ParsedSubject::request`].
 #[derive(Clone, Debug)]
-pub struct Asked<'a> {
+pub struct ParsedSubject<'a> {
     domain: &'a str,
     /// Of all descriptors, one after another.
     entries: Vec<Entry<'a>>,
-    /// Of each descriptor: how many entries are its own, and its own hits.
+    /// Per descriptor: its entry count and its own hits.
     parts: Vec<(usize, Option<u64>)>,
     inline: Option<Quota>,
     hits: u64,
 }
 
-impl<'a> Asked<'a> {
-    /// What `subject` asks about, for `hits` (one where it is absent). `set` knows the named limits.
+impl<'a> ParsedSubject<'a> {
+    /// Validates `subject` for `hits` (default one). `set` provides the named limits.
     ///
     /// # Errors
-    /// [`Refused`] with the first field that is wrong.
-    pub fn read(
+    /// [`RequestError`] with the first field that is wrong.
+    pub fn parse(
         subject: Option<&'a Subject>,
         hits: Option<u64>,
         bounds: &Bounds,
         set: &'a LimitSet,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, RequestError> {
         let hits = read_hits(hits, "hits")?.unwrap_or(1);
-        let subject = subject.ok_or_else(|| Fault::Missing.at("subject"))?;
-        let nothing = Self {
+        let subject = subject.ok_or_else(|| FieldErrorKind::Missing.at("subject"))?;
+        let empty = Self {
             domain: INLINE_DOMAIN,
             entries: Vec::new(),
             parts: Vec::new(),
@@ -68,10 +69,10 @@ impl<'a> Asked<'a> {
             hits,
         };
         match &subject.kind {
-            None => Err(Fault::Missing.at("subject.kind").into()),
-            Some(Kind::Limit(limit)) => nothing.named(limit, bounds, set),
-            Some(Kind::Descriptors(all)) => Ok(nothing.described(all, bounds)?),
-            Some(Kind::Inline(limit)) => Ok(nothing.inline(limit, bounds)?),
+            None => Err(FieldErrorKind::Missing.at("subject.kind").into()),
+            Some(Kind::Limit(limit)) => empty.with_named_limit(limit, bounds, set),
+            Some(Kind::Descriptors(all)) => Ok(empty.with_descriptors(all, bounds)?),
+            Some(Kind::Inline(limit)) => Ok(empty.with_inline_limit(limit, bounds)?),
         }
     }
 
@@ -82,7 +83,7 @@ impl<'a> Asked<'a> {
         let mut next = |&(count, own): &(usize, Option<u64>)| {
             let (entries, others) = rest.split_at(count.min(rest.len()));
             rest = others;
-            // A number that is told later, by a commit, is the request's and not a descriptor's.
+            // A commit replaces only the request's hits, so do not copy them to descriptors.
             let hits = own.or((self.hits == 0).then_some(0));
             Descriptor { entries, limit_override, charge: hits.map(Charge::Hits) }
         };
@@ -96,59 +97,63 @@ impl<'a> Asked<'a> {
         Request { domain: self.domain, descriptors, hits_addend }
     }
 
-    fn named(
+    fn with_named_limit(
         mut self,
         limit: &'a NamedLimit,
         bounds: &Bounds,
         set: &'a LimitSet,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, RequestError> {
         const VALUES: &str = "subject.limit.values";
         let NamedLimit { name, values } = limit;
         if name.is_empty() {
-            return Err(Fault::Missing.at("subject.limit.name").into());
+            return Err(FieldErrorKind::Missing.at("subject.limit.name").into());
         }
-        let by = set.named(name).ok_or_else(|| Refused::unknown_limit(name))?;
+        let by = set.named_limit_keys(name).ok_or_else(|| RequestError::unknown_limit(name))?;
         self.domain = NAMED_DOMAIN;
         self.entries.push(Entry { key: NAMED_KEY, value: name });
         for key in &by {
             let value = values.get(*key);
-            let value = value.ok_or_else(|| Fault::key_missing(key).at(VALUES))?;
-            Fault::unless_as_long(bounds.value_bytes_max, value.len())
+            let value = value.ok_or_else(|| FieldErrorKind::key_missing(key).at(VALUES))?;
+            FieldErrorKind::check_length(bounds.value_bytes_max, value.len())
                 .map_err(|fault| fault.at(value_at(VALUES, key)))?;
             self.entries.push(Entry { key, value });
         }
         if let Some(key) = values.keys().find(|key| !by.contains(&key.as_str())) {
-            return Err(Fault::key_unknown(key).at(VALUES).into());
+            return Err(FieldErrorKind::key_unknown(key).at(VALUES).into());
         }
         self.parts.push((self.entries.len(), None));
         Ok(self)
     }
 
-    fn described(mut self, all: &'a Descriptors, bounds: &Bounds) -> Result<Self, Malformed> {
+    fn with_descriptors(
+        mut self,
+        all: &'a Descriptors,
+        bounds: &Bounds,
+    ) -> Result<Self, FieldError> {
         const DOMAIN: &str = "subject.descriptors.domain";
         const ALL: &str = "subject.descriptors.descriptors";
         let Descriptors { domain, descriptors } = all;
         if domain.is_empty() {
-            return Err(Fault::Missing.at(DOMAIN));
+            return Err(FieldErrorKind::Missing.at(DOMAIN));
         }
-        Fault::unless_as_long(bounds.domain_bytes_max, domain.len())
+        FieldErrorKind::check_length(bounds.domain_bytes_max, domain.len())
             .map_err(|fault| fault.at(DOMAIN))?;
         if descriptors.is_empty() {
-            return Err(Fault::Missing.at(ALL));
+            return Err(FieldErrorKind::Missing.at(ALL));
         }
-        Fault::unless_at_most(bounds.descriptors_max, descriptors.len())
+        FieldErrorKind::check_count(bounds.descriptors_max, descriptors.len())
             .map_err(|fault| fault.at(ALL))?;
         self.domain = domain;
         for (index, descriptor) in descriptors.iter().enumerate() {
             let count = descriptor.entries.len();
-            Fault::unless_at_most(bounds.entries_max, count)
+            FieldErrorKind::check_count(bounds.entries_max, count)
                 .map_err(|fault| fault.at(format!("{ALL}[{index}].entries")))?;
             for (at, entry) in descriptor.entries.iter().enumerate() {
-                let place = |part| format!("{ALL}[{index}].entries[{at}].{part}");
-                Fault::unless_as_long(bounds.key_bytes_max, entry.key.len())
-                    .map_err(|fault| fault.at(place("key")))?;
-                Fault::unless_as_long(bounds.value_bytes_max, entry.value.len())
-                    .map_err(|fault| fault.at(place("value")))?;
+                let path = |part| format!("{ALL}[{index}].entries[{at}].{part}");
+                FieldErrorKind::check_length(bounds.key_bytes_max, entry.key.len())
+                    .map_err(|fault| fault.at(path("key")))?;
+                FieldErrorKind::check_length(bounds.value_bytes_max, entry.value.len())
+                    .map_err(|fault| fault.at(path("value")))?;
                 self.entries.push(Entry { key: &entry.key, value: &entry.value });
             }
             let own = match descriptor.hits {
@@ -160,11 +165,15 @@ impl<'a> Asked<'a> {
         Ok(self)
     }
 
-    fn inline(mut self, limit: &'a InlineLimit, bounds: &Bounds) -> Result<Self, Malformed> {
+    fn with_inline_limit(
+        mut self,
+        limit: &'a InlineLimit,
+        bounds: &Bounds,
+    ) -> Result<Self, FieldError> {
         let is_name = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
         let name = &limit.name;
         if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(is_name) {
-            return Err(Fault::NotAName.at("subject.inline.name"));
+            return Err(FieldErrorKind::InvalidName.at("subject.inline.name"));
         }
         self.entries.push(Entry { key: INLINE_KEY, value: name });
         self.inline_values(&limit.values, bounds)?;
@@ -177,14 +186,14 @@ impl<'a> Asked<'a> {
         &mut self,
         values: &'a BTreeMap<String, String>,
         bounds: &Bounds,
-    ) -> Result<(), Malformed> {
+    ) -> Result<(), FieldError> {
         const VALUES: &str = "subject.inline.values";
-        Fault::unless_at_most(bounds.entries_max, values.len())
+        FieldErrorKind::check_count(bounds.entries_max, values.len())
             .map_err(|fault| fault.at(VALUES))?;
         for (key, value) in values {
-            Fault::unless_as_long(bounds.key_bytes_max, key.len())
+            FieldErrorKind::check_length(bounds.key_bytes_max, key.len())
                 .map_err(|fault| fault.at(VALUES))?;
-            Fault::unless_as_long(bounds.value_bytes_max, value.len())
+            FieldErrorKind::check_length(bounds.value_bytes_max, value.len())
                 .map_err(|fault| fault.at(value_at(VALUES, key)))?;
             self.entries.push(Entry { key, value });
         }
@@ -192,78 +201,79 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// Whether a batch has as many checks as it may.
+/// Validates the number of checks in a batch.
 ///
 /// # Errors
-/// [`Malformed`] for none and for more than [`BATCH_MAX`].
-pub fn batch(batch: &CheckBatchRequest) -> Result<(), Malformed> {
+/// [`FieldError`] for none and for more than [`BATCH_MAX`].
+pub fn batch(batch: &CheckBatchRequest) -> Result<(), FieldError> {
     match batch.checks.len() {
-        0 => Err(Fault::Missing.at("checks")),
-        found => Fault::unless_at_most(BATCH_MAX, found).map_err(|fault| fault.at("checks")),
+        0 => Err(FieldErrorKind::Missing.at("checks")),
+        found => FieldErrorKind::check_count(BATCH_MAX, found).map_err(|fault| fault.at("checks")),
     }
 }
 
 /// How long a reservation is to be held.
 ///
 /// # Errors
-/// [`Malformed`] for less than a second or more than an hour.
-pub fn hold_for(wire: Option<&prost_types::Duration>) -> Result<Duration, Malformed> {
+/// [`FieldError`] for less than a second or more than an hour.
+pub fn hold_for(wire: Option<&prost_types::Duration>) -> Result<Duration, FieldError> {
     const FIELD: &str = "hold_for";
     let Some(wire) = wire else { return Ok(HOLD_DEFAULT) };
     let hold_for = duration(wire).map_err(|fault| fault.at(FIELD))?;
     within(hold_for, HOLD).map_err(|fault| fault.at(FIELD))
 }
 
-/// How long the caller waits, if it says so.
+/// The caller's timeout, if set.
 ///
 /// # Errors
-/// [`Malformed`] for what is no duration.
-pub fn timeout(wire: Option<&prost_types::Duration>) -> Result<Option<Duration>, Malformed> {
+/// [`FieldError`] if it is invalid.
+pub fn timeout(wire: Option<&prost_types::Duration>) -> Result<Option<Duration>, FieldError> {
     wire.map(|wire| duration(wire).map_err(|fault| fault.at("timeout"))).transpose()
 }
 
 /// The idempotency key, if there is one.
 ///
 /// # Errors
-/// [`Malformed`] for what is none.
-pub fn idempotency_key(text: &str) -> Result<Option<&str>, Malformed> {
+/// [`FieldError`] if it is invalid.
+pub fn idempotency_key(text: &str) -> Result<Option<&str>, FieldError> {
     if text.is_empty() {
         return Ok(None);
     }
     let is_printable = text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     let is_key = text.len() <= IDEMPOTENCY_KEY_MAX && is_printable;
-    if is_key { Ok(Some(text)) } else { Err(Fault::NotAKey.at("idempotency_key")) }
+    if is_key { Ok(Some(text)) } else { Err(FieldErrorKind::InvalidKey.at("idempotency_key")) }
 }
 
-/// The name of a reservation.
+/// Validates a reservation id.
 ///
 /// # Errors
-/// [`Malformed`] for what is none.
-pub fn reservation(text: &str) -> Result<&str, Malformed> {
+/// [`FieldError`] if it is invalid.
+pub fn reservation(text: &str) -> Result<&str, FieldError> {
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     let is_name = text.len() == 32 && text.bytes().all(is_digit);
-    if is_name { Ok(text) } else { Err(Fault::NotAReservation.at("reservation")) }
+    if is_name { Ok(text) } else { Err(FieldErrorKind::InvalidReservation.at("reservation")) }
 }
 
-fn read_hits(hits: Option<u64>, field: &str) -> Result<Option<u64>, Malformed> {
+fn read_hits(hits: Option<u64>, field: &str) -> Result<Option<u64>, FieldError> {
     match hits {
         Some(found) if found > HITS_ADDEND_MAX => {
-            Err(Fault::OutOfRange { found, min: 0, max: HITS_ADDEND_MAX }.at(field))
+            Err(FieldErrorKind::OutOfRange { found, min: 0, max: HITS_ADDEND_MAX }.at(field))
         }
         hits => Ok(hits),
     }
 }
 
-fn read_quota(limit: &InlineLimit) -> Result<Quota, Malformed> {
+fn read_quota(limit: &InlineLimit) -> Result<Quota, FieldError> {
     const WINDOW_FIELD: &str = "subject.inline.window";
     const ALGORITHM: &str = "subject.inline.algorithm";
     const BURST: &str = "subject.inline.burst";
-    let window = limit.window.as_ref().ok_or_else(|| Fault::Missing.at(WINDOW_FIELD))?;
+    let window = limit.window.as_ref().ok_or_else(|| FieldErrorKind::Missing.at(WINDOW_FIELD))?;
     let window = duration(window).and_then(|window| within(window, WINDOW));
     let window = window.map_err(|fault| fault.at(WINDOW_FIELD))?;
-    let window = Window::of_length(window).ok_or_else(|| Fault::NotADuration.at(WINDOW_FIELD))?;
+    let window = Window::from_duration(window)
+        .ok_or_else(|| FieldErrorKind::InvalidDuration.at(WINDOW_FIELD))?;
     let algorithm = Algorithm::try_from(limit.algorithm)
-        .map_err(|_| Fault::UnknownAlgorithm(limit.algorithm).at(ALGORITHM))?;
+        .map_err(|_| FieldErrorKind::UnknownAlgorithm(limit.algorithm).at(ALGORITHM))?;
     let algorithm = match algorithm {
         Algorithm::Unspecified | Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
@@ -273,23 +283,23 @@ fn read_quota(limit: &InlineLimit) -> Result<Quota, Malformed> {
     };
     let is_bucket = matches!(algorithm, CoreAlgorithm::TokenBucket { .. });
     if limit.burst.is_some() && !is_bucket {
-        return Err(Fault::NoBurst.at(BURST));
+        return Err(FieldErrorKind::UnexpectedBurst.at(BURST));
     }
     let quota = Quota::per_unit(limit.limit, window.unit());
     Ok(Quota { window, algorithm, counts_refused: false, ..quota })
 }
 
-fn within(found: Duration, range: RangeInclusive<Duration>) -> Result<Duration, Fault> {
+fn within(found: Duration, range: RangeInclusive<Duration>) -> Result<Duration, FieldErrorKind> {
     let (min, max) = range.into_inner();
     let fits = (min..=max).contains(&found);
-    if fits { Ok(found) } else { Err(Fault::DurationOutOfRange { found, min, max }) }
+    if fits { Ok(found) } else { Err(FieldErrorKind::DurationOutOfRange { found, min, max }) }
 }
 
 /// The field of one of a map's values.
 fn value_at(values: &str, key: &str) -> String {
     let is_plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-');
-    let is_shown = key.len() <= NAME_MAX && key.bytes().all(is_plain);
-    if is_shown { format!("{values}.{key}") } else { values.to_owned() }
+    let is_printable = key.len() <= NAME_MAX && key.bytes().all(is_plain);
+    if is_printable { format!("{values}.{key}") } else { values.to_owned() }
 }
 
 #[cfg(test)]

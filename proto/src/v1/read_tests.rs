@@ -1,4 +1,4 @@
-//! Reading requests: which field is wrong, and what becomes of what is right.
+//! Tests of request validation and conversion.
 
 use std::sync::Arc;
 
@@ -36,22 +36,22 @@ fn values(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-fn of(kind: Kind) -> Subject {
+fn subject_of(kind: Kind) -> Subject {
     Subject { kind: Some(kind) }
 }
 
 fn named(name: &str, pairs: &[(&str, &str)]) -> Subject {
-    of(Kind::Limit(NamedLimit { name: name.to_owned(), values: values(pairs) }))
+    subject_of(Kind::Limit(NamedLimit { name: name.to_owned(), values: values(pairs) }))
 }
 
-fn described(domain: &str, descriptors: &[&[(&str, &str)]]) -> Subject {
+fn with_descriptors(domain: &str, descriptors: &[&[(&str, &str)]]) -> Subject {
     let entry = |&(key, value): &(&str, &str)| WireEntry { key: key.into(), value: value.into() };
     let descriptor = |entries: &&[(&str, &str)]| WireDescriptor {
         entries: entries.iter().map(entry).collect(),
         hits: None,
     };
     let descriptors = descriptors.iter().map(descriptor).collect();
-    of(Kind::Descriptors(Descriptors { domain: domain.to_owned(), descriptors }))
+    subject_of(Kind::Descriptors(Descriptors { domain: domain.to_owned(), descriptors }))
 }
 
 fn inline() -> InlineLimit {
@@ -66,24 +66,24 @@ fn inline() -> InlineLimit {
 }
 
 fn refused(subject: Option<&Subject>, hits: Option<u64>) -> String {
-    Asked::read(subject, hits, &BOUNDS, &set()).unwrap_err().to_string()
+    ParsedSubject::parse(subject, hits, &BOUNDS, &set()).unwrap_err().to_string()
 }
 
 #[test]
-fn a_named_limit_is_met_whatever_the_order_of_its_values() {
+fn named_limit_ignores_value_order() {
     let set = set();
     let subject = named("login", &[("user", "u"), ("ip", "1")]);
-    let asked = Asked::read(Some(&subject), None, &BOUNDS, &set).unwrap();
-    let descriptors = asked.descriptors();
+    let parsed = ParsedSubject::parse(Some(&subject), None, &BOUNDS, &set).unwrap();
+    let descriptors = parsed.descriptors();
     let entries: Vec<_> = descriptors[0].entries.iter().map(|one| (one.key, one.value)).collect();
     assert_eq!(entries, [("limit", "login"), ("ip", "1"), ("user", "u")]);
-    let plan = Plan::of(&set, &asked.request(&descriptors));
+    let plan = Plan::new(&set, &parsed.request(&descriptors));
     assert_eq!(plan.operations.len(), 1);
     assert_eq!(plan.operations[0].charge, Charge::Hits(1));
 }
 
 #[test]
-fn what_is_wrong_with_a_named_limit_is_named() {
+fn named_limit_errors_name_the_field() {
     for (subject, expected) in [
         (named("", &[]), "subject.limit.name: is missing"),
         (named("nobody\n", &[]), "there is no limit named nobody\u{fffd}"),
@@ -108,22 +108,28 @@ fn what_is_wrong_with_a_named_limit_is_named() {
 }
 
 #[test]
-fn a_subject_and_its_kind_must_be_there() {
+fn subject_and_kind_are_required() {
     assert_eq!(refused(None, None), "subject: is missing");
     assert_eq!(refused(Some(&Subject { kind: None }), None), "subject.kind: is missing");
 }
 
 #[test]
-fn every_bound_of_descriptors_is_named_with_its_place() {
+fn descriptor_errors_name_the_field() {
     const ALL: &str = "subject.descriptors.descriptors";
     for (subject, expected) in [
-        (described("", &[]), "subject.descriptors.domain: is missing".to_owned()),
-        (described("123456789", &[]), "subject.descriptors.domain: 9 bytes".to_owned()),
-        (described("d", &[]), format!("{ALL}: is missing")),
-        (described("d", &[&[][..]; 4]), format!("{ALL}: 4 is more than the 3")),
-        (described("d", &[&[("a", "b"); 3]]), format!("{ALL}[0].entries: 3 is more")),
-        (described("d", &[&[], &[("toolo", "")]]), format!("{ALL}[1].entries[0].key: 5 bytes")),
-        (described("d", &[&[("a", "toolong")]]), format!("{ALL}[0].entries[0].value: 7 bytes")),
+        (with_descriptors("", &[]), "subject.descriptors.domain: is missing".to_owned()),
+        (with_descriptors("123456789", &[]), "subject.descriptors.domain: 9 bytes".to_owned()),
+        (with_descriptors("d", &[]), format!("{ALL}: is missing")),
+        (with_descriptors("d", &[&[][..]; 4]), format!("{ALL}: 4 is more than the 3")),
+        (with_descriptors("d", &[&[("a", "b"); 3]]), format!("{ALL}[0].entries: 3 is more")),
+        (
+            with_descriptors("d", &[&[], &[("toolo", "")]]),
+            format!("{ALL}[1].entries[0].key: 5 bytes"),
+        ),
+        (
+            with_descriptors("d", &[&[("a", "toolong")]]),
+            format!("{ALL}[0].entries[0].value: 7 bytes"),
+        ),
     ] {
         let refused = refused(Some(&subject), None);
         assert!(refused.starts_with(&expected), "{refused}");
@@ -131,15 +137,15 @@ fn every_bound_of_descriptors_is_named_with_its_place() {
 }
 
 #[test]
-fn hits_are_the_requests_unless_a_descriptor_has_its_own() {
-    let mut subject = described("d", &[&[("a", "1")], &[("b", "2")]]);
+fn descriptor_hits_override_request_hits() {
+    let mut subject = with_descriptors("d", &[&[("a", "1")], &[("b", "2")]]);
     let Some(Kind::Descriptors(all)) = &mut subject.kind else { panic!() };
     all.descriptors[1].hits = Some(7);
     let set = set();
     let charges = |hits| {
-        let asked = Asked::read(Some(&subject), hits, &BOUNDS, &set).unwrap();
-        let descriptors = asked.descriptors();
-        let request = asked.request(&descriptors);
+        let parsed = ParsedSubject::parse(Some(&subject), hits, &BOUNDS, &set).unwrap();
+        let descriptors = parsed.descriptors();
+        let request = parsed.request(&descriptors);
         [0, 1].map(|at| request.charge_of(&descriptors[at]))
     };
     assert_eq!(charges(None), [Charge::Hits(1), Charge::Hits(7)]);
@@ -157,14 +163,14 @@ fn hits_are_the_requests_unless_a_descriptor_has_its_own() {
 fn an_inline_limit_brings_its_quota() {
     let set = set();
     let read = |limit: InlineLimit| {
-        let subject = of(Kind::Inline(limit));
-        let asked = Asked::read(Some(&subject), None, &BOUNDS, &set).unwrap();
-        let descriptors = asked.descriptors();
-        let plan = Plan::of(&set, &asked.request(&descriptors));
+        let subject = subject_of(Kind::Inline(limit));
+        let parsed = ParsedSubject::parse(Some(&subject), None, &BOUNDS, &set).unwrap();
+        let descriptors = parsed.descriptors();
+        let plan = Plan::new(&set, &parsed.request(&descriptors));
         (plan.operations[0].key, plan.operations[0].quota)
     };
     let (key, quota) = read(inline());
-    let minute = Window::of_length(Duration::from_secs(60)).unwrap();
+    let minute = Window::from_duration(Duration::from_secs(60)).unwrap();
     assert_eq!((quota.limit, quota.window), (10, minute));
     assert_eq!(quota.algorithm, CoreAlgorithm::FixedWindow);
     assert_eq!(read(InlineLimit { limit: 3, ..inline() }).0, key);
@@ -183,7 +189,7 @@ fn an_inline_limit_brings_its_quota() {
 }
 
 #[test]
-fn what_is_wrong_with_an_inline_limit_is_named() {
+fn inline_limit_errors_name_the_field() {
     let window = |seconds, nanos| InlineLimit { window: Some(Wire { seconds, nanos }), ..inline() };
     let year = 365 * 24 * 3_600;
     for (limit, expected) in [
@@ -208,13 +214,13 @@ fn what_is_wrong_with_an_inline_limit_is_named() {
             "subject.inline.values: 7 bytes",
         ),
     ] {
-        let refused = refused(Some(&of(Kind::Inline(limit))), None);
+        let refused = refused(Some(&subject_of(Kind::Inline(limit))), None);
         assert!(refused.starts_with(expected), "{refused}");
     }
 }
 
 #[test]
-fn a_reservation_is_held_from_a_second_to_an_hour() {
+fn reservation_ttl_is_bounded() {
     let hold = |seconds, nanos| hold_for(Some(&Wire { seconds, nanos }));
     assert_eq!(hold_for(None), Ok(Duration::from_secs(60)));
     assert_eq!(hold(1, 0), Ok(Duration::from_secs(1)));
@@ -229,16 +235,19 @@ fn keys_names_and_batches_are_bounded() {
     assert_eq!(idempotency_key(""), Ok(None));
     let longest = "k".repeat(128);
     assert_eq!(idempotency_key(&longest), Ok(Some(longest.as_str())));
-    for wrong in ["k".repeat(129), "a\n".into(), "ä".into()] {
-        assert_eq!(idempotency_key(&wrong), Err(Fault::NotAKey.at("idempotency_key")));
+    for invalid in ["k".repeat(129), "a\n".into(), "ä".into()] {
+        assert_eq!(
+            idempotency_key(&invalid),
+            Err(FieldErrorKind::InvalidKey.at("idempotency_key"))
+        );
     }
     assert!(reservation(&"0a".repeat(16)).is_ok());
-    for wrong in ["", "0", &"0A".repeat(16), &"0g".repeat(16)] {
-        assert_eq!(reservation(wrong), Err(Fault::NotAReservation.at("reservation")));
+    for invalid in ["", "0", &"0A".repeat(16), &"0g".repeat(16)] {
+        assert_eq!(reservation(invalid), Err(FieldErrorKind::InvalidReservation.at("reservation")));
     }
-    let of = |count| batch(&CheckBatchRequest { checks: vec![Default::default(); count] });
-    assert_eq!(of(0).unwrap_err().to_string(), "checks: is missing");
-    assert_eq!((of(1), of(BATCH_MAX)), (Ok(()), Ok(())));
-    assert!(of(BATCH_MAX + 1).unwrap_err().to_string().starts_with("checks: 1001 is more"));
+    let validate = |count| batch(&CheckBatchRequest { checks: vec![Default::default(); count] });
+    assert_eq!(validate(0).unwrap_err().to_string(), "checks: is missing");
+    assert_eq!((validate(1), validate(BATCH_MAX)), (Ok(()), Ok(())));
+    assert!(validate(BATCH_MAX + 1).unwrap_err().to_string().starts_with("checks: 1001 is more"));
     assert!(timeout(Some(&Wire { seconds: -1, nanos: 0 })).is_err());
 }

@@ -1,6 +1,6 @@
-//! The core's decisions to answers.
+//! Converts the core's decisions to native API responses.
 
-use tollgate_core::decision::{Code, Current, Decision, Status};
+use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::Algorithm as CoreAlgorithm;
 
 use super::check_result::Outcome;
@@ -9,7 +9,7 @@ use super::{
 };
 use super::{Subject, subject, to_duration};
 
-/// The answer to what `subject` asked about.
+/// The response for `subject`.
 pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResponse {
     let is_denied = decision.overall == Code::OverLimit;
     let exceeds_limit = is_denied && decision.exceeds_limit;
@@ -23,7 +23,7 @@ pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResp
     }
 }
 
-/// One status for each of the core's. A limit that `subject` brought along is called as there.
+/// Converts the statuses. An inline limit gets its name from `subject`.
 pub fn statuses(statuses: &[Status<'_>], subject: Option<&Subject>) -> Vec<LimitStatus> {
     let inline = match subject.and_then(|subject| subject.kind.as_ref()) {
         Some(subject::Kind::Inline(limit)) => limit.name.as_str(),
@@ -41,14 +41,14 @@ fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
     LimitStatus {
         verdict: verdict(status.code).into(),
         limit: status.current.as_ref().map(|current| limit(current, inline)),
-        remaining: status.left,
+        remaining: status.available,
         reset_after: status.current.as_ref().map(|current| to_duration(current.reset_after)),
         quota_mode: status.quota_mode,
     }
 }
 
-fn limit(current: &Current<'_>, inline: &str) -> CountedLimit {
-    let Current { quota, name, .. } = current;
+fn limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
+    let CurrentLimit { quota, name, .. } = current;
     let window = std::time::Duration::from_nanos(quota.window.nanos());
     CountedLimit {
         name: name.map_or(inline, |name| name).to_owned(),

@@ -4,18 +4,18 @@
 //! `envoy-types` has no such resources, so they are written out here. Field numbers are those of
 //! `ratelimit/config/ratelimit/v3/rls_conf.proto` in envoyproxy/go-control-plane.
 
-mod bound;
+mod decode_budget;
 
 use prost::{Enumeration, Message};
 
-pub use self::bound::{Malformed, Room, Shape};
+pub use self::decode_budget::{BudgetError, DecodeBudget, Shape};
 
 pub use envoy_types::pb::envoy::config::core::v3::Node;
 pub use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
 pub use envoy_types::pb::google::protobuf::{Any, ListValue, Struct, Value, value::Kind};
 pub use envoy_types::pb::google::rpc::Status;
 
-/// What a resource of limits calls itself.
+/// The type URL of a rate-limit resource.
 pub const RATE_LIMIT_CONFIG: &str =
     "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 
@@ -23,20 +23,20 @@ pub const RATE_LIMIT_CONFIG: &str =
 pub const STREAM_AGGREGATED_RESOURCES: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 
-/// A response of the server, without what is not read of it (who it is, errors by resource): that
-/// may hold messages inside of messages in any number, and what is not a field here is skipped.
+/// A discovery response without the unused fields (control plane, per-resource errors). They may
+/// nest arbitrarily many messages, and undeclared fields are skipped.
 #[derive(Clone, PartialEq, Message)]
 pub struct DiscoveryResponse {
-    /// What the server calls this content.
+    /// The server's version of this content.
     #[prost(string, tag = "1")]
     pub version_info: String,
     /// The content.
     #[prost(message, repeated, tag = "2")]
     pub resources: Vec<Any>,
-    /// What its resources call themselves.
+    /// The type URL of the resources.
     #[prost(string, tag = "4")]
     pub type_url: String,
-    /// What an answer names it by.
+    /// Echoed in the ACK or NACK.
     #[prost(string, tag = "5")]
     pub nonce: String,
 }
@@ -79,7 +79,7 @@ pub struct RateLimitDescriptor {
     /// Denies only together with every other such limit.
     #[prost(bool, tag = "7")]
     pub quota_mode: bool,
-    /// What answers carry.
+    /// What responses carry.
     #[prost(message, optional, tag = "8")]
     pub metadata: Option<Struct>,
 }
@@ -99,7 +99,7 @@ pub struct RateLimitPolicy {
     /// Its name.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// Limits that do not count where this one is met.
+    /// Limits that do not count where this one matches.
     #[prost(message, repeated, tag = "5")]
     pub replaces: Vec<RateLimitReplace>,
 }
@@ -107,7 +107,7 @@ pub struct RateLimitPolicy {
 /// The name of a limit.
 #[derive(Clone, PartialEq, Message)]
 pub struct RateLimitReplace {
-    /// It.
+    /// The name.
     #[prost(string, tag = "1")]
     pub name: String,
 }
@@ -155,7 +155,7 @@ impl RateLimitUnit {
 /// The name of a resource alone, to be read without the rest.
 #[derive(Clone, PartialEq, Message)]
 pub struct ResourceName {
-    /// It.
+    /// The name.
     #[prost(string, tag = "1")]
     pub name: String,
 }

@@ -1,5 +1,5 @@
-//! Frames of a log's segments: what one write brought, with sums that tell a write which was
-//! interrupted from one that was spoiled later.
+//! Segment framing: one frame per write, with checksums that distinguish a torn write from later
+//! corruption.
 //!
 //! ```text
 //! frame  := header · body · filling up to a multiple of 32 bytes
@@ -7,8 +7,8 @@
 //!           · segment u64 · safe u64                                  (little endian)
 //! ```
 //!
-//! The header's sum covers where the frame stands, so a frame is right in its own place only. No
-//! header crosses a sector of the disk, so it is there whole or not at all.
+//! The header checksum covers the frame's offset, so a frame is valid only there. Headers never
+//! cross a disk sector, so they are written atomically.
 
 use std::ops::Range;
 
@@ -17,26 +17,25 @@ use prost::{EncodeError, Message};
 /// Frames begin at multiples of this; a header is as long.
 const ALIGN: usize = 32;
 
-/// What a disk writes whole, or not at all.
+/// The disk's unit of atomic writes.
 const SECTOR: usize = 512;
 
-/// The form of frames that this version writes, and the only one that it reads. Never zero, so that no
-/// header is.
-const FORM: u32 = u32::from_le_bytes(*b"TLG1");
+/// The only frame format this version reads and writes. Non-zero, so a header is never all zeros.
+const FORMAT: u32 = u32::from_le_bytes(*b"TLG1");
 
-/// What stands at a place of a segment.
+/// What was found at an offset of a segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum FrameScan {
     /// A whole frame: where its body is, and where the next frame begins.
     Frame(Range<usize>, usize),
     /// Nothing, or a frame whose writing was interrupted.
     End,
-    /// Something that no interrupted write leaves behind.
-    Damage,
+    /// Data that a torn write cannot explain.
+    Corrupt,
 }
 
-/// Adds a frame to `frames`, which will be written at `base` of the segment. All of the segment before
-/// `safe` is surely kept by then.
+/// Adds a frame to `frames`, which will be written at `base` of the segment. All of the segment
+/// before `safe` is durable by then.
 pub(super) fn push(
     frames: &mut Vec<u8>,
     segment: u64,
@@ -48,46 +47,46 @@ pub(super) fn push(
     frames.resize(start + ALIGN, 0);
     body.encode(frames)?;
     let body = &frames[start + ALIGN..];
-    let (len, body_sum) = (body.len(), crc32fast::hash(body));
+    let (len, body_checksum) = (body.len(), crc32fast::hash(body));
     // Never zeros, so that a sector which is all zeros was not written.
     frames.resize(frames.len().next_multiple_of(ALIGN), 0xff);
     let header = &mut frames[start..start + ALIGN];
-    header[4..8].copy_from_slice(&body_sum.to_le_bytes());
+    header[4..8].copy_from_slice(&body_checksum.to_le_bytes());
     // A body is far below 4 GiB: one is made of what openraft appends at once.
     header[8..12].copy_from_slice(&(len as u32).to_le_bytes());
-    header[12..16].copy_from_slice(&FORM.to_le_bytes());
+    header[12..16].copy_from_slice(&FORMAT.to_le_bytes());
     header[16..24].copy_from_slice(&segment.to_le_bytes());
     header[24..32].copy_from_slice(&safe.to_le_bytes());
-    let sum = header_sum(header, base + start as u64);
-    header[..4].copy_from_slice(&sum.to_le_bytes());
+    let checksum = header_checksum(header, base + start as u64);
+    header[..4].copy_from_slice(&checksum.to_le_bytes());
     Ok(())
 }
 
-/// What stands at `at` of this segment.
-pub(super) fn look(file: &[u8], segment: u64, at: usize) -> Found {
+/// Scans the frame at offset `at`.
+pub(super) fn scan(file: &[u8], segment: u64, at: usize) -> FrameScan {
     let Some(header) = file.get(at..at + ALIGN) else {
-        return if at == file.len() { Found::End } else { Found::Damage };
+        return if at == file.len() { FrameScan::End } else { FrameScan::Corrupt };
     };
     if header.iter().all(|&byte| byte == 0) {
-        return if is_known_safe(file, segment, at) { Found::Damage } else { Found::End };
+        return if is_known_safe(file, segment, at) { FrameScan::Corrupt } else { FrameScan::End };
     }
     if !is_header(header, segment, at) {
-        return Found::Damage;
+        return FrameScan::Corrupt;
     }
     let start = at + ALIGN;
-    let len = word(header, 8) as usize;
+    let len = read_u32(header, 8) as usize;
     let next = start + len.next_multiple_of(ALIGN);
-    let Some(body) = file.get(start..next) else { return Found::Damage };
-    if crc32fast::hash(&body[..len]) == word(header, 4) {
-        return Found::Frame(start..start + len, next);
+    let Some(body) = file.get(start..next) else { return FrameScan::Corrupt };
+    if crc32fast::hash(&body[..len]) == read_u32(header, 4) {
+        return FrameScan::Frame(start..start + len, next);
     }
     if is_torn(body, start) && !is_known_safe(file, segment, at) {
-        return Found::End;
+        return FrameScan::End;
     }
-    Found::Damage
+    FrameScan::Corrupt
 }
 
-/// Whether a sector of these bytes was never written. etcd's log tells a torn write by the same sign.
+/// Whether a sector of these bytes was never written. etcd's log detects torn writes the same way.
 fn is_torn(body: &[u8], start: usize) -> bool {
     let first = SECTOR - start % SECTOR;
     let (first, rest) = body.split_at(first.min(body.len()));
@@ -95,34 +94,34 @@ fn is_torn(body: &[u8], start: usize) -> bool {
     sectors.any(|sector| !sector.is_empty() && sector.iter().all(|&byte| byte == 0))
 }
 
-/// Whether a later frame says that this place was surely kept when it was written.
+/// Whether a later frame records this offset as already durable.
 fn is_known_safe(file: &[u8], segment: u64, at: usize) -> bool {
     let headers = (at + ALIGN..file.len()).step_by(ALIGN);
     let mut headers = headers.filter_map(|at| Some((at, file.get(at..at + ALIGN)?)));
-    headers.any(|(place, header)| {
-        let is_later = word(header, 12) == FORM && long(header, 24) > at as u64;
-        is_later && is_header(header, segment, place)
+    headers.any(|(offset, header)| {
+        let is_later = read_u32(header, 12) == FORMAT && read_u64(header, 24) > at as u64;
+        is_later && is_header(header, segment, offset)
     })
 }
 
 fn is_header(header: &[u8], segment: u64, at: usize) -> bool {
-    let is_ours = word(header, 12) == FORM && long(header, 16) == segment;
-    is_ours && word(header, 0) == header_sum(header, at as u64)
+    let is_ours = read_u32(header, 12) == FORMAT && read_u64(header, 16) == segment;
+    is_ours && read_u32(header, 0) == header_checksum(header, at as u64)
 }
 
-fn header_sum(header: &[u8], at: u64) -> u32 {
-    let mut sum = crc32fast::Hasher::new();
-    sum.update(&at.to_le_bytes());
-    sum.update(&header[4..]);
-    sum.finalize()
+fn header_checksum(header: &[u8], at: u64) -> u32 {
+    let mut checksum = crc32fast::Hasher::new();
+    checksum.update(&at.to_le_bytes());
+    checksum.update(&header[4..]);
+    checksum.finalize()
 }
 
-fn word(header: &[u8], at: usize) -> u32 {
+fn read_u32(header: &[u8], at: usize) -> u32 {
     let bytes = header.get(at..at + 4).and_then(|bytes| bytes.try_into().ok());
     bytes.map(u32::from_le_bytes).unwrap_or_default()
 }
 
-fn long(header: &[u8], at: usize) -> u64 {
+fn read_u64(header: &[u8], at: usize) -> u64 {
     let bytes = header.get(at..at + 8).and_then(|bytes| bytes.try_into().ok());
     bytes.map(u64::from_le_bytes).unwrap_or_default()
 }

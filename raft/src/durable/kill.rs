@@ -1,4 +1,4 @@
-//! How a simulated process is killed: its logs are dropped with it, and close nothing.
+//! Simulates a killed process: its logs are dropped without being closed.
 
 use std::cell::Cell;
 
@@ -6,10 +6,10 @@ thread_local! {
     static IS_KILLED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whatever `end` drops is dropped by a process that is killed.
-pub(crate) fn kill(end: impl FnOnce()) {
+/// Runs `teardown`, treating everything it drops as killed.
+pub(crate) fn kill(teardown: impl FnOnce()) {
     IS_KILLED.set(true);
-    end();
+    teardown();
     IS_KILLED.set(false);
 }
 

@@ -1,4 +1,4 @@
-//! A process that is killed while it appends: what it acknowledged is there.
+//! Acknowledged entries survive a process killed during appends.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -8,80 +8,80 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
-use super::rig::options;
-use super::{Durability, Opened, Options, open};
-use crate::snapshot::Work;
+use super::fixture::options;
+use super::{Durability, GroupStorage, StorageOptions, open};
+use crate::snapshot::BlockingExecutor;
 use crate::types::{Data, Entry, log_id};
 
-const FOLDER: &str = "TOLLGATE_TEST_FOLDER";
+const DIR: &str = "TOLLGATE_TEST_FOLDER";
 const DURABILITY: &str = "TOLLGATE_TEST_DURABILITY";
 
-/// What the child says when an entry is as safe as it is to be.
-const SAFE: &str = "safe ";
+/// The child prints this when an entry is durable.
+const ACK_PREFIX: &str = "safe ";
 
 /// Entries that are waited for before the child is killed.
 const ENTRIES: u64 = 300;
 
-const LIVES: u64 = 4;
+const RESTARTS: u64 = 4;
 
-async fn opened(folder: &Path, durability: Durability) -> Opened {
-    let options = Options { work: Work::Aside, ..options(durability) };
-    open(folder, options).await.expect("whole")
+async fn open_storage(dir: &Path, durability: Durability) -> GroupStorage {
+    let options = StorageOptions { executor: BlockingExecutor::ThreadPool, ..options(durability) };
+    open(dir, options).await.expect("whole")
 }
 
 #[tokio::test]
 #[ignore = "it is the child that another test kills"]
 async fn child_that_appends_until_it_is_killed() {
-    let folder = PathBuf::from(std::env::var_os(FOLDER).expect("a folder"));
+    let dir = PathBuf::from(std::env::var_os(DIR).expect("a folder"));
     let is_synced = std::env::var(DURABILITY).expect("a durability") == "disk";
-    let mut opened =
-        opened(&folder, if is_synced { Durability::Disk } else { Durability::Os }).await;
-    let first = opened.memory.figures().last.map_or(0, |last| last.index + 1);
+    let mut storage =
+        open_storage(&dir, if is_synced { Durability::Disk } else { Durability::Os }).await;
+    let first = storage.memory.stats().last.map_or(0, |last| last.index + 1);
     for index in first.. {
         let data = Data(Bytes::from(vec![index as u8; 2_400]));
         let entry = Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(data) };
-        opened.log.blocking_append([entry]).await.expect("appended");
-        opened.log.save_committed(Some(log_id(1, index))).await.expect("noted");
-        println!("{SAFE}{index}");
+        storage.log.blocking_append([entry]).await.expect("appended");
+        storage.log.save_committed(Some(log_id(1, index))).await.expect("noted");
+        println!("{ACK_PREFIX}{index}");
     }
 }
 
-async fn nothing_is_lost(durability: Durability, name: &str) {
-    let folder = tempfile::tempdir().expect("a folder");
-    for life in 1..=LIVES {
+async fn assert_nothing_lost(durability: Durability, name: &str) {
+    let dir = tempfile::tempdir().expect("a folder");
+    for round in 1..=RESTARTS {
         let mut child = Command::new(std::env::current_exe().expect("this program"))
             .args(["--exact", "--ignored", "--nocapture"])
             .arg("durable::killed_tests::child_that_appends_until_it_is_killed")
-            .env(FOLDER, folder.path())
+            .env(DIR, dir.path())
             .env(DURABILITY, name)
             .stdout(Stdio::piped())
             .spawn()
             .expect("a child");
         let lines = BufReader::new(child.stdout.take().expect("its output")).lines();
-        let mut safe = lines
-            .map_while(Result::ok)
-            .filter_map(|line| line.strip_prefix(SAFE).and_then(|index| index.parse::<u64>().ok()));
-        let _ = safe.find(|&index| index >= life * ENTRIES);
+        let mut acked = lines.map_while(Result::ok).filter_map(|line| {
+            line.strip_prefix(ACK_PREFIX).and_then(|index| index.parse::<u64>().ok())
+        });
+        let _ = acked.find(|&index| index >= round * ENTRIES);
         child.kill().expect("killed");
-        let last = safe.last().unwrap_or(life * ENTRIES);
+        let last = acked.last().unwrap_or(round * ENTRIES);
         child.wait().expect("over");
-        let opened = opened(folder.path(), durability).await;
-        let found = opened.memory.figures().last.expect("entries").index;
+        let storage = open_storage(dir.path(), durability).await;
+        let found = storage.memory.stats().last.expect("entries").index;
         assert!(found >= last, "{last} was acknowledged, and the log ends at {found}");
-        let applied = opened.machine.applied().expect("applied").index;
+        let applied = storage.machine.applied().expect("applied").index;
         // It is written with the entry after it.
         assert!(applied + 2 >= last, "{applied} of {last}");
-        drop(opened.log);
-        opened.keeper.closed().await.expect("closed");
+        drop(storage.log);
+        storage.maintenance.closed().await.expect("closed");
     }
 }
 
 #[tokio::test]
-async fn a_killed_process_loses_nothing_that_was_written() {
-    nothing_is_lost(Durability::Os, "os").await;
+async fn kill_loses_no_written_entries() {
+    assert_nothing_lost(Durability::Os, "os").await;
 }
 
 #[tokio::test]
-async fn a_killed_process_loses_nothing_that_was_synced() {
-    nothing_is_lost(Durability::Disk, "disk").await;
+async fn kill_loses_no_synced_entries() {
+    assert_nothing_lost(Durability::Disk, "disk").await;
 }

@@ -1,33 +1,33 @@
-//! A group's log as openraft writes it: in memory, where it is read, and on the disk, where it lasts.
+//! A group's openraft log storage: read from memory, persisted to disk.
 
 use std::io;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 
-use super::change::Change;
-use super::queue::{Queue, Told};
+use super::record::LogRecord;
+use super::write_queue::{Completion, WriteQueue};
 use crate::log::MemoryLog;
 #[cfg(test)]
-use crate::sim::planted::{self, Planted};
-use crate::types::{Entry, LogId, RaftVote, Types};
+use crate::sim::bugs::{self, InjectedBug};
+use crate::types::{Entry, LogId, RaftVote, TypeConfig};
 
-/// The log of a group. Reads are answered by its [`MemoryLog`]; what changes it is queued for the disk
-/// in the same order, if it is to last at all.
+/// A group's log. Its [`MemoryLog`] serves reads; if the log is durable, changes are queued for the
+/// disk in order.
 pub struct DurableLog {
     memory: MemoryLog,
-    disk: Option<Queue>,
+    disk: Option<WriteQueue>,
 }
 
 impl DurableLog {
-    pub(super) fn new(memory: MemoryLog, disk: Option<Queue>) -> Self {
+    pub(super) fn new(memory: MemoryLog, disk: Option<WriteQueue>) -> Self {
         Self { memory, disk }
     }
 }
 
-impl RaftLogStorage<Types> for DurableLog {
+impl RaftLogStorage<TypeConfig> for DurableLog {
     type LogReader = MemoryLog;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         self.memory.get_log_state().await
     }
 
@@ -37,11 +37,11 @@ impl RaftLogStorage<Types> for DurableLog {
 
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
         #[cfg(test)]
-        if planted::is(Planted::ForgottenVotes) {
+        if bugs::is_active(InjectedBug::ForgottenVotes) {
             return self.memory.save_vote(vote).await;
         }
         if let Some(disk) = &self.disk {
-            disk.written(Change::Vote(*vote)).await?;
+            disk.send_and_wait(LogRecord::Vote(*vote)).await?;
         }
         self.memory.save_vote(vote).await
     }
@@ -57,7 +57,7 @@ impl RaftLogStorage<Types> for DurableLog {
         Ok(self.disk.as_ref().and_then(|disk| disk.committed()))
     }
 
-    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + Send,
         I::IntoIter: Send,
@@ -65,26 +65,30 @@ impl RaftLogStorage<Types> for DurableLog {
         let Some(disk) = &self.disk else { return self.memory.append(entries, flushed).await };
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.memory.push(entries.iter().cloned()).map_err(io::Error::other)?;
-        disk.send(Change::Append(entries), Told::openraft(flushed)).await
+        disk.send(LogRecord::Append(entries), Completion::openraft(flushed)).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         self.memory.truncate_after(last).await?;
         match &self.disk {
-            // Nobody needs to wait: entries that came back would be those that a leader replaces again.
-            Some(disk) => disk.send(Change::Cut(self.memory.figures().last), Told::default()).await,
+            // No need to wait: if the entries reappear after a crash, the leader truncates them
+            // again.
+            Some(disk) => {
+                disk.send(LogRecord::Truncate(self.memory.stats().last), Completion::default())
+                    .await
+            }
             None => Ok(()),
         }
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let last = self.memory.figures().last;
+        let last = self.memory.stats().last;
         self.memory.purge(upto).await?;
         match &self.disk {
-            // The state came from a leader, and the log goes on after it. Otherwise the disk keeps its
-            // entries: they go when a snapshot there covers them.
+            // A leader's snapshot was installed and the log continues after it. Otherwise entries
+            // stay on disk until a local snapshot covers them.
             Some(disk) if last.is_none_or(|last| last.index < upto.index) => {
-                disk.send(Change::Skip(upto), Told::default()).await
+                disk.send(LogRecord::Skip(upto), Completion::default()).await
             }
             _ => Ok(()),
         }

@@ -1,5 +1,5 @@
-//! What a group keeps on the disk, so that its node is the same node after a restart: every change of
-//! its log, in segments, and its state now and then, as a snapshot.
+//! A group's on-disk storage, which preserves a node's identity across restarts: a segmented
+//! write-ahead log and periodic snapshots.
 //!
 //! ```text
 //! GROUP/0000000000000003.log              changes of the log; the oldest go when a snapshot has them
@@ -8,25 +8,25 @@
 //! GROUP/lock                              held by the process that writes
 //! ```
 //!
-//! [`open`] makes a log and a state of such a folder, which `openraft` goes on from. Memory keeps as
-//! little of the log as without a disk; what openraft purges there, the disk still has until a
-//! snapshot covers it. So a state is written down when the log has grown as long as the state is, not
-//! whenever memory is short.
+//! [`open`] rebuilds the log and state machine for `openraft` from such a directory. Memory retains
+//! as little log as without a disk; entries that openraft purges stay on disk until a snapshot
+//! covers them. So a snapshot is written when the log has grown as large as the state, not on every
+//! purge.
 //!
-//! What is here decides nothing about votes: [`Identity`] says whether a node may go on as the one
-//! that wrote the folder.
+//! This module decides nothing about votes: [`NodeIdentity`] determines whether a node may resume
+//! under its previous id.
 
-mod change;
-mod folder;
+mod dir;
 mod frame;
 mod identity;
-mod keeper;
 mod log;
-mod queue;
+mod maintenance;
+mod record;
 mod replay;
+mod salvage;
 mod segments;
 mod snapshots;
-mod whole;
+mod write_queue;
 mod writer;
 
 use std::fs;
@@ -37,23 +37,23 @@ use std::sync::Arc;
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use tollgate_core::time::Clock;
 
-pub use self::folder::Lock;
-use self::folder::{Folder, OnDisk};
-pub use self::identity::{BadIdentity, FEATURE_LEVEL, Identity, boot_id};
-pub use self::keeper::{Keeper, Limits};
+pub use self::dir::DirLock;
+use self::dir::{Dir, DiskDir};
+pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id};
 pub use self::log::DurableLog;
-use self::queue::Queue;
-use self::replay::{Replayed, replay};
+pub use self::maintenance::{Maintenance, SnapshotThresholds};
+use self::replay::{RecoveredGroup, replay};
+pub use self::salvage::{SalvagedGroup, salvage};
 use self::segments::Segments;
-pub use self::snapshots::{BadFile, Snapshots};
-pub use self::whole::{Whole, whole};
-use self::writer::{SEGMENT_BYTES, Style, Writer};
+pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
+use self::write_queue::WriteQueue;
+use self::writer::{SEGMENT_BYTES, SegmentWriter, WriteOptions};
 use crate::log::{MemoryLog, Retention};
-use crate::machine::{Machine, SharedMachine, StateMachine, Watcher};
-use crate::snapshot::{SnapshotData, Whose, Work};
+use crate::machine::{ApplyWatcher, GroupState, SharedState, StateMachine};
+use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
 use crate::types::{NodeId, RaftVote, SnapshotMeta};
 
-/// What a group's log outlasts.
+/// Which failures a group's log survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
     /// Nothing: it is in memory.
@@ -67,42 +67,42 @@ pub enum Durability {
 
 /// What a group is opened with.
 #[derive(Clone)]
-pub struct Options {
+pub struct StorageOptions {
     /// Which group of which cluster.
-    pub whose: Whose,
-    /// What its log is to outlast.
+    pub owner: GroupRef,
+    /// Which failures the log must survive.
     pub durability: Durability,
     /// How much of the log is in memory.
     pub retention: Retention,
-    /// Notes when entries came.
+    /// Timestamps arriving entries.
     pub clock: Arc<dyn Clock>,
-    /// Is told of entries as they are applied, those of the log that is read too.
-    pub watcher: Arc<dyn Watcher>,
+    /// Notified of applied entries, including replayed ones.
+    pub watcher: Arc<dyn ApplyWatcher>,
     /// Where files are read and written.
-    pub work: Work,
+    pub executor: BlockingExecutor,
 }
 
 /// A group's log and state.
-pub struct Opened {
+pub struct GroupStorage {
     /// What openraft writes to: for `Raft::new`.
     pub log: DurableLog,
     /// What openraft applies entries to: for `Raft::new`.
     pub store: StateMachine,
-    /// The same log, to look at and to trim.
+    /// The same log, for reads and compaction.
     pub memory: MemoryLog,
     /// The same state, to look at.
-    pub machine: SharedMachine,
-    /// What has to go on beside it.
-    pub keeper: Keeper,
+    pub machine: SharedState,
+    /// Background sync and snapshots.
+    pub maintenance: Maintenance,
 }
 
-impl Opened {
-    /// Has a group that is empty begin with a state that others had, as `node`.
+impl GroupStorage {
+    /// Seeds an empty group with an existing snapshot, as `node`.
     ///
     /// # Errors
     ///
     /// If it cannot be written, or nothing was ever applied to that state.
-    pub(crate) async fn begin_with(
+    pub(crate) async fn seed(
         &mut self,
         meta: SnapshotMeta,
         data: SnapshotData,
@@ -113,33 +113,33 @@ impl Opened {
         self.log.save_vote(&RaftVote::new(last.leader_id.term, node)).await?;
         self.store.install_snapshot(&meta, data).await?;
         self.log.purge(last).await?;
-        self.memory.was_read();
+        self.memory.mark_loaded();
         Ok(())
     }
 }
 
 /// Why a group was not opened.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {why}", folder.display())]
-pub struct NotOpened {
+#[error("{}: {reason}", dir.display())]
+pub struct OpenError {
     /// The group's folder.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The reason.
-    pub why: Why,
+    pub reason: RecoveryError,
 }
 
 /// What is wrong with a group's folder.
 #[derive(Debug, thiserror::Error)]
-pub enum Why {
-    /// Two processes would spoil it.
+pub enum RecoveryError {
+    /// Another process holds the lock.
     #[error("another process uses this folder")]
     InUse,
-    /// It is not as it was written, and no interrupted write can have left it so.
+    /// A file is corrupt in a way that a torn write cannot explain.
     #[error("{file} is damaged at byte {at}")]
-    Damaged {
+    Corrupt {
         /// Which file.
         file: String,
-        /// Where the first thing begins that cannot be read.
+        /// Offset of the first unreadable data.
         at: u64,
     },
     /// It is gone.
@@ -149,20 +149,20 @@ pub enum Why {
         file: String,
     },
     /// It was written by another group, or another cluster's.
-    #[error("{file} is of group {} of cluster {}", whose.group, whose.cluster)]
-    Stranger {
+    #[error("{file} is of group {} of cluster {}", owner.group, owner.cluster)]
+    WrongOwner {
         /// Which file.
         file: String,
         /// Whose it is.
-        whose: Whose,
+        owner: GroupRef,
     },
-    /// No snapshot can be taken; this is what is wrong with the newest.
-    #[error("{file}: {why}")]
+    /// No snapshot is usable; this is the newest one's error.
+    #[error("{file}: {reason}")]
     Snapshot {
         /// Which file.
         file: String,
         /// The reason.
-        why: BadFile,
+        reason: SnapshotFileError,
     },
     /// Neither a snapshot nor the log has it.
     #[error("the entry at {index} is missing")]
@@ -175,7 +175,7 @@ pub enum Why {
     Io(#[from] io::Error),
 }
 
-/// Opens the log and the state of a group, which are empty if `folder` is or does not exist. With
+/// Opens the log and the state of a group, which are empty if `dir` is or does not exist. With
 /// [`Durability::Memory`] they always are, and the folder is not looked at.
 ///
 /// The state has every entry that was known to be committed. Entries count as received now, so that
@@ -183,75 +183,88 @@ pub enum Why {
 ///
 /// # Errors
 ///
-/// If the folder does not surely have all that was acknowledged, or cannot be used. It is left as it
-/// is; [`remove`] makes room for another start.
-pub async fn open(folder: &Path, options: Options) -> Result<Opened, NotOpened> {
+/// If the directory is unusable or may lack acknowledged data. It is left unchanged; [`remove`]
+/// clears it for a new incarnation.
+pub async fn open(dir: &Path, options: StorageOptions) -> Result<GroupStorage, OpenError> {
     if options.durability == Durability::Memory {
         return Ok(in_memory(&options));
     }
-    let path = folder.to_owned();
-    let opened = options.work.run(move || match OnDisk::open(&path)? {
-        Some(folder) => open_in(Arc::new(folder), &options, SEGMENT_BYTES),
-        None => Err(Why::InUse),
+    let path = dir.to_owned();
+    let opened = options.executor.run(move || match DiskDir::open(&path)? {
+        Some(dir) => open_in(Arc::new(dir), &options, SEGMENT_BYTES),
+        None => Err(RecoveryError::InUse),
     });
-    opened.await.map_err(|why| NotOpened { folder: folder.to_owned(), why })
+    opened.await.map_err(|reason| OpenError { dir: dir.to_owned(), reason })
 }
 
-/// Removes a group's folder, if there is one: of a group that is over, or whose node cannot go on as
-/// the one that wrote it.
+/// Removes a group's directory, if any: the group is gone, or its node cannot resume under its
+/// previous id.
 ///
 /// # Errors
 ///
 /// If it cannot be removed.
-pub fn remove(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
+pub fn remove(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-fn in_memory(options: &Options) -> Opened {
-    let Options { whose, clock, watcher, work, .. } = options;
-    let memory = MemoryLog::new(Arc::clone(clock), Machine::read_stamp(whose.group));
-    let machine = SharedMachine::new(Machine::of_group(whose.group));
-    let store = StateMachine::new(machine.clone(), memory.clone(), Arc::clone(watcher), *work);
+fn in_memory(options: &StorageOptions) -> GroupStorage {
+    let StorageOptions { owner, clock, watcher, executor, .. } = options;
+    let memory = MemoryLog::new(Arc::clone(clock), GroupState::read_stamp(owner.group));
+    let machine = SharedState::new(GroupState::for_group(owner.group));
+    let store = StateMachine::new(machine.clone(), memory.clone(), Arc::clone(watcher), *executor);
     let log = DurableLog::new(memory.clone(), None);
-    Opened { log, store, memory, machine, keeper: Keeper::of_nothing() }
+    GroupStorage { log, store, memory, machine, maintenance: Maintenance::noop() }
 }
 
-fn open_in(folder: Arc<dyn Folder>, options: &Options, segment_bytes: u64) -> Result<Opened, Why> {
-    let Options { whose, durability, work, .. } = *options;
-    let replayed = replay(&*folder, options)?;
-    let Replayed { memory, machine, mut store, tail, snapshot, segments, end } = replayed;
-    memory.was_read();
-    // A process that was killed may have left what only the operating system has. From here on the log
-    // builds upon it.
-    segments.iter().try_for_each(|segment| folder.sync_file(&segments::name(segment.number)))?;
-    folder.sync()?;
-    let segments = Arc::new(Segments::new(folder, segments));
-    let style = Style { is_synced: durability == Durability::Disk, segment_bytes };
+fn open_in(
+    dir: Arc<dyn Dir>,
+    options: &StorageOptions,
+    segment_bytes: u64,
+) -> Result<GroupStorage, RecoveryError> {
+    let StorageOptions { owner, durability, executor, .. } = *options;
+    let replayed = replay(&*dir, options)?;
+    let RecoveredGroup { memory, machine, mut store, tail, snapshot, segments, end } = replayed;
+    memory.mark_loaded();
+    // A killed process may have left data in the page cache only. Sync it before the log builds on
+    // it.
+    segments
+        .iter()
+        .try_for_each(|segment| dir.sync_file(&segments::segment_name(segment.number)))?;
+    dir.sync()?;
+    let segments = Arc::new(Segments::new(dir, segments));
+    let write_options = WriteOptions { is_synced: durability == Durability::Disk, segment_bytes };
     let (segment, offset) = end;
-    let writer = Writer::after(segment, offset, Arc::clone(&segments), whose, style, tail)?;
+    let writer = SegmentWriter::resume_after(
+        segment,
+        offset,
+        Arc::clone(&segments),
+        owner,
+        write_options,
+        tail,
+    )?;
     if let Some(snapshot) = snapshot {
-        segments.forget(snapshot.last)?;
+        segments.remove_covered(snapshot.last)?;
     }
-    let snapshots = Arc::new(Snapshots::new(Arc::clone(&segments), whose, work, snapshot));
-    store.keep_in(Arc::<Snapshots>::clone(&snapshots));
-    let (queue, ended) = Queue::start(writer, tail.committed, work)?;
-    let keeper = Keeper::new(options, machine.clone(), segments, snapshots, ended);
+    let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&segments), owner, executor, snapshot));
+    store.set_snapshot_store(Arc::<SnapshotFiles>::clone(&snapshots));
+    let (queue, closed) = WriteQueue::start(writer, tail.committed, executor)?;
+    let maintenance = Maintenance::new(options, machine.clone(), segments, snapshots, closed);
     let log = DurableLog::new(memory.clone(), Some(queue));
-    Ok(Opened { log, store, memory, machine, keeper })
+    Ok(GroupStorage { log, store, memory, machine, maintenance })
 }
 
 #[cfg(test)]
-mod damage_tests;
+mod conformance_tests;
+#[cfg(test)]
+mod corruption_tests;
+#[cfg(test)]
+mod fixture;
 #[cfg(test)]
 pub(crate) mod kill;
 #[cfg(test)]
 mod killed_tests;
 #[cfg(test)]
 mod model_tests;
-#[cfg(test)]
-mod rig;
-#[cfg(test)]
-mod suite_tests;

@@ -1,4 +1,4 @@
-//! The files of a log: which there are, how long they are, and when they may go.
+//! Tracks a log's segment files: their sizes, syncing and deletion.
 
 use std::collections::VecDeque;
 use std::io;
@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use super::folder::{Folder, Written};
+use super::dir::{Dir, WritableFile};
 use crate::types::LogId;
 
 const SUFFIX: &str = ".log";
@@ -18,29 +18,29 @@ pub(super) struct Segment {
     pub(super) last: Option<LogId>,
     /// Bytes that are written.
     pub(super) bytes: u64,
-    /// Where some of it may not be on the disk yet.
-    pub(super) unsynced: Option<Arc<dyn Written>>,
+    /// The file, while it may have unsynced data.
+    pub(super) unsynced: Option<Arc<dyn WritableFile>>,
 }
 
 /// All segments of a log, in their order.
 pub(super) struct Segments {
-    pub(super) folder: Arc<dyn Folder>,
+    pub(super) folder: Arc<dyn Dir>,
     list: Mutex<VecDeque<Segment>>,
     /// Why nothing may be acknowledged any more.
     failed: OnceLock<String>,
 }
 
 impl Segments {
-    pub(super) fn new(folder: Arc<dyn Folder>, segments: VecDeque<Segment>) -> Self {
-        Self { folder, list: Mutex::new(segments), failed: OnceLock::new() }
+    pub(super) fn new(dir: Arc<dyn Dir>, segments: VecDeque<Segment>) -> Self {
+        Self { folder: dir, list: Mutex::new(segments), failed: OnceLock::new() }
     }
 
     pub(super) fn add(&self, segment: Segment) {
         self.list.lock().push_back(segment);
     }
 
-    /// The last one is so long now.
-    pub(super) fn grown(&self, bytes: u64) {
+    /// Updates the last segment's length.
+    pub(super) fn set_last_len(&self, bytes: u64) {
         if let Some(last) = self.list.lock().back_mut() {
             last.bytes = bytes;
         }
@@ -52,9 +52,9 @@ impl Segments {
         (list.len(), list.iter().map(|segment| segment.bytes).sum())
     }
 
-    /// Removes what tells of nothing beyond `upto`, the oldest first: a snapshot that is on the disk
-    /// has it.
-    pub(super) fn forget(&self, upto: LogId) -> io::Result<()> {
+    /// Removes, oldest first, the segments with nothing beyond `upto`, which a durable snapshot
+    /// covers.
+    pub(super) fn remove_covered(&self, upto: LogId) -> io::Result<()> {
         loop {
             let first = {
                 let mut list = self.list.lock();
@@ -66,7 +66,7 @@ impl Segments {
                 list.pop_front()
             };
             let Some(first) = first else { return Ok(()) };
-            self.folder.remove(&name(first.number))?;
+            self.folder.remove(&segment_name(first.number))?;
         }
     }
 
@@ -79,7 +79,7 @@ impl Segments {
         };
         let last = self.list.lock().back().map_or(0, |last| last.number);
         let synced = unsynced.iter().try_for_each(|file| file.sync());
-        // What could not be synced may be gone from memory too, and is never written again.
+        // After a failed sync, the data may be gone from the page cache and is never rewritten.
         synced.and_then(|()| self.folder.sync()).inspect_err(|error| self.fail(error))?;
         let mut list = self.list.lock();
         let closed = list.iter_mut().filter(|segment| segment.number < last);
@@ -109,11 +109,11 @@ impl Segments {
 }
 
 /// The name of a segment's file.
-pub(super) fn name(number: u64) -> String {
+pub(super) fn segment_name(number: u64) -> String {
     format!("{number:016}{SUFFIX}")
 }
 
 /// The number of the segment whose file has this name.
-pub(super) fn number(name: &str) -> Option<u64> {
+pub(super) fn segment_number(name: &str) -> Option<u64> {
     name.strip_suffix(SUFFIX)?.parse().ok()
 }

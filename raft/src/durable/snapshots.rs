@@ -1,7 +1,7 @@
-//! Snapshots on the disk: a group's newest state that is surely kept, after which its log goes on.
+//! On-disk snapshots: a group's newest durable state, from which its log continues.
 //!
-//! A file is the frames that a follower would be sent, each after its length. It is written beside the
-//! old one and gets its name when all of it is on the disk; only then may go what it covers.
+//! A file holds the frames a follower would receive, each length-prefixed. It is written under a
+//! temporary name and renamed once synced; only then is what it covers deleted.
 
 use std::io::{self, BufReader, Read};
 use std::sync::Arc;
@@ -10,95 +10,98 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::folder::{Folder, UNFINISHED};
+use super::dir::{Dir, TEMP_SUFFIX};
 use super::segments::Segments;
 use crate::machine::SnapshotStore;
-use crate::snapshot::{BadSnapshot, FRAME_BYTES_MAX, Packer, SnapshotData, Unpacker, Whose, Work};
+use crate::snapshot::{
+    BlockingExecutor, FRAME_BYTES_MAX, GroupRef, SnapshotData, SnapshotDecoder, SnapshotEncoder,
+    SnapshotError,
+};
 use crate::types::{LogId, SnapshotMeta};
 
 const SUFFIX: &str = ".snapshot";
 
-/// Bytes that are written before the disk has to have them: a snapshot that is handed over at once
-/// holds up the log, which waits for the same disk.
+/// Bytes between syncs. Syncing a whole snapshot at once would stall the log, which shares the
+/// disk.
 const SYNC_EVERY: u64 = 8 << 20;
 
 const LEN: usize = size_of::<u32>();
 
 /// The newest snapshot on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct SnapshotInfo {
     /// The last entry that it covers.
     pub(super) last: LogId,
     pub(super) bytes: u64,
 }
 
 /// The snapshots of a group, on the disk.
-pub struct Snapshots {
+pub struct SnapshotFiles {
     segments: Arc<Segments>,
-    whose: Whose,
-    work: Work,
-    latest: Mutex<Option<Kept>>,
+    owner: GroupRef,
+    executor: BlockingExecutor,
+    latest: Mutex<Option<SnapshotInfo>>,
     /// Held while one is written.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Snapshots {
+impl SnapshotFiles {
     pub(super) fn new(
         segments: Arc<Segments>,
-        whose: Whose,
-        work: Work,
-        latest: Option<Kept>,
+        owner: GroupRef,
+        executor: BlockingExecutor,
+        latest: Option<SnapshotInfo>,
     ) -> Self {
         let writing = Arc::default();
-        Self { segments, whose, work, latest: Mutex::new(latest), writing }
+        Self { segments, owner, executor, latest: Mutex::new(latest), writing }
     }
 
-    pub(super) fn latest(&self) -> Option<Kept> {
+    pub(super) fn latest(&self) -> Option<SnapshotInfo> {
         *self.latest.lock()
     }
 
-    /// Writes a snapshot where it disturbs nobody, and returns when it is on the disk. Then what it
-    /// covers is gone from there: the snapshot before it, and the log's segments.
+    /// Writes a snapshot in the background and waits until it is durable. The previous snapshot and
+    /// the covered segments are then deleted.
     pub(crate) async fn write(
         self: &Arc<Self>,
         meta: SnapshotMeta,
         data: SnapshotData,
     ) -> io::Result<()> {
-        let turn = Arc::clone(&self.writing).lock_owned().await;
+        let guard = Arc::clone(&self.writing).lock_owned().await;
         let this = Arc::clone(self);
         let write = move || {
-            // Whoever waits may give up; the work goes on, and the next one waits for it.
-            let _turn = turn;
-            this.write_now(&meta, data)
+            // Hold the lock here: the write continues even if the caller gives up.
+            let _guard = guard;
+            this.write_blocking(&meta, data)
         };
-        self.work.run(write).await
+        self.executor.run(write).await
     }
 
-    fn write_now(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
-        let before = self.latest();
+    fn write_blocking(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
+        let previous = self.latest();
         let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
-        if before.is_none_or(|before| before.last.index < last.index) {
-            let folder = &*self.segments.folder;
+        if previous.is_none_or(|previous| previous.last.index < last.index) {
+            let dir = &*self.segments.folder;
             let name = name(last);
-            let unfinished = format!("{name}{UNFINISHED}");
-            let frames = Packer::new(self.whose, meta, data.into_view());
-            let written = write_frames(folder, &unfinished, frames);
+            let temp = format!("{name}{TEMP_SUFFIX}");
+            let frames = SnapshotEncoder::new(self.owner, meta, data.into_view());
+            let written = write_frames(dir, &temp, frames);
             let bytes = written.inspect_err(|_| {
-                // Room for the log is worth more than half a snapshot.
-                let _ = folder.remove(&unfinished);
+                // Free the space for the log.
+                let _ = dir.remove(&temp);
             })?;
-            folder.rename(&unfinished, &name)?;
-            folder.sync()?;
-            *self.latest.lock() = Some(Kept { last, bytes });
-            if let Some(before) = before {
-                folder.remove(&self::name(before.last))?;
+            dir.rename(&temp, &name)?;
+            dir.sync()?;
+            *self.latest.lock() = Some(SnapshotInfo { last, bytes });
+            if let Some(previous) = previous {
+                dir.remove(&self::name(previous.last))?;
             }
         }
-        self.segments.forget(last)
+        self.segments.remove_covered(last)
     }
 }
 
-impl SnapshotStore for Snapshots {
+impl SnapshotStore for SnapshotFiles {
     fn save(
         self: Arc<Self>,
         meta: SnapshotMeta,
@@ -108,8 +111,8 @@ impl SnapshotStore for Snapshots {
     }
 }
 
-fn write_frames(folder: &dyn Folder, name: &str, frames: Packer) -> io::Result<u64> {
-    let file = folder.create(name)?;
+fn write_frames(dir: &dyn Dir, name: &str, frames: SnapshotEncoder) -> io::Result<u64> {
+    let file = dir.create(name)?;
     let (mut at, mut synced) = (0, 0);
     for frame in frames {
         let len = u32::try_from(frame.len()).map_err(io::Error::other)?;
@@ -125,36 +128,36 @@ fn write_frames(folder: &dyn Folder, name: &str, frames: Packer) -> io::Result<u
     Ok(at)
 }
 
-/// Why a file is no snapshot of ours.
+/// Why a snapshot file could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub enum BadFile {
-    /// What it says cannot be taken.
+pub enum SnapshotFileError {
+    /// Its content is invalid.
     #[error(transparent)]
-    Snapshot(#[from] BadSnapshot),
+    Snapshot(#[from] SnapshotError),
     /// It cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// What a snapshot's file tells of, if all of it is right.
+/// Reads and validates a snapshot file.
 pub(super) fn read(
-    folder: &dyn Folder,
+    dir: &dyn Dir,
     name: &str,
-    whose: Whose,
-) -> Result<(Kept, SnapshotMeta, SnapshotData), BadFile> {
-    let mut file = BufReader::new(folder.read(name)?);
-    let mut unpacker = Unpacker::new(whose);
+    owner: GroupRef,
+) -> Result<(SnapshotInfo, SnapshotMeta, SnapshotData), SnapshotFileError> {
+    let mut file = BufReader::new(dir.read(name)?);
+    let mut decoder = SnapshotDecoder::new(owner);
     let mut bytes = 0;
     while let Some(frame) = read_frame(&mut file)? {
         bytes += (LEN + frame.len()) as u64;
-        unpacker.push(&frame)?;
+        decoder.push(&frame)?;
     }
-    let (meta, data) = unpacker.finish()?;
-    let last = meta.last_log_id.ok_or(BadSnapshot::Early)?;
-    Ok((Kept { last, bytes }, meta, data))
+    let (meta, data) = decoder.finish()?;
+    let last = meta.last_log_id.ok_or(SnapshotError::Truncated)?;
+    Ok((SnapshotInfo { last, bytes }, meta, data))
 }
 
-fn read_frame(file: &mut impl Read) -> Result<Option<Bytes>, BadFile> {
+fn read_frame(file: &mut impl Read) -> Result<Option<Bytes>, SnapshotFileError> {
     let mut len = [0; LEN];
     if file.read(&mut len[..1])? == 0 {
         return Ok(None);
@@ -162,7 +165,7 @@ fn read_frame(file: &mut impl Read) -> Result<Option<Bytes>, BadFile> {
     file.read_exact(&mut len[1..])?;
     let len = u32::from_le_bytes(len) as usize;
     if len > FRAME_BYTES_MAX {
-        return Err(BadSnapshot::Length(len).into());
+        return Err(SnapshotError::Length(len).into());
     }
     let mut frame = vec![0; len];
     file.read_exact(&mut frame)?;

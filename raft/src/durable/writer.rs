@@ -1,23 +1,22 @@
-//! Writes changes down, in their order, to one segment after another.
+//! Writes log records in order to successive segments.
 //!
-//! A segment's file has its whole length from its beginning, most of it a hole: so one that was cut
-//! short is told from one that was written short. It gets its name when its first frame is written.
+//! A segment is created as a sparse file of its full length, so a truncated file can be
+//! distinguished from a partly filled one. It gets its final name once its header is written.
 //!
-//! A start reads the last one with its hole, so a process begins with a short one. Only whoever writes
-//! much gets long ones.
+//! Startup reads the whole last segment, including the hole, so a process starts with a short one.
+//! Segments grow only under heavy writes.
 
 use std::io;
 use std::sync::Arc;
 
-use super::change::{Change, Head};
-use super::folder::{UNFINISHED, Written};
+use super::dir::{TEMP_SUFFIX, WritableFile};
 use super::frame;
-use super::segments::{Segment, Segments, name};
-use crate::snapshot::Whose;
+use super::record::{LogRecord, SegmentHeader};
+use super::segments::{Segment, Segments, segment_name};
+use crate::snapshot::GroupRef;
 use crate::types::{LogId, RaftVote};
 
-/// Bytes of a segment, once much is written; one whose first changes are longer has as many of these as
-/// it needs.
+/// Full segment size. A segment whose first write is larger gets a multiple of it.
 #[cfg(not(test))]
 pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
 /// So small that a simulated node has several, and reads few zeros when it starts again.
@@ -31,14 +30,14 @@ const FIRST_BYTES: u64 = 1 << 20;
 const GROWTH: u64 = 4;
 
 /// Bytes that a segment's first frame has at most.
-pub(super) const HEAD_BYTES_MAX: u64 = 4 << 10;
+pub(super) const HEADER_BYTES_MAX: u64 = 4 << 10;
 
-/// A buffer that grew beyond this is given back.
-const BUFFER_KEPT: usize = 4 << 20;
+/// A larger buffer is shrunk to this.
+const BUFFER_BYTES_MAX: usize = 4 << 20;
 
-/// What a log is at the end of what is written.
+/// The log's state after the last written record.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Tail {
+pub(super) struct LogTail {
     pub(super) last: Option<LogId>,
     pub(super) vote: Option<RaftVote>,
     pub(super) committed: Option<LogId>,
@@ -46,22 +45,22 @@ pub(super) struct Tail {
 
 /// How a log's files are written.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Style {
-    /// Whether everything is on the disk before anybody hears of it.
+pub(super) struct WriteOptions {
+    /// Whether writes are synced before they are acknowledged.
     pub(super) is_synced: bool,
-    /// Bytes of a segment, once much is written.
+    /// Full segment size.
     pub(super) segment_bytes: u64,
 }
 
 /// Where a log's changes are written to.
-pub(super) struct Writer {
+pub(super) struct SegmentWriter {
     segments: Arc<Segments>,
-    whose: Whose,
-    style: Style,
-    tail: Tail,
+    owner: GroupRef,
+    options: WriteOptions,
+    tail: LogTail,
     /// The segment that is written.
     number: u64,
-    file: Option<Arc<dyn Written>>,
+    file: Option<Arc<dyn WritableFile>>,
     /// Where its next frame begins.
     at: u64,
     /// Bytes of its file.
@@ -69,119 +68,119 @@ pub(super) struct Writer {
     frames: Vec<u8>,
 }
 
-impl Writer {
+impl SegmentWriter {
     /// Goes on in a new segment after the one of this number, which ended at `end`.
-    pub(super) fn after(
+    pub(super) fn resume_after(
         number: u64,
         end: u64,
         segments: Arc<Segments>,
-        whose: Whose,
-        style: Style,
-        tail: Tail,
+        owner: GroupRef,
+        options: WriteOptions,
+        tail: LogTail,
     ) -> io::Result<Self> {
         let frames = Vec::new();
         let mut writer =
-            Self { segments, whose, style, tail, number, file: None, at: end, len: 0, frames };
-        writer.begin(0)?;
+            Self { segments, owner, options, tail, number, file: None, at: end, len: 0, frames };
+        writer.start_segment(0)?;
         Ok(writer)
     }
 
-    /// Writes changes, each with what was committed by then, and returns when they are as safe as
-    /// they are to be. After an error nothing more is written.
+    /// Writes records, each with its commit position, to the configured durability. After an error
+    /// nothing more is written.
     pub(super) fn write<'a>(
         &mut self,
-        changes: impl Iterator<Item = (&'a Change, Option<LogId>)> + Clone,
+        records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
         self.segments.check()?;
-        let written = self.write_all(changes);
+        let written = self.write_all(records);
         written.inspect_err(|error| self.segments.fail(error))
     }
 
     /// Writes down what is committed, and returns when everything is on the disk.
     pub(super) fn close(mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.write(std::iter::once((&Change::Note, committed)))?;
+        self.write(std::iter::once((&LogRecord::Commit, committed)))?;
         self.segments.sync()
     }
 
     fn write_all<'a>(
         &mut self,
-        changes: impl Iterator<Item = (&'a Change, Option<LogId>)> + Clone,
+        records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
-        self.encode(changes.clone())?;
+        self.encode(records.clone())?;
         if self.at + self.frames.len() as u64 > self.len {
-            self.begin(self.frames.len() as u64)?;
-            // A frame's sum covers where it stands.
-            self.encode(changes.clone())?;
+            self.start_segment(self.frames.len() as u64)?;
+            // A frame's checksum covers its offset.
+            self.encode(records.clone())?;
         }
         if let Some(file) = &self.file {
             file.write_at(&self.frames, self.at)?;
-            if self.style.is_synced {
+            if self.options.is_synced {
                 file.sync()?;
             }
         }
         self.at += self.frames.len() as u64;
-        self.segments.grown(self.at);
+        self.segments.set_last_len(self.at);
         self.frames.clear();
-        self.frames.shrink_to(BUFFER_KEPT);
-        for (change, committed) in changes {
-            self.tail.note(change, committed);
+        self.frames.shrink_to(BUFFER_BYTES_MAX);
+        for (record, committed) in records {
+            self.tail.apply(record, committed);
         }
         Ok(())
     }
 
     fn encode<'a>(
         &mut self,
-        changes: impl Iterator<Item = (&'a Change, Option<LogId>)>,
+        records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)>,
     ) -> io::Result<()> {
         self.frames.clear();
-        for (change, committed) in changes {
-            let body = change.to_message(committed);
+        for (record, committed) in records {
+            let body = record.to_message(committed);
             frame::push(&mut self.frames, self.number, self.at, self.at, &body)?;
         }
         Ok(())
     }
 
     /// Begins the next segment, with room for so many bytes.
-    fn begin(&mut self, room: u64) -> io::Result<()> {
-        let Self { whose, at, tail: Tail { last, vote, committed }, .. } = *self;
+    fn start_segment(&mut self, capacity: u64) -> io::Result<()> {
+        let Self { owner, at, tail: LogTail { last, vote, committed }, .. } = *self;
         let number = self.number + 1;
-        let usual = (self.len * GROWTH).max(FIRST_BYTES).min(self.style.segment_bytes);
-        let len = (HEAD_BYTES_MAX + room).next_multiple_of(usual);
-        let head = Head { whose, len, previous_end: at, last, vote, committed };
+        let usual = (self.len * GROWTH).max(FIRST_BYTES).min(self.options.segment_bytes);
+        let len = (HEADER_BYTES_MAX + capacity).next_multiple_of(usual);
+        let header = SegmentHeader { owner, len, previous_end: at, last, vote, committed };
         let mut frames = Vec::new();
-        frame::push(&mut frames, number, 0, 0, &head.to_message())?;
-        let folder = &self.segments.folder;
-        let name = name(number);
-        let unfinished = format!("{name}{UNFINISHED}");
-        let file = folder.create(&unfinished)?;
+        frame::push(&mut frames, number, 0, 0, &header.to_message())?;
+        let dir = &self.segments.folder;
+        let name = segment_name(number);
+        let temp = format!("{name}{TEMP_SUFFIX}");
+        let file = dir.create(&temp)?;
         file.set_len(len)?;
         file.write_at(&frames, 0)?;
-        if self.style.is_synced {
+        if self.options.is_synced {
             file.sync()?;
         }
-        folder.rename(&unfinished, &name)?;
-        if self.style.is_synced {
-            folder.sync()?;
+        dir.rename(&temp, &name)?;
+        if self.options.is_synced {
+            dir.sync()?;
         }
         let bytes = frames.len() as u64;
-        let unsynced = (!self.style.is_synced).then(|| Arc::clone(&file));
+        let unsynced = (!self.options.is_synced).then(|| Arc::clone(&file));
         self.segments.add(Segment { number, last, bytes, unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
         Ok(())
     }
 }
 
-impl Tail {
-    /// What it is after this change.
-    pub(super) fn note(&mut self, change: &Change, committed: Option<LogId>) {
-        match change {
-            Change::Vote(vote) => self.vote = Some(*vote),
-            Change::Append(entries) => {
+impl LogTail {
+    /// Advances the tail by one record.
+    pub(super) fn apply(&mut self, record: &LogRecord, committed: Option<LogId>) {
+        match record {
+            LogRecord::Vote(vote) => self.vote = Some(*vote),
+            LogRecord::Append(entries) => {
                 self.last = entries.last().map(|entry| entry.log_id).or(self.last);
             }
-            Change::Cut(last) => self.last = *last,
-            Change::Skip(upto) => self.last = Some(*upto),
-            Change::Note => {}
+            LogRecord::Truncate(last) => self.last = *last,
+            LogRecord::Skip(upto) => self.last = Some(*upto),
+            LogRecord::Commit => {}
         }
         self.committed = committed.or(self.committed);
     }
@@ -193,31 +192,31 @@ mod tests {
     use openraft::EntryPayload;
     use openraft::storage::RaftLogStorageExt as _;
 
-    use super::super::rig::{Frail, options};
+    use super::super::fixture::{FaultyDir, options};
     use super::super::{Durability, open_in};
     use super::*;
     use crate::types::{Data, Entry, log_id};
 
     /// Bytes of each file after a process that wrote so many entries of 700 kB.
-    async fn lens_after(frail: &Frail, entries: u64) -> Vec<u64> {
-        let folder = Arc::new(frail.clone());
-        let mut opened = open_in(folder, &options(Durability::Disk), 16 << 20).expect("whole");
+    async fn lens_after(dir: &FaultyDir, entries: u64) -> Vec<u64> {
+        let shared = Arc::new(dir.clone());
+        let mut opened = open_in(shared, &options(Durability::Disk), 16 << 20).expect("whole");
         for index in 0..entries {
             let payload = EntryPayload::Normal(Data(Bytes::from(vec![7; 700_000])));
             let entry = Entry { log_id: log_id(1, index), payload };
             opened.log.blocking_append([entry]).await.expect("appended");
         }
         drop(opened.log);
-        opened.keeper.closed().await.expect("closed");
-        frail.names().iter().map(|name| frail.content(name).len() as u64).collect()
+        opened.maintenance.closed().await.expect("closed");
+        dir.names().iter().map(|name| dir.content(name).len() as u64).collect()
     }
 
     #[tokio::test]
-    async fn only_who_writes_much_gets_long_segments() {
-        let frail = Frail::default();
-        assert_eq!(lens_after(&frail, 0).await, [FIRST_BYTES]);
-        assert_eq!(lens_after(&frail, 0).await, [FIRST_BYTES; 2]);
+    async fn segments_grow_with_write_volume() {
+        let dir = FaultyDir::default();
+        assert_eq!(lens_after(&dir, 0).await, [FIRST_BYTES]);
+        assert_eq!(lens_after(&dir, 0).await, [FIRST_BYTES; 2]);
         let (first, second) = (FIRST_BYTES, GROWTH * FIRST_BYTES);
-        assert_eq!(lens_after(&frail, 3).await, [first, first, first, second]);
+        assert_eq!(lens_after(&dir, 3).await, [first, first, first, second]);
     }
 }

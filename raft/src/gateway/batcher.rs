@@ -1,10 +1,9 @@
-//! Takes what waits for a group and brings it to its leader, wherever that is.
+//! Batches a group's queued calls and sends them to its leader.
 //!
-//! A lone call waits for nothing. Calls that come while a batch flies share the next one, which leaves
-//! when the first is answered: a batch costs every node of the group the same whatever is in it, so few
-//! large ones serve more callers than many small ones. Another leaves beside the first only if enough
-//! calls wait, or the first is slow. What is done with a batch until its answers are there is in
-//! `flight.rs`.
+//! A lone call is sent at once. Calls that arrive while a batch is in flight share the next one,
+//! sent when the first completes: a batch has a fixed cost on every node, so few large batches
+//! serve more callers than many small ones. Batches overlap only if enough calls are queued or the
+//! first is slow. `in_flight.rs` handles a batch once it is sent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,27 +13,26 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tollgate_core::time::{Clock, Monotonic};
 
-use super::Unavailable;
-use super::figures::Figures;
-use super::flight::Flight;
-use super::groups::{Forward, OneGroup};
-use super::leaderless::Leaderless;
-use super::proposer::Proposals;
-use super::queue::{Queue, Waiting};
+use super::CallError;
+use super::in_flight::InFlightBatch;
+use super::leaderless::LeaderlessTimer;
+use super::proposer::ProposalSender;
+use super::queue::{CallQueue, PendingCall};
+use super::stats::GatewayStats;
+use super::traits::{Forward, GroupHandle};
 use crate::types::NodeId;
 
-/// Batches of a group that may fly at once. More would only make them smaller.
-const FLIGHTS_MAX: usize = 4;
+/// Maximum in-flight batches per group. More would only make them smaller.
+const IN_FLIGHT_MAX: usize = 4;
 
-/// Calls that are worth a batch of their own while another flies: what more of them would save is
-/// little by then.
-pub(super) const WORTH_CALLS: usize = 128;
+/// Queue length that triggers a batch while another is in flight; larger batches save little more.
+pub(super) const FLUSH_CALLS: usize = 128;
 
-/// After so long calls do not wait for the answers to the last batch any more.
-const PATIENCE: Duration = Duration::from_millis(10);
+/// How long calls wait for the previous batch to complete.
+const LINGER: Duration = Duration::from_millis(10);
 
-/// How far a batch's number may be ahead of the oldest one in flight: a replica keeps the answers of
-/// so many last batches of a node at least, whatever they weigh.
+/// How far a sequence number may run ahead of the oldest in flight: a replica retains at least this
+/// many responses per node, whatever their size.
 const AHEAD_MAX: u64 = 8;
 
 /// Calls of a batch.
@@ -43,53 +41,54 @@ const BATCH_CALLS_MAX: usize = 1_000;
 /// Bytes of a batch's calls, unless a single one is larger.
 const BATCH_BYTES_MAX: usize = 64 * 1_024;
 
-/// What a batch needs on its way.
-pub(super) struct Way {
+/// What an in-flight batch needs.
+pub(super) struct BatchContext {
     pub(super) me: NodeId,
     pub(super) session: u64,
-    pub(super) group: Arc<dyn OneGroup>,
-    pub(super) proposals: Proposals,
+    pub(super) group: Arc<dyn GroupHandle>,
+    pub(super) proposals: ProposalSender,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) figures: Arc<Figures>,
-    pub(super) leaderless: Leaderless,
+    pub(super) stats: Arc<GatewayStats>,
+    pub(super) leaderless: LeaderlessTimer,
 }
 
 /// The batcher of one group.
 pub(super) struct Batcher {
-    way: Arc<Way>,
-    queue: Arc<Queue>,
+    context: Arc<BatchContext>,
+    queue: Arc<CallQueue>,
     /// The next batch's number.
-    next: u64,
+    next_seq: u64,
     /// Numbers of batches in flight.
-    numbers: BTreeSet<u64>,
-    /// When the last one left.
-    left: Monotonic,
-    flying: FuturesUnordered<BoxFuture<'static, u64>>,
+    seqs: BTreeSet<u64>,
+    /// When the last batch was sent.
+    last_sent: Monotonic,
+    in_flight: FuturesUnordered<BoxFuture<'static, u64>>,
 }
 
 impl Batcher {
-    pub(super) fn new(way: Way, queue: Arc<Queue>) -> Self {
-        let (numbers, flying) = (BTreeSet::new(), FuturesUnordered::new());
-        let left = Monotonic::default();
-        Self { way: Arc::new(way), queue, next: 1, numbers, left, flying }
+    pub(super) fn new(context: BatchContext, queue: Arc<CallQueue>) -> Self {
+        let (seqs, in_flight) = (BTreeSet::new(), FuturesUnordered::new());
+        let last_sent = Monotonic::default();
+        Self { context: Arc::new(context), queue, next_seq: 1, seqs, last_sent, in_flight }
     }
 
     /// Runs for as long as it is polled.
     pub(super) async fn run(mut self) {
         loop {
-            while self.may_fly() && self.start() {}
-            let has_place = self.has_place();
-            // What waits now waits for a place, for others, or for the last batch.
-            let turn = has_place.then(|| self.left.plus(PATIENCE));
-            let earliest = self.queue.earliest().map(|at| turn.map_or(at, |turn| at.min(turn)));
-            let wait = earliest.map(|at| at.since(self.way.clock.monotonic()));
+            while self.should_flush() && self.flush() {}
+            let has_capacity = self.has_capacity();
+            // Queued calls now wait for capacity, more calls, or the previous batch.
+            let flush_at = has_capacity.then(|| self.last_sent.plus(LINGER));
+            let earliest =
+                self.queue.earliest().map(|at| flush_at.map_or(at, |flush_at| at.min(flush_at)));
+            let wait = earliest.map(|at| at.since(self.context.clock.monotonic()));
             tokio::select! {
                 biased;
-                Some(number) = self.flying.next(), if !self.flying.is_empty() => {
-                    self.numbers.remove(&number);
+                Some(seq) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                    self.seqs.remove(&seq);
                 }
-                // Also without a place: whoever waits now may have to be told before there is one.
+                // Even without capacity: a new call may expire before there is any.
                 () = self.queue.filled() => {}
                 () = tokio::time::sleep(wait.unwrap_or(Duration::ZERO)), if wait.is_some() => {
                     self.expire();
@@ -98,53 +97,53 @@ impl Batcher {
         }
     }
 
-    fn has_place(&self) -> bool {
-        let oldest = self.numbers.first().copied().unwrap_or(self.next);
-        self.flying.len() < FLIGHTS_MAX && self.next - oldest < AHEAD_MAX
+    fn has_capacity(&self) -> bool {
+        let oldest = self.seqs.first().copied().unwrap_or(self.next_seq);
+        self.in_flight.len() < IN_FLIGHT_MAX && self.next_seq - oldest < AHEAD_MAX
     }
 
-    fn may_fly(&self) -> bool {
-        let is_late = || self.way.clock.monotonic() >= self.left.plus(PATIENCE);
-        let is_worth_it = || self.queue.len() >= WORTH_CALLS;
-        self.has_place() && (self.flying.is_empty() || is_worth_it() || is_late())
+    fn should_flush(&self) -> bool {
+        let is_late = || self.context.clock.monotonic() >= self.last_sent.plus(LINGER);
+        let has_enough = || self.queue.len() >= FLUSH_CALLS;
+        self.has_capacity() && (self.in_flight.is_empty() || has_enough() || is_late())
     }
 
-    /// Sends a batch of what waits on its way; false if nothing does.
-    fn start(&mut self) -> bool {
+    /// Sends a batch of queued calls; false if there are none.
+    fn flush(&mut self) -> bool {
         self.expire();
         let calls = self.queue.take(BATCH_CALLS_MAX, BATCH_BYTES_MAX);
         if calls.is_empty() {
             return false;
         }
-        let number = self.next;
-        self.next += 1;
-        self.numbers.insert(number);
-        let now = self.way.clock.monotonic();
-        self.left = now;
-        self.count(&calls, now);
-        let flight = Flight::new(Arc::clone(&self.way), number, calls, now);
-        self.flying.push(Box::pin(async move {
-            flight.run().await;
-            number
+        let seq = self.next_seq;
+        self.next_seq += 1;
+        self.seqs.insert(seq);
+        let now = self.context.clock.monotonic();
+        self.last_sent = now;
+        self.record_batch(&calls, now);
+        let batch = InFlightBatch::new(Arc::clone(&self.context), seq, calls, now);
+        self.in_flight.push(Box::pin(async move {
+            batch.run().await;
+            seq
         }));
         true
     }
 
-    /// Tells the calls whose time is over that nothing was done.
+    /// Fails expired calls as not executed.
     fn expire(&self) {
-        for mut waiting in self.queue.expire(self.way.clock.monotonic()) {
-            let has_leader = self.way.group.leader().is_some();
-            let told = if has_leader { Unavailable::NotExecuted } else { Unavailable::NoLeader };
-            waiting.tell(Err(told));
+        for mut pending in self.queue.expire(self.context.clock.monotonic()) {
+            let has_leader = self.context.group.leader().is_some();
+            let error = if has_leader { CallError::NotExecuted } else { CallError::NoLeader };
+            pending.complete(Err(error));
         }
     }
 
-    fn count(&self, calls: &[Waiting], now: Monotonic) {
-        let figures = &self.way.figures;
-        let waited = |waiting: &Waiting| now.since(waiting.since);
-        figures.batches.one();
-        figures.batched.add(calls.len() as u64);
-        figures.batch_bytes.add(calls.iter().map(|waiting| waiting.call.len() as u64).sum());
-        figures.queue_nanos.time(calls.iter().map(waited).sum());
+    fn record_batch(&self, calls: &[PendingCall], now: Monotonic) {
+        let stats = &self.context.stats;
+        let waited = |pending: &PendingCall| now.since(pending.enqueued_at);
+        stats.batches.inc();
+        stats.batched.add(calls.len() as u64);
+        stats.batch_bytes.add(calls.iter().map(|pending| pending.call.len() as u64).sum());
+        stats.queue_nanos.add_duration(calls.iter().map(waited).sum());
     }
 }

@@ -1,4 +1,4 @@
-//! How long a group has had no leader, as far as those who ask it have seen.
+//! Tracks how long callers have seen a group without a leader.
 
 use std::time::Duration;
 
@@ -6,19 +6,19 @@ use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
 
 /// Notes since when there is no leader.
-pub(super) struct Leaderless {
+pub(super) struct LeaderlessTimer {
     max: Duration,
     since: Mutex<Option<Monotonic>>,
 }
 
-impl Leaderless {
-    /// A group is given up after `max`.
+impl LeaderlessTimer {
+    /// Calls fail fast after `max` without a leader.
     pub(super) fn new(max: Duration) -> Self {
         Self { max, since: Mutex::default() }
     }
 
-    /// Notes what somebody sees now. True if nobody need wait for a leader any more.
-    pub(super) fn is_given_up(&self, has_leader: bool, now: Monotonic) -> bool {
+    /// Records an observation. True if calls should stop waiting for a leader.
+    pub(super) fn should_fail_fast(&self, has_leader: bool, now: Monotonic) -> bool {
         let mut since = self.since.lock();
         if has_leader {
             *since = None;
@@ -33,14 +33,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_that_was_seen_lets_the_time_begin_anew() {
-        let leaderless = Leaderless::new(Duration::from_nanos(10));
+    fn observed_leader_resets_the_timer() {
+        let leaderless = LeaderlessTimer::new(Duration::from_nanos(10));
         let at = Monotonic::from_nanos;
-        assert!(!leaderless.is_given_up(false, at(5)));
-        assert!(!leaderless.is_given_up(false, at(15)));
-        assert!(leaderless.is_given_up(false, at(16)));
-        assert!(!leaderless.is_given_up(true, at(17)));
-        assert!(!leaderless.is_given_up(false, at(30)));
-        assert!(leaderless.is_given_up(false, at(41)));
+        assert!(!leaderless.should_fail_fast(false, at(5)));
+        assert!(!leaderless.should_fail_fast(false, at(15)));
+        assert!(leaderless.should_fail_fast(false, at(16)));
+        assert!(!leaderless.should_fail_fast(true, at(17)));
+        assert!(!leaderless.should_fail_fast(false, at(30)));
+        assert!(leaderless.should_fail_fast(false, at(41)));
     }
 }

@@ -1,29 +1,30 @@
-//! The gateway: how a node asks the groups that keep the counters.
+//! The gateway: a node's client for the Raft groups that hold the counters.
 //!
-//! A call is split by group (`split.rs`, `across.rs`, `reserving.rs`), each part waits in its group's
-//! bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`) and brought to whoever leads
-//! (`flight.rs`); on the leader one task a group puts batches into the log (`proposer.rs`). Denials
-//! are remembered (`denials.rs`), so that a flood of them costs the groups nothing.
+//! A call is split by group (`split.rs`, `multi_group.rs`, `reservations.rs`), each part waits in
+//! its group's bounded queue (`queue.rs`), is taken into a batch (`batcher.rs`) and sent to the
+//! leader (`in_flight.rs`); on the leader one task per group puts batches into the log
+//! (`proposer.rs`). Denials are cached (`denial_cache.rs`), so that a flood of them costs the
+//! groups nothing.
 //!
-//! Calls come from any thread; they meet the gateway's own tasks ([`Running`]) only in the queues.
-//! It decides nothing: outcomes are the groups', and what they mean is whoever asks to say.
+//! Calls come from any thread and reach the gateway's tasks ([`GatewayTasks`]) only through the
+//! queues. The gateway decides nothing: the groups produce outcomes and the caller interprets them.
 
-mod across;
-mod asking;
 mod batcher;
-pub mod denials;
-mod figures;
-mod flight;
-pub mod groups;
-mod joined;
+pub mod denial_cache;
+mod dispatch;
+mod from_cluster;
+pub mod group_handle;
+mod in_flight;
+mod leader_term;
 mod leaderless;
+mod multi_group;
 mod proposer;
 mod queue;
-mod reign;
-mod reserving;
-mod running;
-pub mod seat;
+mod reservations;
 mod split;
+mod stats;
+mod tasks;
+pub mod traits;
 mod wire;
 
 use std::sync::Arc;
@@ -32,56 +33,56 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tollgate_core::command::{Answer, Bounds, Call, Command, KeySlot, NotDone};
+use tollgate_core::command::{Bounds, Call, Command, CommandError, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::time::{Clock, Monotonic, Now};
 
-pub use self::denials::{DENIALS_MAX, Denials};
-pub use self::figures::{Count, Figures};
-use self::groups::{Committed, Forward, GroupId, NotProposed, OneGroup};
-use self::proposer::Proposals;
-use self::queue::Queue;
+pub use self::denial_cache::{DENIALS_MAX, DenialCache};
+use self::proposer::ProposalSender;
+use self::queue::CallQueue;
 pub use self::queue::QueueBounds;
-pub use self::running::Running;
 pub use self::split::GROUPS_MAX;
-use crate::node::Forwarded;
+pub use self::stats::{Counter, GatewayStats};
+pub use self::tasks::GatewayTasks;
+use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError};
+use crate::node::ForwardHandler;
 use crate::types::NodeId;
 
-/// How long a call waits whose caller names no deadline.
-pub const WAIT_DEFAULT: Duration = Duration::from_secs(1);
+/// Timeout of a call without a deadline.
+pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
 /// The longest that any call waits.
-pub const WAIT_MAX: Duration = Duration::from_secs(10);
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
-/// The part of a caller's time that is left for telling it that there is no answer.
-const TELLING_PART: u32 = 8;
-const TELLING_MIN: Duration = Duration::from_millis(1);
-const TELLING_MAX: Duration = Duration::from_millis(50);
+/// The fraction of a caller's time reserved for reporting a timeout.
+const MARGIN_DIVISOR: u32 = 8;
+const MARGIN_MIN: Duration = Duration::from_millis(1);
+const MARGIN_MAX: Duration = Duration::from_millis(50);
 
-/// What a call was answered.
+/// The response to a call.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answered {
-    /// The answer; never [`Answer::NotDone`].
-    pub answer: Answer,
+pub struct CallResponse {
+    /// The answer; never [`Reply::Failed`].
+    pub response: Reply,
     /// The ledger's time when it was executed; of several groups, the latest.
     pub at: Now,
-    /// Where it stands in its group's log; zero for what was answered from memory.
+    /// Its log index; zero if it came from the denial cache.
     pub index: u64,
-    /// It answered an earlier call with the same idempotency key, and this one changed nothing.
+    /// It replays the response to an earlier call with the same idempotency key; nothing changed.
     pub is_repeated: bool,
 }
 
-/// Why a call was not answered.
+/// Why a call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unavailable {
-    /// As many calls wait as may, or this one waited as long as any may and never had its turn.
-    /// Nothing was executed.
+pub enum CallError {
+    /// The queue is full, or the call was still queued at the gateway's own timeout. Nothing was
+    /// executed.
     #[error("too many calls are queued")]
     Overloaded,
-    /// Nobody leads who could be reached in time. Nothing was executed.
+    /// No leader was reachable in time. Nothing was executed.
     #[error("no leader could be reached in time")]
     NoLeader,
-    /// Its caller's time was over before it was sent. Nothing was executed.
+    /// The caller's deadline passed before it was sent. Nothing was executed.
     #[error("its deadline passed before it was sent")]
     NotExecuted,
     /// No answer came in time. It may have been executed.
@@ -89,29 +90,29 @@ pub enum Unavailable {
     TimedOut,
     /// It was refused.
     #[error(transparent)]
-    NotDone(#[from] NotDone),
+    Rejected(#[from] CommandError),
 }
 
-/// When a call is given up whose caller waits until `deadline`: early enough for the caller to hear why.
-/// Otherwise it would decide by itself, whatever the limits say of a cluster that is out of reach.
-fn before(asked: Monotonic, deadline: Monotonic) -> Monotonic {
-    let left = deadline.since(asked);
-    asked.plus(left.saturating_sub((left / TELLING_PART).clamp(TELLING_MIN, TELLING_MAX)))
+/// Shortens `deadline` so that the error still reaches the caller. Otherwise the caller would apply
+/// its own failure mode instead of the limits' setting for an unavailable cluster.
+fn with_margin(started: Monotonic, deadline: Monotonic) -> Monotonic {
+    let left = deadline.since(started);
+    started.plus(left.saturating_sub((left / MARGIN_DIVISOR).clamp(MARGIN_MIN, MARGIN_MAX)))
 }
 
-/// How much a gateway holds.
+/// A gateway's bounds.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
-    /// A group that had no leader for so long is not waited for: calls are told at once, until it has
-    /// one. Longer than any election takes.
+pub struct GatewayOptions {
+    /// After a group has been leaderless this long, calls fail fast until it has a leader. Longer
+    /// than any election.
     pub leaderless_max: Duration,
-    /// What may wait for each group.
+    /// Queue bounds per group.
     pub queue: QueueBounds,
-    /// Denials that are remembered.
+    /// Capacity of the denial cache.
     pub denials_max: usize,
 }
 
-impl Default for Options {
+impl Default for GatewayOptions {
     fn default() -> Self {
         let queue = QueueBounds { calls_max: 8_192, bytes_max: 4 * 1_024 * 1_024 };
         Self { queue, denials_max: DENIALS_MAX, leaderless_max: Duration::from_secs(1) }
@@ -119,159 +120,168 @@ impl Default for Options {
 }
 
 /// What a gateway is made of.
-pub struct Parts {
+pub struct GatewayParts {
     /// This node.
     pub me: NodeId,
-    /// Names this process: what the groups remember of its batches, and its reservations, are by
-    /// this name. No other process has it, not even one that goes on as the same node.
+    /// Identifies this process's batches and reservations. Unique even among processes that resume
+    /// as the same node.
     pub session: u64,
     /// The groups of counters from 1 on, in order; at most [`GROUPS_MAX`].
-    pub groups: Vec<Arc<dyn OneGroup>>,
-    /// The way to other nodes.
+    pub groups: Vec<Arc<dyn GroupHandle>>,
+    /// Forwards batches to other nodes.
     pub forward: Arc<dyn Forward>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
-    /// What a group is told to hold at most, by the first who leads it.
+    /// A group's capacity, set by its first leader.
     pub bounds: Bounds,
-    /// What names of reservations are made by.
+    /// The secret for deriving reservation ids.
     pub secret: KeySecret,
-    /// What the groups' machines tell of what was forgotten.
-    pub denials: Arc<Denials>,
+    /// The denial cache, invalidated by the groups' state machines.
+    pub denials: Arc<DenialCache>,
 }
 
-/// How a node asks the groups.
+/// A node's client for the counter groups.
 pub struct Gateway {
     session: u64,
-    groups: Vec<One>,
+    groups: Vec<GroupClient>,
     clock: Arc<dyn Clock>,
     secret: KeySecret,
-    denials: Arc<Denials>,
-    figures: Arc<Figures>,
+    denials: Arc<DenialCache>,
+    stats: Arc<GatewayStats>,
     reservations: AtomicU64,
 }
 
-/// A group, as the gateway meets it.
-struct One {
-    group: Arc<dyn OneGroup>,
-    queue: Arc<Queue>,
-    proposals: Proposals,
+/// The gateway's per-group state.
+struct GroupClient {
+    group: Arc<dyn GroupHandle>,
+    queue: Arc<CallQueue>,
+    proposals: ProposalSender,
 }
 
 impl Gateway {
     /// A gateway, and the tasks that serve it.
-    pub fn new(parts: Parts, options: Options) -> (Arc<Self>, Running) {
-        let figures = Arc::new(Figures::default());
-        let mut running = Running::new(Arc::clone(&parts.denials), Arc::clone(&parts.clock));
+    pub fn new(parts: GatewayParts, options: GatewayOptions) -> (Arc<Self>, GatewayTasks) {
+        let stats = Arc::new(GatewayStats::default());
+        let mut tasks = GatewayTasks::new(Arc::clone(&parts.denials), Arc::clone(&parts.clock));
         let mut groups = Vec::with_capacity(parts.groups.len());
         for group in parts.groups.iter().take(GROUPS_MAX) {
-            let queue = Arc::new(Queue::new(options.queue));
-            let proposals = running.add(&parts, group, &queue, &figures, options);
-            groups.push(One { group: Arc::clone(group), queue, proposals });
+            let queue = Arc::new(CallQueue::new(options.queue));
+            let proposals = tasks.add(&parts, group, &queue, &stats, options);
+            groups.push(GroupClient { group: Arc::clone(group), queue, proposals });
         }
-        let Parts { session, clock, secret, denials, .. } = parts;
+        let GatewayParts { session, clock, secret, denials, .. } = parts;
         let reservations = AtomicU64::new(0);
-        let gateway = Self { session, groups, clock, secret, denials, figures, reservations };
-        (Arc::new(gateway), running)
+        let gateway = Self { session, groups, clock, secret, denials, stats, reservations };
+        (Arc::new(gateway), tasks)
     }
 
-    /// Executes `call` and waits for its answer: until a little before `deadline`, but for [`WAIT_MAX`]
-    /// at most; for [`WAIT_DEFAULT`] without one. A call that is no longer waited for is still executed.
+    /// Executes `call` and waits for its answer: until a little before `deadline`, but for
+    /// [`TIMEOUT_MAX`] at most; for [`TIMEOUT_DEFAULT`] without one. A call that is no longer
+    /// waited for is still executed.
     ///
     /// # Errors
-    /// [`Unavailable`].
-    pub async fn ask(
+    /// [`CallError`].
+    pub async fn execute(
         &self,
         call: Call,
         deadline: Option<Monotonic>,
-    ) -> Result<Answered, Unavailable> {
-        let asked = self.clock.monotonic();
-        let own = asked.plus(if deadline.is_some() { WAIT_MAX } else { WAIT_DEFAULT });
-        let callers = deadline.map(|deadline| before(asked, deadline));
+    ) -> Result<CallResponse, CallError> {
+        let started = self.clock.monotonic();
+        let own = started.plus(if deadline.is_some() { TIMEOUT_MAX } else { TIMEOUT_DEFAULT });
+        let callers = deadline.map(|deadline| with_margin(started, deadline));
         let callers = callers.filter(|deadline| *deadline <= own);
-        let when = asking::When { asked, deadline: callers.unwrap_or(own) };
-        let answered = self.dispatch(call, when).await.map_err(|unavailable| match unavailable {
+        let timing = dispatch::CallTiming { started, deadline: callers.unwrap_or(own) };
+        let result = self.dispatch(call, timing).await.map_err(|error| match error {
             // Its caller would have waited longer.
-            Unavailable::NotExecuted if callers.is_none() => Unavailable::Overloaded,
-            unavailable => unavailable,
+            CallError::NotExecuted if callers.is_none() => CallError::Overloaded,
+            error => error,
         });
-        self.count(&answered);
-        answered
+        self.record_error(&result);
+        result
     }
 
-    async fn dispatch(&self, call: Call, when: asking::When) -> Result<Answered, Unavailable> {
+    async fn dispatch(
+        &self,
+        call: Call,
+        timing: dispatch::CallTiming,
+    ) -> Result<CallResponse, CallError> {
         match &call.command {
-            Command::Charge { charges, rule } => self.charge(&call, charges, rule, when).await,
-            Command::Preview { charges, rule } => self.preview(&call, charges, rule, when).await,
-            Command::TakeBack { charges, charged_at } => {
-                let command = |charges| Command::TakeBack { charges, charged_at: *charged_at };
-                self.each_part(&call, charges, command, when).await
+            Command::Charge { charges, atomicity: rule } => {
+                self.charge(&call, charges, rule, timing).await
             }
-            Command::Impatient { charges } => {
-                let command = |charges| Command::Impatient { charges };
-                self.each_part(&call, charges, command, when).await
+            Command::Preview { charges, atomicity: rule } => {
+                self.preview(&call, charges, rule, timing).await
             }
-            Command::Hold { .. } => self.hold(call, when).await,
-            Command::Describe { id } => self.describe(&call, *id, when).await,
-            Command::Settle { id, hits, .. } => self.settle(&call, *id, *hits, when).await,
-            Command::Release { id } => self.settle(&call, *id, 0, when).await,
-            Command::Forget { keys } => self.forget(&call, keys, when).await,
-            // A group is bounded, and told the time, by who leads it.
-            Command::Bound(_) | Command::Tick => Err(NotDone::Malformed.into()),
+            Command::RollBack { charges, charged_at } => {
+                let command = |charges| Command::RollBack { charges, charged_at: *charged_at };
+                self.fan_out(&call, charges, command, timing).await
+            }
+            Command::Penalize { charges } => {
+                let command = |charges| Command::Penalize { charges };
+                self.fan_out(&call, charges, command, timing).await
+            }
+            Command::Hold { .. } => self.hold(call, timing).await,
+            Command::Describe { id } => self.describe(&call, *id, timing).await,
+            Command::Settle { id, hits, .. } => self.settle(&call, *id, *hits, timing).await,
+            Command::Release { id } => self.settle(&call, *id, 0, timing).await,
+            Command::Reset { keys } => self.forget(&call, keys, timing).await,
+            // Only a group's leader sets its bounds and time.
+            Command::SetBounds(_) | Command::Tick => Err(CommandError::Malformed.into()),
         }
     }
 
-    /// A name for a reservation in these slots; never the same twice.
-    pub fn reservation_id(&self, slots: &[KeySlot]) -> ReservationId {
+    /// Generates a unique id for a reservation in these slots.
+    pub fn reservation_id(&self, slots: &[HashSlot]) -> ReservationId {
         let number = self.reservations.fetch_add(1, Ordering::Relaxed);
         let groups = self.mask_of(slots.iter().copied());
         self.secret.replicated_reservation_id(self.session, number, groups)
     }
 
-    /// Which denials are remembered.
-    pub fn denials(&self) -> &Arc<Denials> {
+    /// The denial cache.
+    pub fn denials(&self) -> &Arc<DenialCache> {
         &self.denials
     }
 
-    /// What it counted.
-    pub fn figures(&self) -> &Arc<Figures> {
-        &self.figures
+    /// The gateway's statistics.
+    pub fn stats(&self) -> &Arc<GatewayStats> {
+        &self.stats
     }
 
-    /// Calls that wait for each group from 1 on.
-    pub fn waiting(&self) -> impl Iterator<Item = usize> {
-        self.groups.iter().map(|one| one.queue.len())
+    /// Queued calls per group, starting at group 1.
+    pub fn queue_lengths(&self) -> impl Iterator<Item = usize> {
+        self.groups.iter().map(|client| client.queue.len())
     }
 
-    fn of(&self, group: GroupId) -> Option<&One> {
+    fn client(&self, group: GroupId) -> Option<&GroupClient> {
         self.groups.get(usize::try_from(group).ok()?.checked_sub(1)?)
     }
 
-    fn count(&self, answered: &Result<Answered, Unavailable>) {
-        let Err(unavailable) = answered else { return };
-        let figures = &self.figures;
-        let count = match unavailable {
-            Unavailable::Overloaded => &figures.overloaded,
-            Unavailable::NoLeader => &figures.leaderless,
-            Unavailable::NotExecuted => &figures.not_executed,
-            Unavailable::TimedOut => &figures.timed_out,
-            Unavailable::NotDone(_) => &figures.not_done,
+    fn record_error(&self, result: &Result<CallResponse, CallError>) {
+        let Err(error) = result else { return };
+        let stats = &self.stats;
+        let count = match error {
+            CallError::Overloaded => &stats.overloaded,
+            CallError::NoLeader => &stats.leaderless,
+            CallError::NotExecuted => &stats.not_executed,
+            CallError::TimedOut => &stats.timed_out,
+            CallError::Rejected(_) => &stats.rejected,
         };
-        count.one();
+        count.inc();
     }
 }
 
-impl Forwarded for Gateway {
+impl ForwardHandler for Gateway {
     fn forwarded(
         &self,
         _from: NodeId,
         group: GroupId,
         batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
-        let proposals = self.of(group).map(|one| one.proposals.clone());
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        let proposals = self.client(group).map(|client| client.proposals.clone());
         Box::pin(async move {
             match proposals {
                 Some(proposals) => proposals.propose(batch).await,
-                None => Err(NotProposed::NotLeader(None)),
+                None => Err(ProposeError::NotLeader(None)),
             }
         })
     }
@@ -284,16 +294,16 @@ impl std::fmt::Debug for Gateway {
 }
 
 #[cfg(test)]
-mod rig;
+mod fixture;
 
 #[cfg(test)]
 #[path = "gateway_tests.rs"]
 mod tests;
 
 #[cfg(test)]
-#[path = "across_tests.rs"]
-mod across_tests;
+#[path = "multi_group_tests.rs"]
+mod multi_group_tests;
 
 #[cfg(test)]
-#[path = "leaders_tests.rs"]
-mod leaders_tests;
+#[path = "leader_change_tests.rs"]
+mod leader_change_tests;

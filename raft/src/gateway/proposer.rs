@@ -1,5 +1,5 @@
-//! Where a leader puts batches into its group's log: one task a group, which is the only one to stamp
-//! them, so that they are stamped in the order in which they stand.
+//! Proposes batches on the leader. One task per group stamps them all, so timestamps follow log
+//! order.
 //!
 //! The proposer knows nothing of what is in a batch.
 
@@ -16,161 +16,172 @@ use tollgate_core::command::{Bounds, Command};
 use tollgate_core::time::Clock;
 use tollgate_proto::log;
 
-use super::figures::Figures;
-use super::groups::{Committed, GroupId, NotProposed, OneGroup};
-use super::reign::Reign;
+use super::leader_term::LeaderTerm;
+use super::stats::GatewayStats;
+use super::traits::{Committed, GroupHandle, GroupId, ProposeError};
 use super::wire;
 
-/// Batches of a group that wait for the log at once: what sixteen nodes have in flight.
+/// Maximum pending proposals per group: what sixteen nodes have in flight.
 const PROPOSED_MAX: usize = 64;
 
-/// The group whose beginning stands for that of all counters.
-const FIRST: GroupId = 1;
+/// The group whose cold start represents all counter groups.
+const FIRST_GROUP: GroupId = 1;
 
-/// How often a leader looks whether it leads, corrects its clock, and sweeps what has ended.
-const EVERY: Duration = Duration::from_secs(1);
+/// How often a leader checks its leadership, corrects its clock and sweeps expired state.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A batch on its way into the log.
 #[derive(Debug)]
 pub(super) struct Proposal {
     raw: Bytes,
-    answer: oneshot::Sender<Result<Committed, NotProposed>>,
+    responder: oneshot::Sender<Result<Committed, ProposeError>>,
 }
 
-/// The way to a group's proposer.
+/// Sends batches to a group's proposer.
 #[derive(Clone, Debug)]
-pub(super) struct Proposals(mpsc::Sender<Proposal>);
+pub(super) struct ProposalSender(mpsc::Sender<Proposal>);
 
-impl Proposals {
-    /// The way, and its end.
+impl ProposalSender {
+    /// Creates the sender and its receiver.
     pub(super) fn channel() -> (Self, mpsc::Receiver<Proposal>) {
         let (sender, receiver) = mpsc::channel(PROPOSED_MAX);
         (Self(sender), receiver)
     }
 
     /// Proposes a batch of any node, after those that were proposed before it.
-    pub(super) async fn propose(&self, raw: Bytes) -> Result<Committed, NotProposed> {
-        let (answer, answered) = oneshot::channel();
-        let sent = self.0.send(Proposal { raw, answer }).await;
-        sent.map_err(|_| NotProposed::NotLeader(None))?;
-        answered.await.unwrap_or(Err(NotProposed::Unknown))
+    pub(super) async fn propose(&self, raw: Bytes) -> Result<Committed, ProposeError> {
+        let (responder, receiver) = oneshot::channel();
+        let sent = self.0.send(Proposal { raw, responder }).await;
+        sent.map_err(|_| ProposeError::NotLeader(None))?;
+        receiver.await.unwrap_or(Err(ProposeError::Unknown))
     }
 }
 
 /// The proposer of one group.
 pub(super) struct Proposer {
-    pub(super) group: Arc<dyn OneGroup>,
+    pub(super) group: Arc<dyn GroupHandle>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) bounds: Bounds,
-    pub(super) figures: Arc<Figures>,
+    pub(super) stats: Arc<GatewayStats>,
     pub(super) queue: mpsc::Receiver<Proposal>,
 }
 
-type Flying = FuturesUnordered<BoxFuture<'static, ()>>;
+type InFlight = FuturesUnordered<BoxFuture<'static, ()>>;
 
 impl Proposer {
     /// Runs until nobody can propose any more.
     pub(super) async fn run(mut self) {
-        let mut reign: Option<Reign> = None;
-        let mut flying = Flying::new();
-        let mut every = tokio::time::interval(EVERY);
-        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        every.reset();
-        let mut changed = self.group.changed();
+        let mut leadership: Option<LeaderTerm> = None;
+        let mut in_flight = InFlight::new();
+        let mut ticker = tokio::time::interval(TICK_INTERVAL);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticker.reset();
+        let mut changed = self.group.leader_changed();
         loop {
-            self.follow(&mut reign, &flying);
+            self.sync_term(&mut leadership, &in_flight);
             tokio::select! {
                 biased;
-                Some(()) = flying.next(), if !flying.is_empty() => {}
-                proposal = self.queue.recv(), if flying.len() < PROPOSED_MAX => {
+                Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
+                proposal = self.queue.recv(), if in_flight.len() < PROPOSED_MAX => {
                     let Some(proposal) = proposal else { return };
-                    self.follow(&mut reign, &flying);
-                    self.take(proposal, reign.as_mut(), &flying);
+                    self.sync_term(&mut leadership, &in_flight);
+                    self.handle(proposal, leadership.as_mut(), &in_flight);
                 }
-                () = &mut changed => changed = self.group.changed(),
-                // Also without a reign: that a new leader reaches its majority is told by nothing else, and
-                // a group without callers is to begin, too.
-                _ = every.tick() => {
-                    if let Some(reign) = &mut reign {
-                        self.each_second(reign, &flying);
+                () = &mut changed => changed = self.group.leader_changed(),
+                // Tick even when not leading: nothing else signals that a new leader has a quorum,
+                // and an idle group must be initialized too.
+                _ = ticker.tick() => {
+                    if let Some(leadership) = &mut leadership {
+                        self.on_tick(leadership, &in_flight);
                     }
                 }
             }
         }
     }
 
-    /// Begins a reign where this node leads in a new term, and ends one that is over.
-    fn follow(&self, reign: &mut Option<Reign>, flying: &Flying) {
-        let term = self.group.leads();
-        if reign.as_ref().map(|reign| reign.term) == term {
+    /// Starts or ends the leader term to match the group's state.
+    fn sync_term(&self, leadership: &mut Option<LeaderTerm>, in_flight: &InFlight) {
+        let term = self.group.leader_term();
+        if leadership.as_ref().map(|leadership| leadership.term) == term {
             return;
         }
         let last = self.group.last_stamp();
-        if term.is_some() && last.is_none() && self.group.id() == FIRST {
-            self.figures.begun.one();
+        if term.is_some() && last.is_none() && self.group.id() == FIRST_GROUP {
+            self.stats.cold_starts.inc();
         }
-        let begin = |term| Reign::begin(term, last, &*self.clock);
-        *reign = term.map(begin);
-        if let Some(reign) = reign
-            && !self.group.known().is_bounded
+        let start = |term| LeaderTerm::start(term, last, &*self.clock);
+        *leadership = term.map(start);
+        if let Some(leadership) = leadership
+            && !self.group.summary().is_bounded
         {
-            self.propose_own(reign, Command::Bound(self.bounds), flying);
+            self.propose_internal(leadership, Command::SetBounds(self.bounds), in_flight);
         }
     }
 
-    fn take(&self, proposal: Proposal, reign: Option<&mut Reign>, flying: &Flying) {
-        let Proposal { raw, mut answer } = proposal;
-        let Some(reign) = reign else {
+    fn handle(
+        &self,
+        proposal: Proposal,
+        leadership: Option<&mut LeaderTerm>,
+        in_flight: &InFlight,
+    ) {
+        let Proposal { raw, mut responder } = proposal;
+        let Some(leadership) = leadership else {
             let leader = self.group.leader().map(|(leader, _)| leader);
-            // Whoever went away is told nothing.
-            drop(answer.send(Err(NotProposed::NotLeader(leader))));
+            // The caller may be gone.
+            drop(responder.send(Err(ProposeError::NotLeader(leader))));
             return;
         };
-        let proposed = self.propose(reign, &raw);
-        let told = async move {
-            // Whoever went away leaves its place to others; the entry stays in the log.
-            let done = match select(proposed, Box::pin(answer.closed())).await {
-                Either::Left((done, _)) => done,
+        let proposed = self.propose(leadership, &raw);
+        let respond = async move {
+            // If the caller is gone, free its slot; the entry stays in the log.
+            let result = match select(proposed, Box::pin(responder.closed())).await {
+                Either::Left((result, _)) => result,
                 Either::Right(_) => return,
             };
-            drop(answer.send(done));
+            drop(responder.send(result));
         };
-        fly(Box::pin(told), flying);
+        start_in_order(Box::pin(respond), in_flight);
     }
 
-    /// Once a second: the clock follows the wall clock, what has ended is swept.
-    fn each_second(&self, reign: &mut Reign, flying: &Flying) {
-        reign.discipline(&*self.clock);
-        let known = self.group.known();
-        if !known.is_bounded {
-            self.propose_own(reign, Command::Bound(self.bounds), flying);
-        } else if known.holds_anything {
-            self.propose_own(reign, Command::Tick, flying);
+    /// Once a second, corrects the clock towards the wall clock and sweeps expired state.
+    fn on_tick(&self, leadership: &mut LeaderTerm, in_flight: &InFlight) {
+        leadership.discipline(&*self.clock);
+        let summary = self.group.summary();
+        if !summary.is_bounded {
+            self.propose_internal(leadership, Command::SetBounds(self.bounds), in_flight);
+        } else if summary.has_expirable {
+            self.propose_internal(leadership, Command::Tick, in_flight);
         }
     }
 
-    /// Proposes what no node asked for; nobody waits for it.
-    fn propose_own(&self, reign: &mut Reign, command: Command, flying: &Flying) {
-        if flying.len() >= PROPOSED_MAX {
+    /// Proposes the leader's own command, without awaiting the result.
+    fn propose_internal(
+        &self,
+        leadership: &mut LeaderTerm,
+        command: Command,
+        in_flight: &InFlight,
+    ) {
+        if in_flight.len() >= PROPOSED_MAX {
             return;
         }
-        let proposed = self.propose(reign, &wire::own(command));
-        fly(Box::pin(proposed.map(drop)), flying);
+        let proposed = self.propose(leadership, &wire::internal_batch(command));
+        start_in_order(Box::pin(proposed.map(drop)), in_flight);
     }
 
     fn propose(
         &self,
-        reign: &mut Reign,
+        leadership: &mut LeaderTerm,
         raw: &Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
-        self.figures.proposed.one();
-        self.group.propose(reign.term, log::stamped(raw, reign.stamp(&*self.clock)))
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        self.stats.proposed.inc();
+        self.group
+            .propose(leadership.term, log::with_timestamp(raw, leadership.stamp(&*self.clock)))
     }
 }
 
-/// Polls once, so that entries take their places in the order of their stamps.
-fn fly(mut future: Pin<Box<dyn Future<Output = ()> + Send>>, flying: &Flying) {
+/// Polls once, so that entries are appended in the order of their stamps.
+fn start_in_order(mut future: Pin<Box<dyn Future<Output = ()> + Send>>, in_flight: &InFlight) {
     if (&mut future).now_or_never().is_none() {
-        flying.push(future);
+        in_flight.push(future);
     }
 }

@@ -1,57 +1,57 @@
-//! Calls that wait for a batch of their group.
+//! The queue of calls waiting for a group's next batch.
 //!
-//! Bounded in calls and bytes: what finds it full is told at once, because a wait that nobody can end
-//! is worse than no answer. What the gateway sends by itself, such as hits that it takes back, has room
-//! beyond that, because nobody would send it again. Every core pushes; one batcher takes.
+//! It is bounded in calls and bytes, and a full queue fails calls at once: an endless wait is worse
+//! than an error. The gateway's internal calls, such as rollbacks, get reserved capacity because
+//! nobody would retry them. Every core pushes; one batcher pops.
 //!
-//! Connections take turns, and none may have more waiting than there is room left: one that sends
-//! long batches neither holds up nor keeps out one that sends little.
+//! Connections are served round-robin, and none may queue more than the remaining capacity, so a
+//! heavy sender cannot delay or starve a light one.
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tollgate_core::replica;
 use tollgate_core::time::Monotonic;
-use tollgate_runtime::rounds::Rounds;
-use tollgate_runtime::turns::Owner;
+use tollgate_runtime::fair_queue::FairQueue;
+use tollgate_runtime::time_slice::Owner;
 
-use super::Unavailable;
-use super::batcher::WORTH_CALLS;
-use super::wire::Encoded;
+use super::CallError;
+use super::batcher::FLUSH_CALLS;
+use super::wire::EncodedCall;
 
-/// What a caller is told.
-pub(super) type Told = Result<Reply, Unavailable>;
+/// The result delivered to a caller.
+pub(super) type CallResult = Result<CallReply, CallError>;
 
 /// The answer to one call.
 #[derive(Clone, Debug)]
-pub(super) struct Reply {
-    pub(super) answered: replica::Answered,
-    /// Where its batch stands in the log.
+pub(super) struct CallReply {
+    pub(super) executed: replica::CallResult,
+    /// The log index of its batch.
     pub(super) index: u64,
     /// It may have been executed by an earlier entry than the one at `index`.
-    pub(super) is_resent: bool,
+    pub(super) may_be_duplicate: bool,
 }
 
 /// A call that waits.
 #[derive(Debug)]
-pub(super) struct Waiting {
-    pub(super) call: Encoded,
-    /// Absent where nobody waits for the answer: it is the gateway's own.
-    pub(super) answer: Option<oneshot::Sender<Told>>,
-    pub(super) since: Monotonic,
+pub(super) struct PendingCall {
+    pub(super) call: EncodedCall,
+    /// `None` for the gateway's internal calls, which nobody awaits.
+    pub(super) responder: Option<oneshot::Sender<CallResult>>,
+    pub(super) enqueued_at: Monotonic,
     pub(super) deadline: Monotonic,
 }
 
-impl Waiting {
-    /// Tells the caller, if it is still there.
-    pub(super) fn tell(&mut self, told: Told) {
-        if let Some(answer) = self.answer.take() {
-            // Whoever went away is told nothing.
-            drop(answer.send(told));
+impl PendingCall {
+    /// Delivers the result to the caller.
+    pub(super) fn complete(&mut self, result: CallResult) {
+        if let Some(responder) = self.responder.take() {
+            // The caller may be gone.
+            drop(responder.send(result));
         }
     }
 }
 
-/// How much may wait for one group; of the gateway's own calls, twice as much.
+/// Queue capacity per group; doubled for internal calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueBounds {
     /// Calls.
@@ -60,13 +60,13 @@ pub struct QueueBounds {
     pub bytes_max: usize,
 }
 
-/// The gateway has at most one call of its own to send to a group for each that a caller sent there: so
-/// there is as much room again.
-const OWN_TIMES: usize = 2;
+/// Each caller's call causes at most one internal call to the same group, so double capacity
+/// suffices.
+const INTERNAL_FACTOR: usize = 2;
 
 /// The calls that wait for one group.
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(super) struct CallQueue {
     state: Mutex<State>,
     bounds: QueueBounds,
     filled: Notify,
@@ -74,8 +74,8 @@ pub(super) struct Queue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Each weighs its bytes.
-    waiting: Rounds<Waiting>,
+    /// Weighted by encoded size.
+    pending: FairQueue<PendingCall>,
     /// No deadline is before this one.
     earliest: Option<Monotonic>,
 }
@@ -84,82 +84,82 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QueueFull;
 
-impl Queue {
+impl CallQueue {
     pub(super) fn new(bounds: QueueBounds) -> Self {
         Self { state: Mutex::default(), bounds, filled: Notify::new() }
     }
 
     /// Adds a call behind those of its connection.
-    pub(super) fn push(&self, waiting: Waiting) -> Result<(), QueueFull> {
+    pub(super) fn push(&self, pending: PendingCall) -> Result<(), QueueFull> {
         let QueueBounds { calls_max, bytes_max } = self.bounds;
-        let is_own = waiting.answer.is_none();
-        let times = if is_own { OWN_TIMES } else { 1 };
-        let owner = if is_own { Owner::default() } else { Owner::current() };
+        let is_internal = pending.responder.is_none();
+        let factor = if is_internal { INTERNAL_FACTOR } else { 1 };
+        let owner = if is_internal { Owner::default() } else { Owner::current() };
         let mut state = self.state.lock();
-        let bytes = waiting.call.len();
-        let calls_left = calls_max.saturating_mul(times).saturating_sub(state.waiting.len());
-        let bytes_left = bytes_max.saturating_mul(times).saturating_sub(state.waiting.weight());
+        let bytes = pending.call.len();
+        let calls_left = calls_max.saturating_mul(factor).saturating_sub(state.pending.len());
+        let bytes_left = bytes_max.saturating_mul(factor).saturating_sub(state.pending.weight());
         if calls_left == 0 || bytes > bytes_left {
             return Err(QueueFull);
         }
-        let has = state.waiting.of(owner);
-        let is_greedy = has.count >= calls_left || has.weight > bytes_left;
+        let usage = state.pending.backlog(owner);
+        let is_greedy = usage.count >= calls_left || usage.weight > bytes_left;
         if is_greedy && owner != Owner::default() {
             return Err(QueueFull);
         }
         // Of one that nobody waits for yet, too.
-        let is_earliest = state.earliest.is_none_or(|earliest| waiting.deadline < earliest);
+        let is_earliest = state.earliest.is_none_or(|earliest| pending.deadline < earliest);
         if is_earliest {
-            state.earliest = Some(waiting.deadline);
+            state.earliest = Some(pending.deadline);
         }
-        state.waiting.push(owner, bytes, waiting);
-        let is_worth_it = state.waiting.len() == WORTH_CALLS;
+        state.pending.push(owner, bytes, pending);
+        let should_flush = state.pending.len() == FLUSH_CALLS;
         drop(state);
-        // Of those between, the batcher knows already.
-        if is_earliest || is_worth_it {
+        // Other pushes do not change the batcher's schedule.
+        if is_earliest || should_flush {
             self.filled.notify_one();
         }
         Ok(())
     }
 
-    /// Waits until a call was added that is to be told before all others, such as the first one, or
-    /// [`WORTH_CALLS`] wait. May come back for nothing.
+    /// Waits until a call with a new earliest deadline arrives, or [`FLUSH_CALLS`] are queued. May
+    /// wake spuriously.
     pub(super) async fn filled(&self) {
         self.filled.notified().await;
     }
 
     /// Takes the first calls, as many as fit in a batch of so many calls and bytes; at least one.
-    pub(super) fn take(&self, calls_max: usize, bytes_max: usize) -> Vec<Waiting> {
+    pub(super) fn take(&self, calls_max: usize, bytes_max: usize) -> Vec<PendingCall> {
         let mut state = self.state.lock();
         let mut bytes = 0;
-        let fits = |(_, waiting): &(_, &Waiting)| {
-            bytes += waiting.call.len();
+        let fits = |(_, pending): &(_, &PendingCall)| {
+            bytes += pending.call.len();
             bytes <= bytes_max
         };
-        let count = state.waiting.iter().take(calls_max).take_while(fits).count().max(1);
-        let taken: Vec<_> = (0..count).map_while(|_| state.waiting.pop()).collect();
-        if state.waiting.is_empty() {
+        let count = state.pending.iter().take(calls_max).take_while(fits).count().max(1);
+        let taken: Vec<_> = (0..count).map_while(|_| state.pending.pop()).collect();
+        if state.pending.is_empty() {
             state.earliest = None;
         }
         taken
     }
 
     /// Takes out the calls whose deadline is over.
-    pub(super) fn expire(&self, now: Monotonic) -> Vec<Waiting> {
+    pub(super) fn expire(&self, now: Monotonic) -> Vec<PendingCall> {
         let mut state = self.state.lock();
         if state.earliest.is_none_or(|earliest| earliest > now) {
             return Vec::new();
         }
-        let (mut over, mut earliest) = (Vec::new(), None::<Monotonic>);
-        for (place, Waiting { deadline, .. }) in state.waiting.iter() {
+        let (mut expired, mut earliest) = (Vec::new(), None::<Monotonic>);
+        for (position, PendingCall { deadline, .. }) in state.pending.iter() {
             if *deadline <= now {
-                over.push(place);
+                expired.push(position);
             } else {
                 earliest = Some(earliest.map_or(*deadline, |earliest| earliest.min(*deadline)));
             }
         }
         state.earliest = earliest;
-        over.into_iter().filter_map(|place| state.waiting.remove(place)).collect()
+        expired.into_iter().filter_map(|position| state.pending.remove(position)).collect()
     }
 
     /// No deadline is before this one; `None` if nothing waits.
@@ -169,7 +169,7 @@ impl Queue {
 
     /// Calls that wait now.
     pub(super) fn len(&self) -> usize {
-        self.state.lock().waiting.len()
+        self.state.lock().pending.len()
     }
 }
 
@@ -179,38 +179,41 @@ mod tests {
 
     use super::*;
 
-    /// How many calls find room, one after another.
-    fn fit(queue: &Queue, is_own: bool) -> usize {
-        let call = || Encoded::of(&Call { once: None, command: Command::Tick });
+    /// Pushes calls until the queue refuses; returns their number.
+    fn fill(queue: &CallQueue, is_internal: bool) -> usize {
+        let call = || EncodedCall::new(&Call { idempotency: None, command: Command::Tick });
         let push = || {
-            let answer = (!is_own).then(|| oneshot::channel().0);
-            let (since, deadline) = (Monotonic::default(), Monotonic::default());
-            queue.push(Waiting { call: call(), answer, since, deadline }).ok()
+            let responder = (!is_internal).then(|| oneshot::channel().0);
+            let (enqueued_at, deadline) = (Monotonic::default(), Monotonic::default());
+            queue.push(PendingCall { call: call(), responder, enqueued_at, deadline }).ok()
         };
         std::iter::from_fn(push).count()
     }
 
     #[test]
-    fn one_connection_leaves_room_and_turns_to_others() {
-        let queue = Queue::new(QueueBounds { calls_max: 100, bytes_max: usize::MAX });
-        let (first, second) = (Owner::of_connection(), Owner::of_connection());
+    fn one_connection_cannot_starve_others() {
+        let queue = CallQueue::new(QueueBounds { calls_max: 100, bytes_max: usize::MAX });
+        let (first, second) = (Owner::unique(), Owner::unique());
         let fits = [first, second].map(|owner| {
-            owner.begin();
-            fit(&queue, false)
+            owner.set_current();
+            fill(&queue, false)
         });
-        Owner::default().begin();
+        Owner::default().set_current();
         assert_eq!(fits, [50, 25]);
         assert_eq!(queue.take(2, usize::MAX).len(), 2);
-        let left = [first, second].map(|owner| queue.state.lock().waiting.of(owner).count);
+        let left = [first, second].map(|owner| queue.state.lock().pending.backlog(owner).count);
         assert_eq!(left, [49, 24], "each has one call in a round");
     }
 
     #[test]
-    fn the_gateways_own_calls_have_as_much_room_again() {
-        let bytes = Encoded::of(&Call { once: None, command: Command::Tick }).len();
+    fn internal_calls_get_reserved_capacity() {
+        let bytes = EncodedCall::new(&Call { idempotency: None, command: Command::Tick }).len();
         for (calls_max, bytes_max) in [(5, 1_000), (1_000, 5 * bytes)] {
-            let queue = Queue::new(QueueBounds { calls_max, bytes_max });
-            assert_eq!([false, true, false].map(|is_own| fit(&queue, is_own)), [5, 5, 0]);
+            let queue = CallQueue::new(QueueBounds { calls_max, bytes_max });
+            assert_eq!(
+                [false, true, false].map(|is_internal| fill(&queue, is_internal)),
+                [5, 5, 0]
+            );
         }
     }
 }

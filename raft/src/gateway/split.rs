@@ -1,35 +1,35 @@
-//! How a request is split over groups, and what its parts make together. Pure.
+//! Splits a request by group and merges the results. Pure.
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Charging, Combining, KeySlot, Shown};
+use tollgate_core::command::{ChargeOp, Combiner, DescriptorMatch, HashSlot};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 
-use super::groups::GroupId;
+use super::traits::GroupId;
 use crate::meta;
 
-/// Groups that a reservation's name has room for.
+/// Groups that fit in a reservation id's mask.
 pub const GROUPS_MAX: usize = meta::GROUPS_MAX as usize;
 
-/// What a part's items have behind those of the request: see [`part_of`].
+/// Items that a part has after the request's: see [`combining_for`].
 pub(super) const EXTRA_ITEMS: usize = 2;
 
 /// The part of a request that belongs to one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct GroupPart {
     pub(super) group: GroupId,
-    /// Which of the request's charges, in their order.
-    pub(super) places: Vec<usize>,
+    /// Indices into the request's charges, ascending.
+    pub(super) positions: Vec<usize>,
 }
 
 /// The group of a slot.
-pub(super) fn group_of(slot: KeySlot, groups: usize) -> GroupId {
+pub(super) fn group_of(slot: HashSlot, groups: usize) -> GroupId {
     meta::group_of(slot, u32::try_from(groups.clamp(1, GROUPS_MAX)).unwrap_or(1))
 }
 
-/// The one group of all slots, if it is one. Of nothing, it is the first.
-pub(super) fn one_group(
-    mut slots: impl Iterator<Item = KeySlot>,
+/// The group shared by all slots, if there is one; the first group if there are no slots.
+pub(super) fn single_group(
+    mut slots: impl Iterator<Item = HashSlot>,
     groups: usize,
 ) -> Option<GroupId> {
     let Some(first) = slots.next() else { return Some(1) };
@@ -38,65 +38,69 @@ pub(super) fn one_group(
 }
 
 /// A part for each group that a slot is in, in the order of groups.
-pub(super) fn split(slots: impl Iterator<Item = KeySlot>, groups: usize) -> Vec<Part> {
-    let mut parts: Vec<Part> = Vec::new();
-    for (place, slot) in slots.enumerate() {
+pub(super) fn split(slots: impl Iterator<Item = HashSlot>, groups: usize) -> Vec<GroupPart> {
+    let mut parts: Vec<GroupPart> = Vec::new();
+    for (position, slot) in slots.enumerate() {
         let group = group_of(slot, groups);
         match parts.binary_search_by_key(&group, |part| part.group) {
-            Ok(at) => parts.get_mut(at).into_iter().for_each(|part| part.places.push(place)),
-            Err(at) => parts.insert(at, Part { group, places: vec![place] }),
+            Ok(at) => parts.get_mut(at).into_iter().for_each(|part| part.positions.push(position)),
+            Err(at) => parts.insert(at, GroupPart { group, positions: vec![position] }),
         }
     }
     parts
 }
 
-/// Puts what belongs to the places of parts in the request's order; `None` if something is missing.
+/// Restores request order from positioned values; `None` if one is missing.
 pub(super) fn in_order<T: Clone>(
     count: usize,
     parts: impl IntoIterator<Item = (usize, T)>,
 ) -> Option<Vec<T>> {
     let mut all: Vec<Option<T>> = vec![None; count];
-    for (place, one) in parts {
-        *all.get_mut(place)? = Some(one);
+    for (position, value) in parts {
+        *all.get_mut(position)? = Some(value);
     }
     all.into_iter().collect()
 }
 
-/// By what a part of a request is judged where it is executed. It has an item for each of the
-/// request's, so that a reservation can be put together again, and two more.
+/// The rule by which a group evaluates its part. It keeps one item per request item, so that a
+/// reservation can be reassembled, and adds two.
 ///
-/// A part must not refuse what the whole might let pass, because then nothing of it is charged. A
-/// normal descriptor that is over refuses both. Quota descriptors refuse only together, so where there
-/// are any the part passes whatever they say, by a quota descriptor more that is not over: the first
-/// extra item. The second tells whether quota mode is only the part's.
-pub(super) fn part_of<C: AsRef<Charging>>(
-    combining: &Combining,
+/// A part must not deny what the whole might admit, or it would go uncharged. A normal descriptor
+/// over its limit denies both. Quota descriptors deny only together, so the first extra item is a
+/// quota descriptor that is never over and makes them pass. The second records whether quota mode
+/// is only the part's.
+pub(super) fn combining_for<C: AsRef<ChargeOp>>(
+    combining: &Combiner,
     charges: &[C],
-    places: &[usize],
-) -> Combining {
+    positions: &[usize],
+) -> Combiner {
     let Modes { shadow, quota } = combining.modes;
     let has_quotas = quota || charges.iter().any(|charge| charge.as_ref().quota_mode);
-    let place_of = |wanted: usize| places.partition_point(|place| *place < wanted);
-    let item = |item: &Shown| match item {
-        Shown::Counted(range) => {
-            let here = place_of(range.start)..place_of(range.end);
-            // One without any charge is denied, wherever it is judged.
-            if here.is_empty() && !range.is_empty() {
-                Shown::Unmatched
+    let position_of = |index: usize| positions.partition_point(|position| *position < index);
+    let item = |item: &DescriptorMatch| match item {
+        DescriptorMatch::Counted(range) => {
+            let local = position_of(range.start)..position_of(range.end);
+            // An item without charges is denied in every part.
+            if local.is_empty() && !range.is_empty() {
+                DescriptorMatch::Unmatched
             } else {
-                Shown::Counted(here)
+                DescriptorMatch::Counted(local)
             }
         }
-        Shown::Unmatched | Shown::Unlimited => item.clone(),
+        DescriptorMatch::Unmatched | DescriptorMatch::Unlimited => item.clone(),
     };
     let mut items: Vec<_> = combining.items.iter().map(item).collect();
-    items.push(Shown::Unmatched);
-    items.push(if has_quotas && !quota { Shown::Unlimited } else { Shown::Unmatched });
-    Combining { items, modes: Modes { shadow, quota: has_quotas } }
+    items.push(DescriptorMatch::Unmatched);
+    items.push(if has_quotas && !quota {
+        DescriptorMatch::Unlimited
+    } else {
+        DescriptorMatch::Unmatched
+    });
+    Combiner { items, modes: Modes { shadow, quota: has_quotas } }
 }
 
-/// What a charge that was taken back is told: what is there without it.
-pub(super) fn without(charging: &Charging, outcome: &Outcome) -> Outcome {
+/// A charge's outcome after it is rolled back.
+pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Outcome {
     if outcome.over {
         return *outcome;
     }
@@ -115,11 +119,11 @@ pub(super) fn without(charging: &Charging, outcome: &Outcome) -> Outcome {
 
 /// The charges that spent something.
 pub(super) fn spent<'a>(
-    charges: &'a [Charging],
+    charges: &'a [ChargeOp],
     outcomes: &'a [Outcome],
-) -> impl Iterator<Item = &'a Charging> {
+) -> impl Iterator<Item = &'a ChargeOp> {
     let pairs = charges.iter().zip(outcomes);
-    let spent = |(charging, outcome): &(&Charging, &Outcome)| {
+    let spent = |(charging, outcome): &(&ChargeOp, &Outcome)| {
         !outcome.over && matches!(charging.charge, Charge::Hits(1..))
     };
     pairs.filter(spent).map(|(charging, _)| charging)

@@ -1,4 +1,4 @@
-//! Parts of requests against the whole.
+//! Checks request parts against the whole request.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tollgate_core::limit::{Quota, Unit};
 
 use super::*;
 
-fn charging(slot: u16, shadow: bool, quota_mode: bool) -> Charging {
-    Charging {
+fn charging(slot: u16, shadow: bool, quota_mode: bool) -> ChargeOp {
+    ChargeOp {
         key: Key::from_halves(u64::from(slot), 1),
-        slot: KeySlot(slot),
+        slot: HashSlot(slot),
         quota: Quota::per_unit(10, Unit::Minute),
         charge: Charge::Hits(2),
         domain: DomainTag(1),
@@ -28,44 +28,47 @@ fn outcome(over: bool, wait: u64) -> Outcome {
 }
 
 #[test]
-fn every_slot_has_one_group_and_parts_keep_the_order() {
-    let slots = [0, 1, 2, 3, 4_095, 0].map(KeySlot);
+fn split_groups_slots_in_order() {
+    let slots = [0, 1, 2, 3, 4_095, 0].map(HashSlot);
     let parts = split(slots.into_iter(), 3);
     let expected = [(1, vec![0, 3, 4, 5]), (2, vec![1]), (3, vec![2])];
-    let expected = expected.map(|(group, places)| Part { group, places });
+    let expected = expected.map(|(group, positions)| GroupPart { group, positions });
     assert_eq!(parts, expected);
-    assert_eq!(one_group(slots.into_iter(), 3), None);
-    assert_eq!(one_group(slots.into_iter(), 1), Some(1));
-    assert_eq!(one_group([3, 6].map(KeySlot).into_iter(), 3), Some(1));
-    assert_eq!(one_group([].into_iter(), 3), Some(1));
+    assert_eq!(single_group(slots.into_iter(), 3), None);
+    assert_eq!(single_group(slots.into_iter(), 1), Some(1));
+    assert_eq!(single_group([3, 6].map(HashSlot).into_iter(), 3), Some(1));
+    assert_eq!(single_group([].into_iter(), 3), Some(1));
 }
 
 #[test]
-fn what_is_missing_or_beyond_is_noticed() {
+fn missing_or_extra_positions_are_detected() {
     assert_eq!(in_order(2, [(1, 'b'), (0, 'a')]), Some(vec!['a', 'b']));
     assert_eq!(in_order(2, [(1, 'b')]), None);
     assert_eq!(in_order(1, [(0, 'a'), (1, 'b')]), None);
 }
 
 #[test]
-fn a_charge_that_was_taken_back_is_told_what_is_there_without_it() {
-    let told = without(&charging(0, false, false), &outcome(false, 0));
-    assert_eq!((told.before, told.after, told.remaining), (4, 4, 6));
-    assert_eq!(without(&charging(0, false, false), &outcome(true, 0)), outcome(true, 0));
+fn rolled_back_outcome_excludes_the_charge() {
+    let result = rolled_back_outcome(&charging(0, false, false), &outcome(false, 0));
+    assert_eq!((result.before, result.after, result.remaining), (4, 4, 6));
+    assert_eq!(
+        rolled_back_outcome(&charging(0, false, false), &outcome(true, 0)),
+        outcome(true, 0)
+    );
 }
 
-type Request = (Vec<Charging>, Combining, Vec<Outcome>);
+type Request = (Vec<ChargeOp>, Combiner, Vec<Outcome>);
 
-/// Requests of items with up to three charges each, in any modes, and what they are told.
+/// Requests of items with up to three charges each, in any modes, and their outcomes.
 fn requests() -> impl Strategy<Value = Request> {
     let charge = (0_u16..6, any::<bool>(), any::<bool>(), any::<bool>(), 0_u64..5);
     let item = prop_oneof![Just(None), prop::collection::vec(charge, 0..4).prop_map(Some),];
     let items = prop::collection::vec(item, 0..5);
     (items, any::<bool>(), any::<bool>()).prop_map(|(items, shadow, quota)| {
-        let (mut charges, mut outcomes, mut shown) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut charges, mut outcomes, mut matches) = (Vec::new(), Vec::new(), Vec::new());
         for item in items {
             let Some(item) = item else {
-                shown.push(Shown::Unmatched);
+                matches.push(DescriptorMatch::Unmatched);
                 continue;
             };
             let start = charges.len();
@@ -73,9 +76,9 @@ fn requests() -> impl Strategy<Value = Request> {
                 charges.push(charging(slot, shadow, quota_mode));
                 outcomes.push(outcome(over, wait));
             }
-            shown.push(Shown::Counted(start..charges.len()));
+            matches.push(DescriptorMatch::Counted(start..charges.len()));
         }
-        let combining = Combining { items: shown, modes: Modes { shadow, quota } };
+        let combining = Combiner { items: matches, modes: Modes { shadow, quota } };
         (charges, combining, outcomes)
     })
 }
@@ -83,12 +86,12 @@ fn requests() -> impl Strategy<Value = Request> {
 proptest! {
     /// Of a request that passes every part is charged.
     #[test]
-    fn no_part_refuses_what_the_whole_lets_pass((charges, combining, outcomes) in requests()) {
+    fn parts_pass_whenever_the_whole_does((charges, combining, outcomes) in requests()) {
         prop_assume!(combining.passes(&charges, &outcomes));
         for part in split(charges.iter().map(|charging| charging.slot), 3) {
-            let of = |place: &usize| (charges[*place].clone(), outcomes[*place]);
-            let (charges_here, outcomes_here): (Vec<_>, Vec<_>) = part.places.iter().map(of).unzip();
-            let here = part_of(&combining, &charges, &part.places);
+            let select = |position: &usize| (charges[*position].clone(), outcomes[*position]);
+            let (charges_here, outcomes_here): (Vec<_>, Vec<_>) = part.positions.iter().map(select).unzip();
+            let here = combining_for(&combining, &charges, &part.positions);
             prop_assert_eq!(here.items.len(), combining.items.len() + EXTRA_ITEMS);
             prop_assert!(here.passes(&charges_here, &outcomes_here), "{:?} {:?}", part, here);
         }

@@ -1,11 +1,11 @@
-//! Batches as they are sent.
+//! Wire encoding of batches.
 //!
-//! A call is encoded by whoever asks, on its own core; a batch is a session and such calls one after
-//! another, and the leader's stamp goes before them without reading the rest.
+//! The caller encodes a call on its own core. A batch is a session followed by encoded calls; the
+//! leader prepends its timestamp without parsing them.
 
 use bytes::{Bytes, BytesMut};
 use tollgate_core::command::{Call, Command};
-use tollgate_core::replica::{Answered, Session};
+use tollgate_core::replica::{CallResult, Session};
 use tollgate_proto::log;
 
 /// What a batch's session and stamp take at most.
@@ -14,12 +14,12 @@ const HEADER_BYTES_MAX: usize = 128;
 /// The longest encoded call: a batch of it alone is within the log's bounds.
 pub(super) const CALL_BYTES_MAX: usize = log::BATCH_BYTES_MAX - HEADER_BYTES_MAX;
 
-/// An encoded call, as it stands in a batch.
+/// A call in its batch encoding.
 #[derive(Clone, Debug)]
-pub(super) struct Encoded(Bytes);
+pub(super) struct EncodedCall(Bytes);
 
-impl Encoded {
-    pub(super) fn of(call: &Call) -> Self {
+impl EncodedCall {
+    pub(super) fn new(call: &Call) -> Self {
         let mut encoded = BytesMut::new();
         log::encode_call(call, &mut encoded);
         Self(encoded.freeze())
@@ -31,25 +31,25 @@ impl Encoded {
 }
 
 /// The batch of these calls, without its stamp.
-pub(super) fn batch<'a>(
+pub(super) fn encode_batch<'a>(
     session: Session,
-    calls: impl Iterator<Item = &'a Encoded> + Clone,
+    calls: impl Iterator<Item = &'a EncodedCall> + Clone,
 ) -> Bytes {
-    let bytes = calls.clone().map(Encoded::len).sum::<usize>();
+    let bytes = calls.clone().map(EncodedCall::len).sum::<usize>();
     let mut batch = BytesMut::with_capacity(HEADER_BYTES_MAX + bytes);
     log::encode_session(session, &mut batch);
     calls.for_each(|call| batch.extend_from_slice(&call.0));
     batch.freeze()
 }
 
-/// A batch of one command that no node asked for.
-pub(super) fn own(command: Command) -> Bytes {
-    Encoded::of(&Call { once: None, command }).0
+/// A batch with one of the leader's own commands.
+pub(super) fn internal_batch(command: Command) -> Bytes {
+    EncodedCall::new(&Call { idempotency: None, command }).0
 }
 
-/// Why there are no answers to a batch.
+/// Why a batch's reply has no responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoAnswers {
+pub(super) enum ReplyError {
     /// No replica could read the batch.
     Malformed,
     /// They cannot be read, or are not as many as there are calls.
@@ -57,10 +57,10 @@ pub(super) enum NoAnswers {
 }
 
 /// The answers to `count` calls.
-pub(super) fn answers(reply: &Bytes, count: usize) -> Result<Vec<Answered>, NoAnswers> {
+pub(super) fn decode_reply(reply: &Bytes, count: usize) -> Result<Vec<CallResult>, ReplyError> {
     if reply.is_empty() {
-        return Err(NoAnswers::Malformed);
+        return Err(ReplyError::Malformed);
     }
-    let answers = log::decode_answers(reply.clone()).map_err(|_| NoAnswers::Unreadable)?;
-    if answers.len() == count { Ok(answers) } else { Err(NoAnswers::Unreadable) }
+    let responses = log::decode_replies(reply.clone()).map_err(|_| ReplyError::Unreadable)?;
+    if responses.len() == count { Ok(responses) } else { Err(ReplyError::Unreadable) }
 }

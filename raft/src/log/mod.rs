@@ -1,10 +1,9 @@
 //! A group's log, in memory: its vote and the entries that a snapshot does not cover yet.
 //!
-//! It forgets everything with its process. That is safe because a process that starts again is
-//! another node: see [`NodeId`](crate::types::NodeId). What is to outlast the process is written down
-//! beside it: see [`durable`](crate::durable).
+//! It is lost with its process. That is safe because a restarted process is a new node: see
+//! [`NodeId`](crate::types::NodeId). For persistence, see [`durable`](crate::durable).
 
-mod kept;
+mod entries;
 
 use std::fmt;
 use std::io;
@@ -16,9 +15,9 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic, Now};
 
-use self::kept::Entries;
-pub use self::kept::{Hole, Releasable, Retention, Stamp};
-use crate::types::{Entry, LogId, RaftVote, Types};
+use self::entries::Entries;
+pub use self::entries::{LogGapError, Purgeable, Retention, Stamp};
+use crate::types::{Entry, LogId, RaftVote, TypeConfig};
 
 /// Bytes of entries that one message to a follower carries; a single larger one goes alone.
 pub const MESSAGE_BYTES_MAX: usize = 1 << 20;
@@ -42,22 +41,22 @@ struct Shared {
 struct State {
     vote: Option<RaftVote>,
     entries: Entries,
-    /// When the entries that were here before the process had been read: nobody knows when they came.
-    read_at: Option<Monotonic>,
-    /// What was found out about the time since.
-    found_out: Option<Stamp>,
+    /// When entries were loaded from disk; their real arrival time is unknown.
+    loaded_at: Option<Monotonic>,
+    /// The time recovered after loading.
+    recovered: Option<Stamp>,
 }
 
 /// What a log holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogFigures {
+pub struct LogStats {
     /// The last entry, if there ever was one.
     pub last: Option<LogId>,
-    /// The last entry that is gone from the front.
+    /// The last purged entry.
     pub purged: Option<LogId>,
     /// Entries.
     pub entries: usize,
-    /// Bytes of them, with what keeping them costs.
+    /// Their size in bytes, including overhead.
     pub bytes: usize,
 }
 
@@ -67,49 +66,49 @@ impl MemoryLog {
         Self { shared: Arc::new(Shared { state: Mutex::default(), clock, read_stamp }) }
     }
 
-    /// The newest time that an entry of this log carries, and when it came; the time of the
-    /// snapshot that was installed after all of them; zeros, if there was neither.
+    /// The newest entry timestamp and its arrival time; the snapshot's time if one covers all
+    /// entries; zeros if there is neither.
     pub fn last_stamp(&self) -> Stamp {
         let state = self.shared.state.lock();
         let carried = state.entries.stamp();
-        match state.found_out {
-            Some(found_out) if found_out.received >= carried.received => found_out,
+        match state.recovered {
+            Some(recovered) if recovered.received >= carried.received => recovered,
             _ => carried,
         }
     }
 
-    /// The same, if this process heard of it when it was new, and so knows how long ago that was.
-    pub fn heard_stamp(&self) -> Option<Stamp> {
+    /// The same, but only if this process observed it live and so knows its age.
+    pub fn observed_stamp(&self) -> Option<Stamp> {
         let stamp = self.last_stamp();
         let state = self.shared.state.lock();
-        let is_heard = state.read_at.is_none_or(|read_at| stamp.received > read_at);
-        let is_known = is_heard || state.found_out.is_some();
+        let is_observed = state.loaded_at.is_none_or(|loaded_at| stamp.received > loaded_at);
+        let is_known = is_observed || state.recovered.is_some();
         Some(stamp).filter(|stamp| is_known && stamp.at != Now::default())
     }
 
-    /// Notes that all entries which are here now are from before this process.
-    pub(crate) fn was_read(&self) {
-        self.shared.state.lock().read_at = Some(self.shared.clock.monotonic());
+    /// Marks all current entries as loaded from disk.
+    pub(crate) fn mark_loaded(&self) {
+        self.shared.state.lock().loaded_at = Some(self.shared.clock.monotonic());
     }
 
-    /// Notes that it is `at` now, whatever the entries from before this process say.
-    pub(crate) fn find_out(&self, at: Now) {
+    /// Sets the current time to `at`, overriding the loaded entries.
+    pub(crate) fn set_recovered_time(&self, at: Now) {
         let stamp = Stamp { at, received: self.shared.clock.monotonic() };
-        self.shared.state.lock().found_out = Some(stamp);
+        self.shared.state.lock().recovered = Some(stamp);
     }
 
-    /// Notes that a snapshot was installed that goes up to `last`, and whose state was last changed at
-    /// `at`.
-    pub fn installed(&self, last: Option<LogId>, at: Now) {
+    /// Notes that a snapshot was installed that goes up to `last`, and whose state was last changed
+    /// at `at`.
+    pub fn on_snapshot_installed(&self, last: Option<LogId>, at: Now) {
         let stamp = Stamp { at, received: self.shared.clock.monotonic() };
-        self.shared.state.lock().entries.installed(last.map(|last| last.index), stamp);
+        self.shared.state.lock().entries.on_snapshot_installed(last.map(|last| last.index), stamp);
     }
 
     /// What the log holds.
-    pub fn figures(&self) -> LogFigures {
+    pub fn stats(&self) -> LogStats {
         let state = self.shared.state.lock();
         let entries = &state.entries;
-        LogFigures {
+        LogStats {
             last: entries.last(),
             purged: entries.purged(),
             entries: entries.len(),
@@ -118,12 +117,12 @@ impl MemoryLog {
     }
 
     /// Up to where the log may be purged by now, once a snapshot covers it.
-    pub fn releasable(&self, retention: &Retention) -> Option<Releasable> {
+    pub fn purgeable(&self, retention: &Retention) -> Option<Purgeable> {
         let now = self.shared.clock.monotonic();
-        self.shared.state.lock().entries.releasable(retention, now)
+        self.shared.state.lock().entries.purgeable(retention, now)
     }
 
-    pub(crate) fn push(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), Hole> {
+    pub(crate) fn push(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), LogGapError> {
         let received = self.shared.clock.monotonic();
         for entry in entries {
             let at = match &entry.payload {
@@ -140,16 +139,16 @@ impl MemoryLog {
     }
 
     /// Drops every entry after `last`; all without one.
-    pub(crate) fn cut(&self, last: Option<LogId>) {
+    pub(crate) fn truncate(&self, last: Option<LogId>) {
         self.shared.state.lock().entries.truncate_after(last.map(|last| last.index));
     }
 
     /// Drops every entry up to `upto`, after which the log goes on.
-    pub(crate) fn let_go(&self, upto: LogId) {
+    pub(crate) fn purge_upto(&self, upto: LogId) {
         self.shared.state.lock().entries.purge(upto);
     }
 
-    /// Drops every entry: the log goes on after `last`, whatever stood in its place.
+    /// Drops all entries and continues the log after `last`.
     pub(crate) fn restart_after(&self, last: LogId) {
         self.shared.state.lock().entries.restart_after(last);
     }
@@ -159,7 +158,7 @@ impl MemoryLog {
     }
 }
 
-impl RaftLogReader<Types> for MemoryLog {
+impl RaftLogReader<TypeConfig> for MemoryLog {
     async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
     where
         R: RangeBounds<u64> + Clone + fmt::Debug + Send,
@@ -172,16 +171,16 @@ impl RaftLogReader<Types> for MemoryLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        Ok(self.shared.state.lock().entries.first_of(start, end, MESSAGE_BYTES_MAX))
+        Ok(self.shared.state.lock().entries.limited_range(start, end, MESSAGE_BYTES_MAX))
     }
 }
 
-impl RaftLogStorage<Types> for MemoryLog {
+impl RaftLogStorage<TypeConfig> for MemoryLog {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let figures = self.figures();
-        Ok(LogState { last_purged_log_id: figures.purged, last_log_id: figures.last })
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        let stats = self.stats();
+        Ok(LogState { last_purged_log_id: stats.purged, last_log_id: stats.last })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -193,24 +192,24 @@ impl RaftLogStorage<Types> for MemoryLog {
         Ok(())
     }
 
-    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + Send,
         I::IntoIter: Send,
     {
         self.push(entries).map_err(io::Error::other)?;
-        // Memory is all the durability there is, so an entry that is here is where it belongs.
+        // There is nothing to flush in memory.
         flushed.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.cut(last);
+        self.truncate(last);
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.let_go(upto);
+        self.purge_upto(upto);
         Ok(())
     }
 }

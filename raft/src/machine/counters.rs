@@ -1,19 +1,19 @@
-//! A batch of a counters' group as it stands in the log: read, executed, answered.
+//! Decodes and executes a counter group's batch, and encodes its responses.
 
 use bytes::Bytes;
-use tollgate_core::command::{Answer, Call, Command};
+use tollgate_core::command::{Call, Command, Reply};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
-use tollgate_core::replica::{Answered, Batch, Replica};
-use tollgate_proto::log::{decode_batch, encode_answers};
+use tollgate_core::replica::{Batch, CallResult, Replica};
+use tollgate_proto::log::{decode_batch, encode_replies};
 
-/// Executes a batch; one that cannot be read changes nothing on any node and is answered with
-/// nothing. Adds the keys to `forgot` of which something was given back or forgotten.
+/// Executes a batch and adds refunded or reset keys to `invalidated`. An undecodable batch is a
+/// no-op on every node and gets an empty response.
 pub(super) fn apply(
     replica: &mut Replica,
     data: &Bytes,
     is_awaited: bool,
-    forgot: &mut Vec<Key>,
+    invalidated: &mut Vec<Key>,
 ) -> Bytes {
     let batch = match decode_batch(data.clone()) {
         Ok(batch) => batch,
@@ -26,41 +26,45 @@ pub(super) fn apply(
             return Bytes::new();
         }
     };
-    let answers = replica.apply(&batch);
-    add_forgotten(&batch, &answers, forgot);
-    if is_awaited { encode_answers(&answers) } else { Bytes::new() }
+    let responses = replica.apply(&batch);
+    collect_invalidated(&batch, &responses, invalidated);
+    if is_awaited { encode_replies(&responses) } else { Bytes::new() }
 }
 
-/// Adds the keys of which a batch gave back or forgot something.
-pub(crate) fn add_forgotten(batch: &Batch, answers: &[Answered], forgot: &mut Vec<Key>) {
-    for (call, answered) in batch.calls.iter().zip(answers) {
-        add_forgotten_by(call, answered, forgot);
+/// Collects the keys that a batch refunded or reset.
+pub(crate) fn collect_invalidated(
+    batch: &Batch,
+    responses: &[CallResult],
+    invalidated: &mut Vec<Key>,
+) {
+    for (call, response) in batch.calls.iter().zip(responses) {
+        collect_for_call(call, response, invalidated);
     }
 }
 
-/// The keys of which a call gave back or forgot something, or may have: a bucket that is looked at
-/// once too often costs less than a denial that is remembered too long.
-fn add_forgotten_by(call: &Call, answered: &Answered, forgot: &mut Vec<Key>) {
+/// Collects the keys that a call may have refunded or reset: an extra cache miss is cheaper than a
+/// stale denial.
+fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Key>) {
     match &call.command {
         Command::Charge { charges, .. } => {
             let refunds = charges.iter();
             let refunds = refunds.filter(|charging| matches!(charging.charge, Charge::Refund(_)));
-            forgot.extend(refunds.map(|charging| charging.key));
+            invalidated.extend(refunds.map(|charging| charging.key));
         }
-        Command::TakeBack { charges, .. } => {
-            forgot.extend(charges.iter().map(|charging| charging.key));
+        Command::RollBack { charges, .. } => {
+            invalidated.extend(charges.iter().map(|charging| charging.key));
         }
-        Command::Forget { keys } => forgot.extend(keys),
+        Command::Reset { keys } => invalidated.extend(keys),
         Command::Settle { .. } | Command::Release { .. } => {
-            if let Answer::Settled { reservation, .. } = &answered.answer {
-                forgot.extend(reservation.parts.iter().map(|part| part.key));
+            if let Reply::Settled { reservation, .. } = &response.reply {
+                invalidated.extend(reservation.parts.iter().map(|part| part.key));
             }
         }
         Command::Preview { .. }
-        | Command::Impatient { .. }
+        | Command::Penalize { .. }
         | Command::Hold { .. }
         | Command::Describe { .. }
-        | Command::Bound(_)
+        | Command::SetBounds(_)
         | Command::Tick => {}
     }
 }

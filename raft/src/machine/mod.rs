@@ -1,15 +1,15 @@
-//! What a group's entries are applied to, and how openraft and everybody else on this node meet it.
+//! A group's state machine, as used by openraft and the rest of the node.
 //!
-//! The state is one for each node and behind a lock that is held for one entry at a time. A snapshot
-//! is a view of it: it costs a count for each shard, nothing is written down before somebody needs
-//! it elsewhere, and the state goes on meanwhile. So "building" one for openraft is no more than a
-//! note of how far it goes, and what a follower is sent is the state of the moment it is sent in.
+//! Each node has one state, behind a lock held for one entry at a time. A snapshot is a view of it:
+//! it costs one reference count per shard, is serialized only when needed, and does not block the
+//! state. So "building" one for openraft only records its position, and a follower receives the
+//! state as of the moment of sending.
 
+mod chunks;
+mod compaction;
 mod counters;
-mod parts;
-mod roster;
+mod membership;
 mod store;
-mod trim;
 
 use std::sync::Arc;
 
@@ -19,54 +19,53 @@ use tollgate_core::key::Key;
 use tollgate_core::replica::{self, Replica};
 use tollgate_core::time::Now;
 
-pub(crate) use self::counters::add_forgotten;
-pub(crate) use self::parts::Parts;
-pub use self::roster::Roster;
+pub(crate) use self::chunks::StateChunks;
+pub use self::compaction::{COMPACTION_INTERVAL, configure, run_compaction};
+pub(crate) use self::counters::collect_invalidated;
+pub use self::membership::ClusterMembership;
 pub(crate) use self::store::SnapshotStore;
 pub use self::store::StateMachine;
-pub use self::trim::{TRIM_PERIOD, configure, keep_trimmed};
 use crate::log::ReadStamp;
-use crate::meta::{Applied, META_GROUP, Meta, Records, Write};
+use crate::meta::{ApplyResult, META_GROUP, MetaState, RecordWrite, Records};
 use crate::types::{LogId, Membership, SnapshotMeta};
 
 /// The state of a group.
 #[derive(Clone, Debug)]
-pub enum Machine {
+pub enum GroupState {
     /// Group 0.
-    Meta(Meta),
+    Meta(MetaState),
     /// A group of counters.
     Counters(Box<Replica>),
 }
 
-/// A picture of a [`Machine`] that later entries do not change.
+/// An immutable point-in-time view of a [`GroupState`].
 #[derive(Clone, Debug)]
-pub enum View {
+pub enum StateView {
     /// Of group 0.
-    Meta(Meta),
+    Meta(MetaState),
     /// Of a group of counters.
     Counters(Box<replica::View>),
 }
 
-/// What is told of entries as they are applied: on the thread that applies them, in their order,
-/// and before anybody hears of their answers. It must not wait.
-pub trait Watcher: Send + Sync {
-    /// The entry at `index` gave back or forgot what was spent of these keys, so what anybody
-    /// remembers of them from before it does not hold any more.
-    fn forgot(&self, index: u64, keys: &[Key]);
+/// Observes applied entries: on the applying thread, in order, and before their responses are sent.
+/// It must not block.
+pub trait ApplyWatcher: Send + Sync {
+    /// The entry at `index` refunded or reset these keys, which invalidates earlier cached results.
+    fn on_invalidated(&self, index: u64, keys: &[Key]);
 
-    /// The state is another now, that of `index`: nothing that was remembered holds any more. Told of
-    /// the state, too, that a node's folder has at its start.
-    fn installed(&self, index: u64);
+    /// A snapshot at `index` replaced the state, which invalidates everything cached. Also called
+    /// for the snapshot loaded at startup.
+    fn on_snapshot_installed(&self, index: u64);
 
-    /// The entry at `index` of group 0 made these writes, and this is what there is now.
-    fn wrote(&self, _index: u64, _records: &Records, _writes: &[Write]) {}
+    /// Group 0's entry at `index` made these writes, resulting in these records.
+    fn on_records_written(&self, _index: u64, _records: &Records, _writes: &[RecordWrite]) {}
 
-    /// Group 0 has these records now, whatever it had before. Told after [`Watcher::installed`].
-    fn restored(&self, _records: &Records) {}
+    /// Group 0's records were replaced. Called after [`ApplyWatcher::on_snapshot_installed`].
+    fn on_records_restored(&self, _records: &Records) {}
 
     /// The entry was executed, and this is the state after it.
     #[cfg(test)]
-    fn applied(&self, _id: LogId, _data: &Bytes, _machine: &Machine) {}
+    fn on_applied(&self, _id: LogId, _data: &Bytes, _machine: &GroupState) {}
 
     /// The number of a simulated node.
     #[cfg(test)]
@@ -75,82 +74,82 @@ pub trait Watcher: Send + Sync {
     }
 }
 
-/// Is told and does nothing.
+/// Ignores all notifications.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unwatched;
+pub struct NoopWatcher;
 
-impl Watcher for Unwatched {
-    fn forgot(&self, _index: u64, _keys: &[Key]) {}
+impl ApplyWatcher for NoopWatcher {
+    fn on_invalidated(&self, _index: u64, _keys: &[Key]) {}
 
-    fn installed(&self, _index: u64) {}
+    fn on_snapshot_installed(&self, _index: u64) {}
 }
 
-/// What an entry did that somebody is told of.
+/// An entry's effects, for the watcher.
 #[derive(Debug, Default)]
 struct Effects {
-    /// Keys of which it gave back or forgot something.
-    forgot: Vec<Key>,
+    /// Keys that it refunded or reset.
+    invalidated: Vec<Key>,
     /// Writes of records, and what there is after them.
-    wrote: Option<(Records, Vec<Write>)>,
+    written: Option<(Records, Vec<RecordWrite>)>,
 }
 
 impl Effects {
     fn clear(&mut self) {
-        self.forgot.clear();
-        self.wrote = None;
+        self.invalidated.clear();
+        self.written = None;
     }
 
-    fn tell(&self, index: u64, watcher: &dyn Watcher) {
-        if !self.forgot.is_empty() {
-            watcher.forgot(index, &self.forgot);
+    fn notify(&self, index: u64, watcher: &dyn ApplyWatcher) {
+        if !self.invalidated.is_empty() {
+            watcher.on_invalidated(index, &self.invalidated);
         }
-        if let Some((records, writes)) = &self.wrote {
-            watcher.wrote(index, records, writes);
+        if let Some((records, writes)) = &self.written {
+            watcher.on_records_written(index, records, writes);
         }
     }
 }
 
 /// A group's state on this node; its clones are the same state.
 #[derive(Clone, Debug)]
-pub struct SharedMachine {
+pub struct SharedState {
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug)]
 struct State {
-    machine: Machine,
+    machine: GroupState,
     applied: Option<LogId>,
     membership: Membership,
-    /// Snapshots that were taken over.
+    /// Snapshots installed.
     installed: u64,
     /// Leaders whose entries were applied.
     elections: u64,
 }
 
-impl SharedMachine {
+impl SharedState {
     /// A state that nothing was applied to yet.
-    pub fn new(machine: Machine) -> Self {
+    pub fn new(machine: GroupState) -> Self {
         let membership = Membership::default();
         let state = State { machine, applied: None, membership, installed: 0, elections: 0 };
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The state that a snapshot tells of.
+    /// Restores the state from a snapshot.
     pub(crate) fn from_snapshot(meta: SnapshotMeta, data: SnapshotData) -> Self {
-        let machine = Machine::from_view(data.into_view());
+        let machine = GroupState::from_view(data.into_view());
         let SnapshotMeta { last_log_id: applied, last_membership: membership } = meta;
         let state = State { machine, applied, membership, installed: 0, elections: 0 };
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Looks at the state. Entries wait meanwhile: take a copy of what is to be looked at for long.
-    pub fn read<T>(&self, look: impl FnOnce(&Machine) -> T) -> T {
-        look(&self.state.lock().machine)
+    /// Reads the state. This blocks the apply loop, so copy what you need for long.
+    pub fn read<T>(&self, inspect: impl FnOnce(&GroupState) -> T) -> T {
+        inspect(&self.state.lock().machine)
     }
 
-    /// A picture of the state.
-    pub fn view(&self) -> View {
-        self.read(Machine::view)
+    /// A point-in-time view of the state.
+    pub fn view(&self) -> StateView {
+        self.read(GroupState::view)
     }
 
     /// The last entry that was applied.
@@ -158,7 +157,7 @@ impl SharedMachine {
         self.state.lock().applied
     }
 
-    /// Snapshots that were taken over, since the node's start.
+    /// Snapshots installed since the node started.
     pub fn installed(&self) -> u64 {
         self.state.lock().installed
     }
@@ -171,15 +170,15 @@ impl SharedMachine {
 
     /// The time of the last entry that was applied.
     pub fn latest(&self) -> Now {
-        self.read(Machine::latest)
+        self.read(GroupState::latest)
     }
 }
 
-impl Machine {
+impl GroupState {
     /// The state of this group before its first entry.
-    pub fn of_group(group: u32) -> Self {
+    pub fn for_group(group: u32) -> Self {
         match group {
-            META_GROUP => Self::Meta(Meta::new()),
+            META_GROUP => Self::Meta(MetaState::new()),
             _ => Self::Counters(Box::default()),
         }
     }
@@ -188,7 +187,7 @@ impl Machine {
     pub fn read_stamp(group: u32) -> ReadStamp {
         match group {
             META_GROUP => |_| None,
-            _ => tollgate_proto::log::stamp_of,
+            _ => tollgate_proto::log::peek_timestamp,
         }
     }
 
@@ -201,24 +200,24 @@ impl Machine {
     }
 
     /// The state of group 0; absent of others.
-    pub fn meta(&self) -> Option<&Meta> {
+    pub fn meta(&self) -> Option<&MetaState> {
         match self {
             Self::Meta(meta) => Some(meta),
             Self::Counters(_) => None,
         }
     }
 
-    /// Applies the data of an entry. Answers only if somebody waits for it; nothing, if the data
-    /// makes no sense. Adds what others are to be told of to `effects`.
+    /// Applies an entry's data and records its `effects`. Responds only if awaited; malformed data
+    /// gets an empty response.
     fn apply(&mut self, data: &Bytes, is_awaited: bool, effects: &mut Effects) -> Bytes {
         match self {
             Self::Meta(meta) => {
-                let Applied { answer, written } = meta.apply(data);
-                effects.wrote = written.map(|writes| (meta.records().clone(), writes));
-                answer
+                let ApplyResult { response, written } = meta.apply(data);
+                effects.written = written.map(|writes| (meta.records().clone(), writes));
+                response
             }
             Self::Counters(replica) => {
-                counters::apply(replica, data, is_awaited, &mut effects.forgot)
+                counters::apply(replica, data, is_awaited, &mut effects.invalidated)
             }
         }
     }
@@ -228,44 +227,44 @@ impl Machine {
         self.counters().map(Replica::latest).unwrap_or_default()
     }
 
-    /// A picture of it, which later entries do not change.
-    pub fn view(&self) -> View {
+    /// An immutable point-in-time view.
+    pub fn view(&self) -> StateView {
         match self {
-            Self::Meta(meta) => View::Meta(meta.clone()),
-            Self::Counters(replica) => View::Counters(Box::new(replica.view())),
+            Self::Meta(meta) => StateView::Meta(meta.clone()),
+            Self::Counters(replica) => StateView::Counters(Box::new(replica.view())),
         }
     }
 
-    /// The state that goes on from a picture.
-    pub fn from_view(view: View) -> Self {
+    /// Restores the state from a view.
+    pub fn from_view(view: StateView) -> Self {
         match view {
-            View::Meta(meta) => Self::Meta(meta),
-            View::Counters(view) => Self::Counters(Box::new(Replica::from_view(*view))),
+            StateView::Meta(meta) => Self::Meta(meta),
+            StateView::Counters(view) => Self::Counters(Box::new(Replica::from_view(*view))),
         }
     }
 }
 
 /// The state that a snapshot stands for.
 #[derive(Clone, Debug)]
-pub struct SnapshotData(View);
+pub struct SnapshotData(StateView);
 
 impl SnapshotData {
     /// Of a picture.
-    pub fn new(view: View) -> Self {
+    pub fn new(view: StateView) -> Self {
         Self(view)
     }
 
     /// The picture.
-    pub fn into_view(self) -> View {
+    pub fn into_view(self) -> StateView {
         self.0
     }
 }
 
 #[cfg(test)]
+mod catch_up_tests;
+#[cfg(test)]
 mod counters_tests;
 #[cfg(test)]
+mod fixture;
+#[cfg(test)]
 mod golden_tests;
-#[cfg(test)]
-mod group_tests;
-#[cfg(test)]
-mod rig;

@@ -1,4 +1,4 @@
-//! The state as openraft sees it.
+//! The openraft state machine implementation.
 
 use std::io;
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
-use super::{Effects, Machine, SharedMachine, View, Watcher};
+use super::{ApplyWatcher, Effects, GroupState, SharedState, StateView};
+use crate::executor::BlockingExecutor;
 use crate::log::MemoryLog;
 use crate::machine::SnapshotData;
 #[cfg(test)]
-use crate::sim::planted;
-use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, Types};
-use crate::work::Work;
+use crate::sim::bugs;
+use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig};
 
-/// Bytes of entries that are applied before other tasks of the thread have their turn: about a
-/// millisecond's work. Without it a node that catches up would miss its heartbeats.
-const APPLIED_AT_ONCE: usize = 256 << 10;
+/// Bytes of entries applied before yielding: about a millisecond's work. Otherwise a node that is
+/// catching up would miss its heartbeats.
+const YIELD_AFTER_BYTES: usize = 256 << 10;
 
 /// Durable storage for snapshots received from a leader.
 pub(crate) trait SnapshotStore: Send + Sync {
@@ -34,30 +34,30 @@ pub(crate) trait SnapshotStore: Send + Sync {
 
 /// A group's state machine.
 pub struct StateMachine {
-    shared: SharedMachine,
+    shared: SharedState,
     log: MemoryLog,
-    watcher: Arc<dyn Watcher>,
-    work: Work,
-    /// Where snapshots of leaders are written down before they count; nowhere, if the log is in memory.
-    kept: Option<Arc<dyn SnapshotStore>>,
+    watcher: Arc<dyn ApplyWatcher>,
+    executor: BlockingExecutor,
+    /// Persists received snapshots before they take effect; `None` for an in-memory log.
+    snapshot_store: Option<Arc<dyn SnapshotStore>>,
     /// Of the entry that is applied.
     effects: Effects,
 }
 
 impl StateMachine {
-    /// Applies entries of `log` to `shared` and tells `watcher` of them.
+    /// Applies entries of `log` to `shared` and notifies `watcher`.
     pub fn new(
-        shared: SharedMachine,
+        shared: SharedState,
         log: MemoryLog,
-        watcher: Arc<dyn Watcher>,
-        work: Work,
+        watcher: Arc<dyn ApplyWatcher>,
+        executor: BlockingExecutor,
     ) -> Self {
-        Self { shared, log, watcher, work, kept: None, effects: Effects::default() }
+        Self { shared, log, watcher, executor, snapshot_store: None, effects: Effects::default() }
     }
 
-    /// Writes the snapshots that come from leaders down there, from now on.
-    pub(crate) fn keep_in(&mut self, snapshots: Arc<dyn SnapshotStore>) {
-        self.kept = Some(snapshots);
+    /// Persists received snapshots in this store from now on.
+    pub(crate) fn set_snapshot_store(&mut self, snapshots: Arc<dyn SnapshotStore>) {
+        self.snapshot_store = Some(snapshots);
     }
 
     /// Applies an entry of a log that was read from the disk.
@@ -71,9 +71,9 @@ impl StateMachine {
         let mut state = self.shared.state.lock();
         #[cfg(test)]
         let (executed, entry) =
-            planted::entry(entry, state.applied, &mut state.machine, self.watcher.node());
+            bugs::entry(entry, state.applied, &mut state.machine, self.watcher.node());
         let id = entry.log_id;
-        // Whoever is elected writes an entry at once. The founding is in term zero.
+        // Every new leader writes an entry at once. Bootstrap is in term zero.
         let term = state.applied.map_or(0, |last| last.leader_id.term);
         state.elections += u64::from(id.leader_id.term > term);
         state.applied = Some(id);
@@ -88,16 +88,16 @@ impl StateMachine {
             }
         };
         #[cfg(test)]
-        self.watcher.applied(id, &executed, &state.machine);
+        self.watcher.on_applied(id, &executed, &state.machine);
         drop(state);
-        self.effects.tell(index, &*self.watcher);
+        self.effects.notify(index, &*self.watcher);
         Reply(reply)
     }
 }
 
-impl RaftStateMachine<Types> for StateMachine {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotData;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Membership)> {
         let state = self.shared.state.lock();
@@ -106,28 +106,28 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
-        let mut at_once = 0_usize;
+        let mut since_yield = 0_usize;
         while let Some(entry) = entries.next().await {
             let (entry, responder) = entry?;
             if let EntryPayload::Normal(data) = &entry.payload {
-                at_once += data.0.len();
+                since_yield += data.0.len();
             }
             let reply = self.apply_one(entry, responder.is_some());
             if let Some(responder) = responder {
                 responder.send(reply);
             }
-            if at_once >= APPLIED_AT_ONCE {
-                at_once = 0;
+            if since_yield >= YIELD_AFTER_BYTES {
+                since_yield = 0;
                 tokio::task::yield_now().await;
             }
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder(Some(self.shared.snapshot()))
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder(Some(self.shared.snapshot()))
     }
 
     async fn install_snapshot(
@@ -135,10 +135,10 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMeta,
         data: SnapshotData,
     ) -> io::Result<()> {
-        if let Some(kept) = &self.kept {
-            Arc::clone(kept).save(meta.clone(), data.clone()).await?;
+        if let Some(snapshot_store) = &self.snapshot_store {
+            Arc::clone(snapshot_store).save(meta.clone(), data.clone()).await?;
         }
-        let machine = Machine::from_view(data.into_view());
+        let machine = GroupState::from_view(data.into_view());
         let latest = machine.latest();
         let records = machine.meta().map(|meta| meta.records().clone());
         let mut state = self.shared.state.lock();
@@ -147,46 +147,46 @@ impl RaftStateMachine<Types> for StateMachine {
         state.applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         drop(state);
-        self.log.installed(meta.last_log_id, latest);
-        self.watcher.installed(meta.last_log_id.map_or(0, |last| last.index));
-        records.iter().for_each(|records| self.watcher.restored(records));
+        self.log.on_snapshot_installed(meta.last_log_id, latest);
+        self.watcher.on_snapshot_installed(meta.last_log_id.map_or(0, |last| last.index));
+        records.iter().for_each(|records| self.watcher.on_records_restored(records));
         // Millions of buckets take long to be freed.
-        self.work.dispose(old);
+        self.executor.dispose(old);
         Ok(())
     }
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> io::Result<Option<SnapshotOf<Types, SnapshotData>>> {
+    ) -> io::Result<Option<SnapshotOf<TypeConfig, SnapshotData>>> {
         let is_empty = self.shared.applied().is_none();
         Ok((!is_empty).then(|| self.shared.snapshot()))
     }
 }
 
-/// A snapshot that is there already.
-pub struct Builder(Option<SnapshotOf<Types, SnapshotData>>);
+/// Holds a snapshot that is already built.
+pub struct SnapshotBuilder(Option<SnapshotOf<TypeConfig, SnapshotData>>);
 
-impl RaftSnapshotBuilder<Types> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<TypeConfig, SnapshotData>> {
         self.0.take().ok_or_else(|| io::Error::other("a snapshot is built once"))
     }
 }
 
-impl SharedMachine {
-    /// A snapshot of now.
-    pub(crate) fn snapshot(&self) -> SnapshotOf<Types, SnapshotData> {
+impl SharedState {
+    /// Snapshots the current state.
+    pub(crate) fn snapshot(&self) -> SnapshotOf<TypeConfig, SnapshotData> {
         let state = self.state.lock();
         let meta =
             SnapshotMeta { last_log_id: state.applied, last_membership: state.membership.clone() };
         let view = state.machine.view();
         drop(state);
-        SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::new(view) }
+        SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot: SnapshotData::new(view) }
     }
 
-    /// A picture of the state, and the entry that it goes up to.
-    pub fn view_at(&self) -> (Option<LogId>, View) {
+    /// A view of the state and its last applied entry.
+    pub fn view_at(&self) -> (Option<LogId>, StateView) {
         let state = self.state.lock();
         (state.applied, state.machine.view())
     }

@@ -5,21 +5,26 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tollgate_core::time::{ManualClock, Wall};
 
 use super::*;
-use crate::machine::Unwatched;
-use crate::meta::Meta;
+use crate::machine::NoopWatcher;
+use crate::meta::MetaState;
 
-struct InMemory;
+struct MemoryStoreBuilder;
 
-impl StoreBuilder<Types, MemoryLog, StateMachine> for InMemory {
-    async fn build(&self) -> Result<((), MemoryLog, StateMachine), StorageError<Types>> {
+impl StoreBuilder<TypeConfig, MemoryLog, StateMachine> for MemoryStoreBuilder {
+    async fn build(&self) -> Result<((), MemoryLog, StateMachine), StorageError<TypeConfig>> {
         let log = MemoryLog::new(Arc::new(ManualClock::starting_at(Wall::default())), |_| None);
-        let shared = SharedMachine::new(Machine::Meta(Meta::new()));
-        let machine = StateMachine::new(shared, log.clone(), Arc::new(Unwatched), Work::Aside);
+        let shared = SharedState::new(GroupState::Meta(MetaState::new()));
+        let machine = StateMachine::new(
+            shared,
+            log.clone(),
+            Arc::new(NoopWatcher),
+            BlockingExecutor::ThreadPool,
+        );
         Ok(((), log, machine))
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_store_does_what_openraft_expects() {
-    Suite::test_all(InMemory).await.expect("openraft's suite");
+async fn memory_store_passes_openraft_suite() {
+    Suite::test_all(MemoryStoreBuilder).await.expect("openraft's suite");
 }

@@ -1,11 +1,11 @@
-//! Group 0: what the cluster itself is. Its first entry is the founding [`Spec`]; later ones say which
-//! start of a member takes the place of an earlier one, who may join, and who belongs to it no more.
-//! Beside that it keeps [`Records`] for others, which go on when another cluster takes this one's place.
+//! Group 0, the cluster's metadata. Its first entry is the bootstrap [`ClusterSpec`]; later ones
+//! replace a member's incarnation, invite a name or remove a member. It also stores [`Records`] for
+//! other components, which a successor cluster inherits.
 //!
 //! Pure, like the counters' machine: the same entries in the same order make the same state.
 
-mod level;
-mod parts;
+mod chunks;
+mod feature_level;
 mod records;
 mod spec;
 mod wire;
@@ -20,91 +20,94 @@ use tollgate_proto::peer::meta_entry::Kind;
 
 use crate::types::NodeId;
 
-pub(crate) use level::LEVEL_OF_CHANGE_SENDERS;
-pub use level::{
+pub(crate) use chunks::{MetaAssembler, MetaChunks};
+pub(crate) use feature_level::LEVEL_OF_CHANGE_SENDERS;
+pub use feature_level::{
     LEVEL_MAX, LEVEL_MIN, LEVEL_OF_COLD_STARTS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
     LEVEL_OF_SPARE_RECORDS,
 };
-pub(crate) use parts::{Builder, Parts};
 pub use records::{RECORDS_BYTES_MAX, RECORDS_MAX, RECORDS_SPARE, Record, Records};
-pub use spec::{ClusterId, GROUPS_MAX, MEMBERS_MAX, NAME_BYTES_MAX, Spec, Start, is_name};
-pub(crate) use spec::{NO_START, group_of};
-pub use wire::BadSpec;
-pub use write::{Expects, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_BYTES_MAX, WRITES_MAX, Write};
-pub(crate) use write::{Refused, answered};
+pub use spec::{
+    ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name,
+};
+pub(crate) use spec::{NO_INCARNATION, group_of};
+pub use wire::SpecError;
+pub use write::{
+    KEY_BYTES_MAX, Precondition, RecordWrite, VALUE_BYTES_MAX, WRITES_BYTES_MAX, WRITES_MAX,
+};
+pub(crate) use write::{WriteRejection, decode_result};
 
 /// The number of the meta group; the counters' groups count from 1.
 pub const META_GROUP: u32 = 0;
 
 /// The state of group 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Meta {
-    spec: Option<Arc<Spec>>,
-    founders: Arc<[Start]>,
+pub struct MetaState {
+    spec: Option<Arc<ClusterSpec>>,
+    initial_members: Arc<[Incarnation]>,
     applied: u64,
-    /// The first cluster of the line that this one goes on from; nothing if it is the first.
+    /// The first cluster of this one's lineage; `None` if it is the first.
     origin: Option<ClusterId>,
     records: Records,
 }
 
 /// What an entry of group 0 did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
-    /// What its author is told.
-    pub answer: Bytes,
+pub struct ApplyResult {
+    /// The response to its proposer.
+    pub response: Bytes,
     /// The writes that it made.
-    pub written: Option<Vec<Write>>,
+    pub written: Option<Vec<RecordWrite>>,
 }
 
-/// Why a state of group 0 cannot be taken.
+/// Why a group 0 snapshot is invalid.
 #[derive(Debug, thiserror::Error)]
-pub enum BadMeta {
-    /// It is no message of ours.
+pub enum MetaError {
+    /// It cannot be decoded.
     #[error("the state of the meta group cannot be read: {0}")]
     Unreadable(#[from] prost::DecodeError),
-    /// What it says makes no cluster.
+    /// Its spec is invalid.
     #[error(transparent)]
-    Spec(#[from] BadSpec),
+    Spec(#[from] SpecError),
     /// The first cluster's id is not 16 bytes.
     #[error("an id has the wrong length")]
     Origin,
-    /// They are not as they were written.
+    /// Its records are corrupt.
     #[error("the records of the meta group: {0}")]
     Records(&'static str),
 }
 
-impl Meta {
+impl MetaState {
     /// The state before the first entry.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The state with which another cluster goes on from this one: what it is by `spec`, and what this
-    /// one kept.
-    pub(crate) fn inherited(&self, spec: &Spec) -> Self {
-        let founders = spec.members().iter().cloned().collect();
+    /// The initial state of a successor cluster: the new `spec` with this state's records.
+    pub(crate) fn inherited(&self, spec: &ClusterSpec) -> Self {
+        let initial_members = spec.members().iter().cloned().collect();
         let (origin, records) = (self.origin(), self.records.clone());
-        Self { spec: Some(Arc::new(spec.clone())), founders, applied: 0, origin, records }
+        Self { spec: Some(Arc::new(spec.clone())), initial_members, applied: 0, origin, records }
     }
 
-    /// The first cluster of the line that this one belongs to: itself, unless it went on from another.
+    /// The first cluster of this one's lineage; itself, if it has no predecessor.
     pub fn origin(&self) -> Option<ClusterId> {
         self.origin.or(self.spec.as_ref().map(|spec| spec.cluster()))
     }
 
-    /// What it keeps for others.
+    /// The stored records.
     pub fn records(&self) -> &Records {
         &self.records
     }
 
-    /// What the cluster is, once its founding is committed.
-    pub fn spec(&self) -> Option<&Arc<Spec>> {
+    /// The cluster's spec, once bootstrap is committed.
+    pub fn spec(&self) -> Option<&Arc<ClusterSpec>> {
         self.spec.as_ref()
     }
 
-    /// The members at the founding. A group begins with these on every node, whoever came since.
-    pub fn founders(&self) -> &Arc<[Start]> {
-        &self.founders
+    /// The members at bootstrap. Every node initializes groups with these, whoever joined since.
+    pub fn initial_members(&self) -> &Arc<[Incarnation]> {
+        &self.initial_members
     }
 
     /// Entries that were applied.
@@ -112,62 +115,67 @@ impl Meta {
         self.applied
     }
 
-    /// The entry that founds a cluster.
-    pub fn founding(spec: &Spec) -> Bytes {
+    /// The entry that bootstraps a cluster.
+    pub fn bootstrap_entry(spec: &ClusterSpec) -> Bytes {
         entry(Kind::Found(spec.to_message()))
     }
 
-    /// The entry by which `start` takes the place of the start `instead_of`.
-    pub fn joining(start: &Start, instead_of: NodeId) -> Bytes {
-        entry(Kind::Joined(message::Joined { member: Some(start.to_message()), instead_of }))
+    /// The entry that replaces the incarnation `replaces` with a new one.
+    pub fn join_entry(incarnation: &Incarnation, replaces: NodeId) -> Bytes {
+        entry(Kind::Joined(message::Joined {
+            member: Some(incarnation.to_message()),
+            instead_of: replaces,
+        }))
     }
 
     /// The entry by which a name may join.
-    pub fn inviting(name: &str) -> Bytes {
+    pub fn invite_entry(name: &str) -> Bytes {
         entry(Kind::Invited(name.to_owned()))
     }
 
-    /// The entry by which a name belongs to the cluster no more.
-    pub fn removing(name: &str) -> Bytes {
+    /// The entry that removes a member by name.
+    pub fn remove_entry(name: &str) -> Bytes {
         entry(Kind::Removed(name.to_owned()))
     }
 
-    /// The entry by which members may write what this feature level brought.
-    pub fn raising(level: u32) -> Bytes {
+    /// The entry that raises the feature level.
+    pub fn raise_level_entry(level: u32) -> Bytes {
         entry(Kind::Raised(level))
     }
 
-    /// The entry that makes these writes, if all are as they expect it.
-    pub fn writing(writes: &[Write]) -> Bytes {
-        let writes = writes.iter().map(Write::to_message).collect();
+    /// The entry that makes these writes if all preconditions hold.
+    pub fn write_entry(writes: &[RecordWrite]) -> Bytes {
+        let writes = writes.iter().map(RecordWrite::to_message).collect();
         entry(Kind::Written(message::Writes { writes }))
     }
 
     /// Whether this is an entry of writes, within their bounds.
-    pub(crate) fn is_writing(entry: Bytes) -> bool {
+    pub(crate) fn is_write_entry(entry: Bytes) -> bool {
         let kind = message::MetaEntry::decode(entry).ok().and_then(|entry| entry.kind);
         let Some(Kind::Written(writes)) = kind else { return false };
-        read(writes).is_some()
+        parse_writes(writes).is_some()
     }
 
-    /// Applies one entry. Only writes are answered. An entry that makes no sense, founds what is
-    /// founded, takes a place that is taken or writes before all members know of records changes
-    /// nothing: every node sees it so.
-    pub fn apply(&mut self, entry: &[u8]) -> Applied {
+    /// Applies one entry. Only writes get a response. A malformed entry, a second bootstrap, a
+    /// conflicting join, or a write below the records feature level is a no-op on every node.
+    pub fn apply(&mut self, entry: &[u8]) -> ApplyResult {
         self.applied += 1;
         let kind = message::MetaEntry::decode(entry).ok().and_then(|entry| entry.kind);
         let changed = match (&self.spec, kind) {
             (None, Some(Kind::Found(spec))) => {
-                let spec = Spec::from_message(spec).ok();
-                self.founders = spec.iter().flat_map(|spec| spec.members()).cloned().collect();
+                let spec = ClusterSpec::from_message(spec).ok();
+                self.initial_members =
+                    spec.iter().flat_map(|spec| spec.members()).cloned().collect();
                 spec
             }
-            (Some(spec), Some(Kind::Joined(message::Joined { member, instead_of }))) => {
-                member.and_then(|member| spec.with(Start::from_message(member), instead_of))
+            (Some(spec), Some(Kind::Joined(message::Joined { member, instead_of: replaces }))) => {
+                member.and_then(|member| {
+                    spec.with_member(Incarnation::from_message(member), replaces)
+                })
             }
-            (Some(spec), Some(Kind::Invited(name))) => spec.inviting(&name),
-            (Some(spec), Some(Kind::Removed(name))) => spec.without(&name),
-            (Some(spec), Some(Kind::Raised(level))) => spec.raised(level),
+            (Some(spec), Some(Kind::Invited(name))) => spec.with_invitation(&name),
+            (Some(spec), Some(Kind::Removed(name))) => spec.without_member(&name),
+            (Some(spec), Some(Kind::Raised(level))) => spec.with_level(level),
             (Some(spec), Some(Kind::Written(writes))) if spec.level() >= LEVEL_OF_RECORDS => {
                 return self.write(writes);
             }
@@ -176,23 +184,23 @@ impl Meta {
         if let Some(spec) = changed {
             self.spec = Some(Arc::new(spec));
         }
-        Applied::default()
+        ApplyResult::default()
     }
 
-    fn write(&mut self, writes: message::Writes) -> Applied {
-        let Some(writes) = read(writes) else { return Applied::default() };
+    fn write(&mut self, writes: message::Writes) -> ApplyResult {
+        let Some(writes) = parse_writes(writes) else { return ApplyResult::default() };
         let level = self.spec.as_ref().map_or(0, |spec| spec.level());
         let written = self.records.write(&writes, level >= LEVEL_OF_SPARE_RECORDS);
-        let answer = write::answer(written);
-        Applied { answer, written: written.ok().map(|_| writes) }
+        let response = write::encode_result(written);
+        ApplyResult { response, written: written.ok().map(|_| writes) }
     }
 
-    /// The state but for its records, which are the parts after this one.
+    /// Encodes the state without its records, which follow in later chunks.
     fn encode(&self) -> Bytes {
         let state = message::MetaState {
-            spec: self.spec.as_deref().map(Spec::to_message),
+            spec: self.spec.as_deref().map(ClusterSpec::to_message),
             applied: self.applied,
-            founders: self.founders.iter().map(Start::to_message).collect(),
+            founders: self.initial_members.iter().map(Incarnation::to_message).collect(),
             origin: self.origin.map_or_else(Bytes::new, |id| id.to_bytes().to_vec().into()),
             revision: self.records.revision(),
             records: self.records.len() as u64,
@@ -200,24 +208,39 @@ impl Meta {
         state.encode_to_vec().into()
     }
 
-    /// The state that [`Meta::encode`] wrote, and how many records it has.
-    fn decode(state: Bytes) -> Result<(Self, u64), BadMeta> {
-        let message::MetaState { spec, applied, founders, origin, revision, records } =
-            message::MetaState::decode(state)?;
-        let spec = spec.map(Spec::from_message).transpose()?.map(Arc::new);
-        let founders = founders.into_iter().map(Start::from_message).collect();
+    /// The state that [`MetaState::encode`] wrote, and how many records it has.
+    fn decode(state: Bytes) -> Result<(Self, u64), MetaError> {
+        let message::MetaState {
+            spec,
+            applied,
+            founders: initial_members,
+            origin,
+            revision,
+            records,
+        } = message::MetaState::decode(state)?;
+        let spec = spec.map(ClusterSpec::from_message).transpose()?.map(Arc::new);
+        let initial_members = initial_members.into_iter().map(Incarnation::from_message).collect();
         let origin = match &origin {
             none if none.is_empty() => None,
-            some => Some(ClusterId::from_bytes(some).ok_or(BadMeta::Origin)?),
+            some => Some(ClusterId::from_bytes(some).ok_or(MetaError::Origin)?),
         };
-        Ok((Self { spec, applied, founders, origin, records: Records::after(revision) }, records))
+        Ok((
+            Self {
+                spec,
+                applied,
+                initial_members,
+                origin,
+                records: Records::at_revision(revision),
+            },
+            records,
+        ))
     }
 }
 
 /// The writes of an entry; nothing if they are beyond their bounds.
-fn read(writes: message::Writes) -> Option<Vec<Write>> {
-    let writes: Vec<_> = writes.writes.into_iter().map(Write::from_message).collect();
-    Write::check(&writes).then_some(writes)
+fn parse_writes(writes: message::Writes) -> Option<Vec<RecordWrite>> {
+    let writes: Vec<_> = writes.writes.into_iter().map(RecordWrite::from_message).collect();
+    RecordWrite::are_valid(&writes).then_some(writes)
 }
 
 fn entry(kind: Kind) -> Bytes {
@@ -226,42 +249,42 @@ fn entry(kind: Kind) -> Bytes {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    pub(crate) use super::spec::tests::{start, three};
+    pub(crate) use super::spec::tests::{incarnation, three_members};
     use super::*;
 
     #[test]
-    fn the_first_founding_counts_and_no_other() {
-        let mut meta = Meta::new();
+    fn only_the_first_bootstrap_counts() {
+        let mut meta = MetaState::new();
         meta.apply(b"\xff\xff nonsense");
         assert_eq!(meta.spec(), None);
-        meta.apply(&Meta::founding(&three(1)));
-        meta.apply(&Meta::founding(&three(2)));
-        assert_eq!(meta.spec().map(|spec| &**spec), Some(&three(1)));
+        meta.apply(&MetaState::bootstrap_entry(&three_members(1)));
+        meta.apply(&MetaState::bootstrap_entry(&three_members(2)));
+        assert_eq!(meta.spec().map(|spec| &**spec), Some(&three_members(1)));
         assert_eq!(meta.applied(), 3);
     }
 
     #[test]
-    fn a_start_takes_the_place_of_the_one_before_and_of_no_other() {
-        let mut meta = Meta::new();
-        meta.apply(&Meta::joining(&start(4, "b"), 2));
+    fn incarnation_replaces_only_its_predecessor() {
+        let mut meta = MetaState::new();
+        meta.apply(&MetaState::join_entry(&incarnation(4, "b"), 2));
         assert_eq!(meta.spec(), None, "there is no cluster to join");
-        meta.apply(&Meta::founding(&three(1)));
-        meta.apply(&Meta::joining(&start(4, "b"), 2));
-        let ids = |meta: &Meta| {
+        meta.apply(&MetaState::bootstrap_entry(&three_members(1)));
+        meta.apply(&MetaState::join_entry(&incarnation(4, "b"), 2));
+        let ids = |meta: &MetaState| {
             let spec = meta.spec().unwrap();
             (spec.members().iter().map(|member| member.id).collect::<Vec<_>>(), spec.revision())
         };
         assert_eq!(ids(&meta), (vec![1, 4, 3], 1));
-        // Another's place, one that is taken, and one that came too late.
-        meta.apply(&Meta::joining(&start(5, "b"), 1));
-        meta.apply(&Meta::joining(&start(3, "b"), 4));
-        meta.apply(&Meta::joining(&start(5, "b"), 2));
+        // Another name's slot, an id in use, and a stale replacement.
+        meta.apply(&MetaState::join_entry(&incarnation(5, "b"), 1));
+        meta.apply(&MetaState::join_entry(&incarnation(3, "b"), 4));
+        meta.apply(&MetaState::join_entry(&incarnation(5, "b"), 2));
         assert_eq!(ids(&meta), (vec![1, 4, 3], 1));
-        assert_eq!(made_of(Parts::of(&meta)).unwrap(), meta);
+        assert_eq!(assemble(MetaChunks::new(&meta)).unwrap(), meta);
     }
 
-    pub(crate) fn made_of(parts: impl Iterator<Item = Bytes>) -> Result<Meta, BadMeta> {
-        let mut builder = Builder::default();
+    pub(crate) fn assemble(parts: impl Iterator<Item = Bytes>) -> Result<MetaState, MetaError> {
+        let mut builder = MetaAssembler::default();
         for part in parts {
             builder.push(part)?;
         }
@@ -270,43 +293,56 @@ pub(crate) mod tests {
 
     #[test]
     fn a_state_survives_its_snapshot() {
-        let mut meta = Meta::new();
-        assert_eq!(made_of(Parts::of(&meta)).unwrap(), meta);
-        meta.apply(&Meta::founding(&three(1)));
+        let mut meta = MetaState::new();
+        assert_eq!(assemble(MetaChunks::new(&meta)).unwrap(), meta);
+        meta.apply(&MetaState::bootstrap_entry(&three_members(1)));
         let encoded = meta.encode();
-        assert_eq!(Meta::decode(encoded.clone()).unwrap(), (meta.clone(), 0));
+        assert_eq!(MetaState::decode(encoded.clone()).unwrap(), (meta.clone(), 0));
         for cut in 1..encoded.len() {
-            let cut = Meta::decode(encoded.slice(..cut));
+            let cut = MetaState::decode(encoded.slice(..cut));
             assert!(cut.is_err() || cut.unwrap().0 != meta);
         }
     }
 
     #[test]
-    fn another_cluster_goes_on_with_what_was_kept_and_from_whom() {
-        let mut meta = Meta::new();
-        meta.apply(&Meta::founding(&three(1).raised(LEVEL_OF_RECORDS).unwrap()));
-        let write = Write { key: "k".into(), value: Some("v".into()), expects: Expects::Absent };
-        assert!(meta.apply(&Meta::writing(&[write])).written.is_some());
+    fn successor_inherits_records_and_origin() {
+        let mut meta = MetaState::new();
+        meta.apply(&MetaState::bootstrap_entry(
+            &three_members(1).with_level(LEVEL_OF_RECORDS).unwrap(),
+        ));
+        let write = RecordWrite {
+            key: "k".into(),
+            value: Some("v".into()),
+            precondition: Precondition::Absent,
+        };
+        assert!(meta.apply(&MetaState::write_entry(&[write])).written.is_some());
         for cluster in [2, 3] {
-            meta = meta.inherited(&three(cluster));
+            meta = meta.inherited(&three_members(cluster));
             assert_eq!(meta.spec().unwrap().cluster(), ClusterId(cluster));
             assert_eq!(meta.origin(), Some(ClusterId(1)));
             assert_eq!(meta.records().get(b"k").unwrap().value(), b"v");
-            assert_eq!(made_of(Parts::of(&meta)).unwrap(), meta);
+            assert_eq!(assemble(MetaChunks::new(&meta)).unwrap(), meta);
         }
     }
 
     #[test]
-    fn nobody_writes_before_all_members_know_of_records() {
-        let mut meta = Meta::new();
-        let write = Write { key: "k".into(), value: Some("v".into()), expects: Expects::Anything };
-        let entry = Meta::writing(&[write]);
-        for founding in [three(1), three(1).raised(LEVEL_OF_RECORDS - 1).unwrap()] {
-            meta.apply(&Meta::founding(&founding));
-            assert_eq!(meta.apply(&entry), Applied::default());
+    fn writes_require_the_records_level() {
+        let mut meta = MetaState::new();
+        let write = RecordWrite {
+            key: "k".into(),
+            value: Some("v".into()),
+            precondition: Precondition::Any,
+        };
+        let entry = MetaState::write_entry(&[write]);
+        for spec in [three_members(1), three_members(1).with_level(LEVEL_OF_RECORDS - 1).unwrap()] {
+            meta.apply(&MetaState::bootstrap_entry(&spec));
+            assert_eq!(meta.apply(&entry), ApplyResult::default());
         }
-        meta.apply(&Meta::raising(LEVEL_OF_RECORDS));
-        assert_eq!(answered(&meta.apply(&entry).answer), Some(Ok(1)));
-        assert!(Meta::is_writing(entry) && !Meta::is_writing(Meta::raising(9)));
+        meta.apply(&MetaState::raise_level_entry(LEVEL_OF_RECORDS));
+        assert_eq!(decode_result(&meta.apply(&entry).response), Some(Ok(1)));
+        assert!(
+            MetaState::is_write_entry(entry)
+                && !MetaState::is_write_entry(MetaState::raise_level_entry(9))
+        );
     }
 }

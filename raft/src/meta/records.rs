@@ -1,8 +1,8 @@
-//! What group 0 keeps for others: byte keys with byte values, in the order of the keys.
+//! Group 0's ordered key-value store.
 //!
-//! Records stand in chunks, and chunks in a list. A view shares both; an entry that comes while there
-//! is one copies the list and the chunk that it changes, whatever the number of records. Where chunks
-//! begin depends on what was written when, so nothing that leaves this file tells of it.
+//! Records are stored in a copy-on-write list of chunks. While a view exists, a write copies only
+//! the list and the changed chunk. Chunk boundaries depend on write history, so they are never
+//! exposed.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use tollgate_proto::peer as message;
 
-use super::write::{Refused, Write};
+use super::write::{RecordWrite, WriteRejection};
 
-/// Records that there may be: each node has all of them in memory.
+/// Maximum number of records; every node holds all in memory.
 #[cfg(not(test))]
 pub const RECORDS_MAX: usize = 2_000_000;
 /// So few that a test fills them.
@@ -22,8 +22,8 @@ pub const RECORDS_MAX: usize = 3_000;
 /// Bytes of all keys and values together, at most.
 pub const RECORDS_BYTES_MAX: usize = 512 << 20;
 
-/// Records beyond [`RECORDS_MAX`], from [`LEVEL_OF_SPARE_RECORDS`](super::LEVEL_OF_SPARE_RECORDS) on:
-/// writers leave them to what must be written even then, such as a revocation.
+/// Records beyond [`RECORDS_MAX`], from [`LEVEL_OF_SPARE_RECORDS`](super::LEVEL_OF_SPARE_RECORDS)
+/// on: writers leave them to what must be written even then, such as a revocation.
 pub const RECORDS_SPARE: usize = RECORDS_MAX / 10;
 
 /// Bytes beyond [`RECORDS_BYTES_MAX`], likewise.
@@ -36,8 +36,8 @@ const CHUNK_MAX: usize = 1_024;
 #[cfg(test)]
 const CHUNK_MAX: usize = 8;
 
-/// Records of a chunk that was read: some more fit in before it is split.
-const CHUNK_READ: usize = CHUNK_MAX / 4 * 3;
+/// Chunk size when loading, with headroom before a split.
+const CHUNK_LOAD: usize = CHUNK_MAX / 4 * 3;
 
 /// A value and its key.
 #[derive(Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct Record {
 
 impl Record {
     fn new(key: &[u8], value: &[u8], revision: u64) -> Self {
-        // A key is far shorter than 64 KiB: see `Write::check`.
+        // A key is far shorter than 64 KiB: see `RecordWrite::are_valid`.
         Self { bytes: [key, value].concat().into(), key_len: key.len() as u16, revision }
     }
 
@@ -64,13 +64,13 @@ impl Record {
         &self.bytes[usize::from(self.key_len)..]
     }
 
-    /// The revision of the writes that made it what it is.
+    /// The revision of its last write.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Whether it is this very record, and not one that says the same.
-    pub fn is(&self, other: &Self) -> bool {
+    /// Whether both are the same allocation, not merely equal.
+    pub fn ptr_eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.bytes, &other.bytes)
     }
 
@@ -93,23 +93,23 @@ impl fmt::Debug for Record {
     }
 }
 
-/// Records that follow each other; there is always one.
+/// A non-empty run of consecutive records.
 #[derive(Clone)]
 struct Chunk {
-    /// No key here is smaller, and all before are. A search for the chunk reads nothing else: the records
-    /// are all over the memory.
-    begins: Arc<[u8]>,
+    /// Separates this chunk's keys from earlier ones. The chunk search reads only this, because
+    /// records are scattered in memory.
+    lower_bound: Arc<[u8]>,
     records: Arc<Vec<Record>>,
 }
 
 impl Chunk {
     fn new(records: Vec<Record>) -> Self {
-        let begins = records.first().map(Record::key).unwrap_or_default().into();
-        Self { begins, records: Arc::new(records) }
+        let lower_bound = records.first().map(Record::key).unwrap_or_default().into();
+        Self { lower_bound, records: Arc::new(records) }
     }
 }
 
-/// Records by their keys. A clone costs a count, and later entries do not change it.
+/// Records by key. A clone costs one reference count and is unaffected by later writes.
 #[derive(Clone, Default)]
 pub struct Records {
     /// In the order of their keys; none is empty.
@@ -122,7 +122,7 @@ pub struct Records {
 impl Records {
     /// The record of this key.
     pub fn get(&self, key: &[u8]) -> Option<&Record> {
-        let records = &self.chunks.get(self.place(key))?.records;
+        let records = &self.chunks.get(self.chunk_index(key))?.records;
         let at = records.binary_search_by(|record| record.key().cmp(key)).ok()?;
         records.get(at)
     }
@@ -134,11 +134,11 @@ impl Records {
 
     /// Those whose keys are `first` or come after it, in their order.
     pub fn starting_at(&self, first: &[u8]) -> impl Iterator<Item = &Record> + use<'_> {
-        let place = self.place(first);
-        let before = self.chunks.get(place);
+        let position = self.chunk_index(first);
+        let before = self.chunks.get(position);
         let is_before = |record: &Record| record.key() < first;
         let before = before.map_or(0, |chunk| chunk.records.partition_point(is_before));
-        self.chunks.iter().skip(place).flat_map(|chunk| chunk.records.iter()).skip(before)
+        self.chunks.iter().skip(position).flat_map(|chunk| chunk.records.iter()).skip(before)
     }
 
     /// Those whose keys begin so, in their order.
@@ -166,33 +166,37 @@ impl Records {
         self.revision
     }
 
-    /// Whether so many more would leave nothing but what is spare. Writers ask; the group itself refuses
-    /// only what is beyond that, too.
-    pub fn are_full_with(&self, more: usize) -> bool {
+    /// Whether this many more records would need the spare capacity. Writers check this; the group
+    /// refuses only beyond the spare.
+    pub fn is_full_with(&self, more: usize) -> bool {
         self.count + more > RECORDS_MAX || self.bytes >= RECORDS_BYTES_MAX
     }
 
-    /// Makes all of these writes, whose keys differ, or none. Returns their revision.
-    pub(super) fn write(&mut self, writes: &[Write], has_spare: bool) -> Result<u64, Refused> {
+    /// Applies writes with distinct keys atomically and returns their revision.
+    pub(super) fn write(
+        &mut self,
+        writes: &[RecordWrite],
+        has_spare: bool,
+    ) -> Result<u64, WriteRejection> {
         let (mut count, mut bytes) = (self.count, self.bytes);
         for (which, write) in writes.iter().enumerate() {
-            let there = self.get(&write.key);
-            let revision = there.map_or(0, Record::revision);
-            if !write.expects.is_met_by(revision) {
-                return Err(Refused::Unexpected { which, revision });
+            let existing = self.get(&write.key);
+            let revision = existing.map_or(0, Record::revision);
+            if !write.precondition.matches(revision) {
+                return Err(WriteRejection::Conflict { which, revision });
             }
-            count = count + usize::from(write.value.is_some()) - usize::from(there.is_some());
-            bytes = bytes + write.kept_bytes() - there.map_or(0, Record::len);
+            count = count + usize::from(write.value.is_some()) - usize::from(existing.is_some());
+            bytes = bytes + write.stored_bytes() - existing.map_or(0, Record::len);
         }
         let (records_spare, bytes_spare) =
             if has_spare { (RECORDS_SPARE, BYTES_SPARE) } else { (0, 0) };
         if count > RECORDS_MAX + records_spare || bytes > RECORDS_BYTES_MAX + bytes_spare {
-            return Err(Refused::Full);
+            return Err(WriteRejection::Full);
         }
         if !writes.is_empty() {
             self.revision += 1;
         }
-        for Write { key, value, .. } in writes {
+        for RecordWrite { key, value, .. } in writes {
             match value {
                 Some(value) => self.put(Record::new(key, value, self.revision)),
                 None => self.remove(key),
@@ -203,27 +207,27 @@ impl Records {
     }
 
     /// The chunk that has this key, if any has.
-    fn place(&self, key: &[u8]) -> usize {
-        self.chunks.partition_point(|chunk| *chunk.begins <= *key).saturating_sub(1)
+    fn chunk_index(&self, key: &[u8]) -> usize {
+        self.chunks.partition_point(|chunk| *chunk.lower_bound <= *key).saturating_sub(1)
     }
 
     fn put(&mut self, record: Record) {
-        let place = self.place(record.key());
+        let position = self.chunk_index(record.key());
         let chunks = Arc::make_mut(&mut self.chunks);
-        let Some(chunk) = chunks.get_mut(place) else {
+        let Some(chunk) = chunks.get_mut(position) else {
             return chunks.push(Chunk::new(vec![record]));
         };
-        if record.key() < &*chunk.begins {
-            chunk.begins = record.key().into();
+        if record.key() < &*chunk.lower_bound {
+            chunk.lower_bound = record.key().into();
         }
         let records = Arc::make_mut(&mut chunk.records);
-        match records.binary_search_by(|known| known.key().cmp(record.key())) {
+        match records.binary_search_by(|stored| stored.key().cmp(record.key())) {
             Ok(at) => records[at] = record,
             Err(at) => records.insert(at, record),
         }
         if records.len() > CHUNK_MAX {
             let rest = records.split_off(records.len() / 2);
-            chunks.insert(place + 1, Chunk::new(rest));
+            chunks.insert(position + 1, Chunk::new(rest));
         }
     }
 
@@ -231,54 +235,54 @@ impl Records {
         if self.get(key).is_none() {
             return;
         }
-        let place = self.place(key);
+        let position = self.chunk_index(key);
         let chunks = Arc::make_mut(&mut self.chunks);
-        let Some(chunk) = chunks.get_mut(place) else { return };
+        let Some(chunk) = chunks.get_mut(position) else { return };
         let records = Arc::make_mut(&mut chunk.records);
         records.retain(|record| record.key() != key);
         if records.is_empty() {
-            chunks.remove(place);
+            chunks.remove(position);
         }
-        // Otherwise a million chunks could be left of a million records that went.
-        join(chunks, place);
-        join(chunks, place.saturating_sub(1));
+        // Otherwise mass deletion could leave many tiny chunks.
+        merge_small(chunks, position);
+        merge_small(chunks, position.saturating_sub(1));
     }
 
-    /// Adds a record behind all others, as they are read. False if it cannot stand there.
+    /// Appends a record while loading. False if it is out of order or bounds.
     pub(super) fn push(&mut self, record: &message::Record) -> bool {
         let message::Record { key, value, revision } = record;
         let last = self.chunks.last().and_then(|chunk| chunk.records.last());
-        let is_right = Write::fits(key, value)
+        let is_valid = RecordWrite::fits(key, value)
             && (1..=self.revision).contains(revision)
             && last.is_none_or(|last| last.key() < &key[..])
             && self.count < RECORDS_MAX + RECORDS_SPARE
             && self.bytes + key.len() + value.len() <= RECORDS_BYTES_MAX + BYTES_SPARE;
-        if !is_right {
+        if !is_valid {
             return false;
         }
         let record = Record::new(key, value, *revision);
         self.count += 1;
         self.bytes += record.len();
         let chunks = Arc::make_mut(&mut self.chunks);
-        match chunks.last_mut().filter(|chunk| chunk.records.len() < CHUNK_READ) {
+        match chunks.last_mut().filter(|chunk| chunk.records.len() < CHUNK_LOAD) {
             Some(chunk) => Arc::make_mut(&mut chunk.records).push(record),
             None => chunks.push(Chunk::new(vec![record])),
         }
         true
     }
 
-    /// None yet, but these writes were made.
-    pub(super) fn after(revision: u64) -> Self {
+    /// An empty store at this revision.
+    pub(super) fn at_revision(revision: u64) -> Self {
         Self { revision, ..Self::default() }
     }
 }
 
 /// Joins a chunk with the next one, if both are small.
-fn join(chunks: &mut Vec<Chunk>, place: usize) {
-    let (Some(one), Some(next)) = (chunks.get(place), chunks.get(place + 1)) else { return };
+fn merge_small(chunks: &mut Vec<Chunk>, position: usize) {
+    let (Some(one), Some(next)) = (chunks.get(position), chunks.get(position + 1)) else { return };
     if one.records.len() + next.records.len() <= CHUNK_MAX / 2 {
-        let next = chunks.remove(place + 1);
-        Arc::make_mut(&mut chunks[place].records).extend(next.records.iter().cloned());
+        let next = chunks.remove(position + 1);
+        Arc::make_mut(&mut chunks[position].records).extend(next.records.iter().cloned());
     }
 }
 
@@ -297,8 +301,8 @@ impl fmt::Debug for Records {
     }
 }
 
-/// Whether no key stands twice.
-pub(super) fn are_unique(writes: &[Write]) -> bool {
+/// Whether all keys are distinct.
+pub(super) fn are_unique(writes: &[RecordWrite]) -> bool {
     let mut seen = BTreeSet::new();
     writes.iter().all(|write| seen.insert(&write.key))
 }

@@ -1,22 +1,22 @@
-//! A [`Spec`] as a message and back.
+//! Protobuf conversion of a [`ClusterSpec`].
 
 use tollgate_core::command::Bounds;
 use tollgate_proto::peer as message;
 
-use super::level::LEVEL_MIN;
-use super::spec::{ClusterId, Spec, Start};
+use super::feature_level::LEVEL_MIN;
+use super::spec::{ClusterId, ClusterSpec, Incarnation};
 use crate::types::Member;
 
-/// Why a message is no [`Spec`].
+/// Why a message is not a valid [`ClusterSpec`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadSpec {
+pub enum SpecError {
     /// The cluster's id or the secret is not 16 bytes.
     #[error("an id or a secret has the wrong length")]
     Length,
-    /// A bound is greater than this machine can count.
+    /// A bound does not fit in `usize`.
     #[error("a bound is greater than this machine can count")]
     Bound,
-    /// Members or groups are beyond their bounds, or an id or name stands twice.
+    /// Members or groups are beyond their bounds, or an id or name is duplicated.
     #[error("members or groups make no cluster")]
     Members,
 }
@@ -33,7 +33,7 @@ impl ClusterId {
     }
 }
 
-impl Spec {
+impl ClusterSpec {
     /// The whole spec, its secret too.
     pub(crate) fn to_message(&self) -> message::Spec {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
@@ -44,7 +44,7 @@ impl Spec {
             keys_max: count(self.bounds.keys_max),
             bytes_max: count(self.bounds.bytes_max),
             reservations_max: count(self.bounds.reservations_max),
-            members: self.members.iter().map(Start::to_message).collect(),
+            members: self.members.iter().map(Incarnation::to_message).collect(),
             epoch: self.epoch,
             revision: self.revision,
             invited: self.invited.iter().cloned().collect(),
@@ -52,36 +52,36 @@ impl Spec {
         }
     }
 
-    pub(crate) fn from_message(spec: message::Spec) -> Result<Self, BadSpec> {
-        let count = |number: u64| usize::try_from(number).map_err(|_| BadSpec::Bound);
+    pub(crate) fn from_message(spec: message::Spec) -> Result<Self, SpecError> {
+        let count = |number: u64| usize::try_from(number).map_err(|_| SpecError::Bound);
         let bounds = Bounds {
             keys_max: count(spec.keys_max)?,
             bytes_max: count(spec.bytes_max)?,
             reservations_max: count(spec.reservations_max)?,
         };
         Self {
-            cluster: ClusterId::from_bytes(&spec.cluster).ok_or(BadSpec::Length)?,
-            key_secret: spec.key_secret.as_ref().try_into().map_err(|_| BadSpec::Length)?,
+            cluster: ClusterId::from_bytes(&spec.cluster).ok_or(SpecError::Length)?,
+            key_secret: spec.key_secret.as_ref().try_into().map_err(|_| SpecError::Length)?,
             groups: spec.groups,
             bounds,
-            members: spec.members.into_iter().map(Start::from_message).collect(),
+            members: spec.members.into_iter().map(Incarnation::from_message).collect(),
             epoch: spec.epoch,
             revision: spec.revision,
             invited: spec.invited.into_iter().collect(),
             level: spec.level.max(LEVEL_MIN),
         }
-        .checked()
-        .ok_or(BadSpec::Members)
+        .validated()
+        .ok_or(SpecError::Members)
     }
 }
 
-impl Start {
+impl Incarnation {
     pub(crate) fn to_message(&self) -> message::Member {
         let Member { name, address } = self.member.clone();
         message::Member { id: self.id, name, address }
     }
 
-    /// Not judged yet: a [`Spec`] takes no id or name that cannot be one.
+    /// Not validated here: [`Spec`] rejects invalid ids and names.
     pub(crate) fn from_message(message::Member { id, name, address }: message::Member) -> Self {
         Self { id, member: Member { name, address } }
     }

@@ -1,4 +1,4 @@
-//! Writes of records: what stands in an entry of group 0, and what is answered to it.
+//! Record writes in group 0's entries, and their responses.
 
 use std::fmt;
 
@@ -15,29 +15,29 @@ pub const KEY_BYTES_MAX: usize = 256;
 /// Bytes of a record's value, at most.
 pub const VALUE_BYTES_MAX: usize = 4 << 10;
 
-/// Writes that are made together, at most.
+/// Maximum writes in one atomic batch.
 pub const WRITES_MAX: usize = 4_096;
 
 /// Bytes of their keys and values, at most: an entry travels as a whole, and others wait behind it.
 pub const WRITES_BYTES_MAX: usize = 1 << 20;
 
-/// What a record must be for a write to be made.
+/// The precondition of a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Expects {
-    /// Whatever there is.
+pub enum Precondition {
+    /// No precondition.
     #[default]
-    Anything,
+    Any,
     /// There is none of this key.
     Absent,
     /// It is of this revision.
     Revision(u64),
 }
 
-impl Expects {
+impl Precondition {
     /// Whether a record of this revision is what is expected; zero if there is none.
-    pub(super) fn is_met_by(self, revision: u64) -> bool {
+    pub(super) fn matches(self, revision: u64) -> bool {
         match self {
-            Self::Anything => true,
+            Self::Any => true,
             Self::Absent => revision == 0,
             Self::Revision(expected) => revision == expected,
         }
@@ -46,30 +46,30 @@ impl Expects {
 
 /// A change of one record.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Write {
+pub struct RecordWrite {
     /// Its key: 1 to [`KEY_BYTES_MAX`] bytes.
     pub key: Bytes,
-    /// Its value from now on, at most [`VALUE_BYTES_MAX`] bytes; nothing removes it.
+    /// Its value from now on, at most [`VALUE_BYTES_MAX`] bytes; `None` deletes it.
     pub value: Option<Bytes>,
-    /// What it must be until now.
-    pub expects: Expects,
+    /// The record's required current state.
+    pub precondition: Precondition,
 }
 
 /// Shows no value: some are secrets.
-impl fmt::Debug for Write {
+impl fmt::Debug for RecordWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.value.as_ref().map(Bytes::len);
-        let Self { key, expects, .. } = self;
-        write!(f, "a key of {} bytes, a value of {value:?}, expects {expects:?}", key.len())
+        let Self { key, precondition, .. } = self;
+        write!(f, "a key of {} bytes, a value of {value:?}, expects {precondition:?}", key.len())
     }
 }
 
 /// Why writes were not made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
-    /// A record is not as it was expected.
-    Unexpected {
-        /// The place of the write.
+pub(crate) enum WriteRejection {
+    /// A precondition failed.
+    Conflict {
+        /// The index of the write.
         which: usize,
         /// The record's revision; zero if there is none.
         revision: u64,
@@ -78,15 +78,14 @@ pub(crate) enum Refused {
     Full,
 }
 
-impl Write {
+impl RecordWrite {
     /// Whether a record may have this key and this value.
     pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
         (1..=KEY_BYTES_MAX).contains(&key.len()) && value.len() <= VALUE_BYTES_MAX
     }
 
-    /// Whether these can stand in one entry: keys, values and all of them together are within their
-    /// bounds, and no key stands twice.
-    pub fn check(writes: &[Self]) -> bool {
+    /// Whether the writes fit in one entry: within all bounds, and with distinct keys.
+    pub fn are_valid(writes: &[Self]) -> bool {
         let value = |write: &Self| write.value.clone().unwrap_or_default();
         let len = |write: &Self| write.key.len() + value(write).len();
         writes.len() <= WRITES_MAX
@@ -96,49 +95,51 @@ impl Write {
     }
 
     /// Bytes of the record that it leaves.
-    pub(super) fn kept_bytes(&self) -> usize {
+    pub(super) fn stored_bytes(&self) -> usize {
         self.value.as_ref().map_or(0, |value| self.key.len() + value.len())
     }
 
     pub(super) fn to_message(&self) -> message::Write {
-        let expects = match self.expects {
-            Expects::Anything => None,
-            Expects::Absent => Some(0),
-            Expects::Revision(revision) => Some(revision),
+        let precondition = match self.precondition {
+            Precondition::Any => None,
+            Precondition::Absent => Some(0),
+            Precondition::Revision(revision) => Some(revision),
         };
-        message::Write { key: self.key.clone(), value: self.value.clone(), expects }
+        message::Write { key: self.key.clone(), value: self.value.clone(), expects: precondition }
     }
 
-    pub(super) fn from_message(message::Write { key, value, expects }: message::Write) -> Self {
-        let expects = match expects {
-            None => Expects::Anything,
-            Some(0) => Expects::Absent,
-            Some(revision) => Expects::Revision(revision),
+    pub(super) fn from_message(
+        message::Write { key, value, expects: precondition }: message::Write,
+    ) -> Self {
+        let precondition = match precondition {
+            None => Precondition::Any,
+            Some(0) => Precondition::Absent,
+            Some(revision) => Precondition::Revision(revision),
         };
-        Self { key, value, expects }
+        Self { key, value, precondition }
     }
 }
 
-/// What is answered to whoever waits for its writes.
-pub(super) fn answer(written: Result<u64, Refused>) -> Bytes {
+/// Encodes the response to a write entry.
+pub(super) fn encode_result(written: Result<u64, WriteRejection>) -> Bytes {
     let outcome = match written {
         Ok(revision) => Outcome::Revision(revision),
-        Err(Refused::Unexpected { which, revision }) => {
+        Err(WriteRejection::Conflict { which, revision }) => {
             let which = u32::try_from(which).unwrap_or(u32::MAX);
             Outcome::Unexpected(message::Unexpected { which, revision })
         }
-        Err(Refused::Full) => Outcome::Full(message::Blank {}),
+        Err(WriteRejection::Full) => Outcome::Full(message::Blank {}),
     };
     message::Written { outcome: Some(outcome) }.encode_to_vec().into()
 }
 
-/// What [`answer`] says; nothing if the entry meant nothing to the group.
-pub(crate) fn answered(reply: &[u8]) -> Option<Result<u64, Refused>> {
+/// The inverse of [`encode_result`]; `None` if the group ignored the entry.
+pub(crate) fn decode_result(reply: &[u8]) -> Option<Result<u64, WriteRejection>> {
     Some(match message::Written::decode(reply).ok()?.outcome? {
         Outcome::Revision(revision) => Ok(revision),
         Outcome::Unexpected(message::Unexpected { which, revision }) => {
-            Err(Refused::Unexpected { which: which as usize, revision })
+            Err(WriteRejection::Conflict { which: which as usize, revision })
         }
-        Outcome::Full(_) => Err(Refused::Full),
+        Outcome::Full(_) => Err(WriteRejection::Full),
     })
 }

@@ -1,4 +1,4 @@
-//! What openraft reaches a peer by.
+//! The openraft network client.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -16,126 +16,127 @@ use openraft::raft::{
 };
 use tokio_util::sync::CancellationToken;
 use tollgate_proto::peer as message;
-use tollgate_proto::peer::beat_request::Kind as Asked;
-use tollgate_proto::peer::beat_response::Kind as Told;
+use tollgate_proto::peer::beat_request::Kind as RequestKind;
+use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::snapshot_request::Part;
 
-use super::appending::appending;
+use super::append_stream::open_append_stream;
+use super::backoff::{BACKOFF_MAX, BACKOFF_MIN};
 use super::convert;
-use super::pace::{PACE_MAX, PACE_MIN};
-use super::peer::{Peer, Peers};
-use crate::codec::{self, Malformed};
+use super::peer::{Peer, PeerPool};
+use crate::codec::{self, MalformedError};
 use crate::meta::ClusterId;
-use crate::snapshot::{self, SnapshotData, Whose, Work};
-use crate::types::{Member, NodeId, Types};
+use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData};
+use crate::types::{Member, NodeId, TypeConfig};
 
-/// Makes the way to each peer, for one group.
+/// Creates one group's per-peer clients.
 #[derive(Clone)]
-pub(crate) struct Factory {
-    pub(crate) peers: Arc<Peers>,
+pub(crate) struct NetworkFactory {
+    pub(crate) peers: Arc<PeerPool>,
     pub(crate) cluster: ClusterId,
     pub(crate) group: u32,
     pub(crate) from: NodeId,
-    pub(crate) work: Work,
+    pub(crate) executor: BlockingExecutor,
 }
 
-impl Factory {
+impl NetworkFactory {
     /// The same factory for another group of this node.
     pub(crate) fn for_group(&self, group: u32) -> Self {
         Self { group, ..self.clone() }
     }
 
-    fn network(&self, to: NodeId, member: &Member, is_heartbeat: bool) -> Network {
+    fn network(&self, to: NodeId, member: &Member, is_heartbeat: bool) -> PeerNetwork {
         let (cluster, group) = (self.cluster.to_bytes().to_vec().into(), self.group);
-        Network {
+        PeerNetwork {
             peer: self.peers.at(&member.address),
             route: message::Route { cluster, group, from: self.from, to },
-            whose: Whose { cluster: self.cluster, group },
-            work: self.work,
+            owner: GroupRef { cluster: self.cluster, group },
+            executor: self.executor,
             is_heartbeat,
         }
     }
 }
 
-impl RaftNetworkFactory<Types> for Factory {
-    type Network = Network;
+impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
+    type Network = PeerNetwork;
 
-    async fn new_client(&mut self, target: NodeId, node: &Member) -> Network {
+    async fn new_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
         self.network(target, node, false)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> Network {
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
         self.network(target, node, true)
     }
 }
 
-/// The way to one peer, for one group.
-pub(crate) struct Network {
+/// One group's client for one peer.
+pub(crate) struct PeerNetwork {
     peer: Arc<Peer>,
     route: message::Route,
-    whose: Whose,
-    work: Work,
+    owner: GroupRef,
+    executor: BlockingExecutor,
     /// Its requests do not wait behind entries.
     is_heartbeat: bool,
 }
 
-type Rpc<T> = Result<T, RPCError<Types>>;
+type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 
-/// Everything that goes wrong on the way means the same: not reached. A peer that is not who it was
-/// (another cluster, another start) counts as one that is gone.
-pub(super) fn unreachable(why: &dyn Display) -> RPCError<Types> {
-    RPCError::Unreachable(Unreachable::from_string(why))
+/// Maps every transport failure to "unreachable". A peer with another cluster or incarnation counts
+/// as gone.
+pub(super) fn unreachable(reason: &dyn Display) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::from_string(reason))
 }
 
-impl Network {
-    async fn beat(&self, kind: Asked, option: &RPCOption) -> Rpc<Told> {
-        let mut client = self.peer.beat.clone();
+impl PeerNetwork {
+    async fn beat(&self, kind: RequestKind, option: &RPCOption) -> Rpc<ResponseKind> {
+        let mut client = self.peer.control.clone();
         let request = message::BeatRequest { route: Some(self.route.clone()), kind: Some(kind) };
-        let answered = tokio::time::timeout(option.hard_ttl(), client.beat(request)).await;
-        let answered = answered.map_err(|_| unreachable(&"no answer in time"))?;
-        let told = answered.map_err(|status| unreachable(&status))?.into_inner().kind;
-        told.ok_or_else(|| unreachable(&Malformed("an answer without kind")))
+        let result = tokio::time::timeout(option.hard_ttl(), client.beat(request)).await;
+        let result = result.map_err(|_| unreachable(&"no answer in time"))?;
+        let reply = result.map_err(|status| unreachable(&status))?.into_inner().kind;
+        reply.ok_or_else(|| unreachable(&MalformedError("an answer without kind")))
     }
 
     async fn send_snapshot(
         &self,
-        vote: &VoteOf<Types>,
-        snapshot: SnapshotOf<Types, SnapshotData>,
-    ) -> Result<SnapshotResponse<Types>, RPCError<Types>> {
+        vote: &VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+    ) -> Result<SnapshotResponse<TypeConfig>, RPCError<TypeConfig>> {
         let begin = message::SnapshotBegin {
             route: Some(self.route.clone()),
             vote: Some(codec::vote(vote)),
         };
-        let frames = snapshot::send(self.whose, &snapshot.meta, snapshot.snapshot, self.work);
+        let frames = snapshot::send(self.owner, &snapshot.meta, snapshot.snapshot, self.executor);
         // The connection's task may poll the body after this call was given up.
-        let ended = CancellationToken::new();
-        let _guard = ended.clone().drop_guard();
+        let cancel = CancellationToken::new();
+        let _guard = cancel.clone().drop_guard();
         let parts = stream::iter([Part::Begin(begin)])
             .chain(frames.map(Part::Frame))
             .map(|part| message::SnapshotRequest { part: Some(part) })
-            .take_until(ended.cancelled_owned());
+            .take_until(cancel.cancelled_owned());
         let mut client = self.peer.snapshot.clone();
-        let answered = client.snapshot(parts).await.map_err(|status| unreachable(&status))?;
-        let vote = codec::read_vote(answered.into_inner().vote);
+        let result = client.snapshot(parts).await.map_err(|status| unreachable(&status))?;
+        let vote = codec::read_vote(result.into_inner().vote);
         Ok(SnapshotResponse::new(vote.map_err(|malformed| unreachable(&malformed))?))
     }
 }
 
-impl RaftNetworkV2<Types> for Network {
+impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        let Told::Append(response) =
-            self.beat(Asked::Append(convert::append(&rpc)), &option).await?
+        let ResponseKind::Append(response) =
+            self.beat(RequestKind::Append(convert::append(&rpc)), &option).await?
         else {
-            return Err(unreachable(&Malformed("an answer to something else")));
+            return Err(unreachable(&MalformedError("an answer to something else")));
         };
-        let result = convert::read_appended(response).map_err(|why| unreachable(&why))?;
+        let result =
+            convert::read_append_response(response).map_err(|reason| unreachable(&reason))?;
         Ok(match result {
             Ok(matching) if matching == last => AppendEntriesResponse::Success,
             Ok(matching) => AppendEntriesResponse::PartialSuccess(matching),
@@ -148,17 +149,17 @@ impl RaftNetworkV2<Types> for Network {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
     where
-        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         if self.is_heartbeat {
             return stream_append_sequential(self, input, option);
         }
-        let appending = appending(self.peer.bulk.clone(), self.route.clone(), input);
+        let appends = open_append_stream(self.peer.bulk.clone(), self.route.clone(), input);
         Box::pin(async move {
-            Ok(match appending.await? {
-                Some(appending) => appending.boxed(),
+            Ok(match appends.await? {
+                Some(appends) => appends.boxed(),
                 None => stream::empty().boxed(),
             })
         })
@@ -166,29 +167,29 @@ impl RaftNetworkV2<Types> for Network {
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<VoteResponse<Types>> {
-        let asked = Asked::Vote(convert::vote_request(&rpc));
-        voted(self.beat(asked, &option).await?)
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        let request = RequestKind::Vote(convert::vote_request(&rpc));
+        parse_vote(self.beat(request, &option).await?)
     }
 
     async fn pre_vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<VoteResponse<Types>> {
-        let asked = Asked::PreVote(convert::vote_request(&rpc));
-        voted(self.beat(asked, &option).await?)
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        let request = RequestKind::PreVote(convert::vote_request(&rpc));
+        parse_vote(self.beat(request, &option).await?)
     }
 
     async fn full_snapshot(
         &mut self,
-        vote: VoteOf<Types>,
-        snapshot: SnapshotOf<Types, SnapshotData>,
+        vote: VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let sent = tokio::time::timeout(option.hard_ttl(), self.send_snapshot(&vote, snapshot));
         let sent = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
@@ -199,25 +200,25 @@ impl RaftNetworkV2<Types> for Network {
 
     async fn transfer_leader(
         &mut self,
-        req: TransferLeaderRequest<Types>,
+        req: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<TransferLeaderResponse<Types>> {
-        let asked = Asked::Transfer(convert::transfer(&req));
-        let Told::Transfer(response) = self.beat(asked, &option).await? else {
-            return Err(unreachable(&Malformed("an answer to something else")));
+    ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
+        let request = RequestKind::Transfer(convert::transfer(&req));
+        let ResponseKind::Transfer(response) = self.beat(request, &option).await? else {
+            return Err(unreachable(&MalformedError("an answer to something else")));
         };
-        convert::read_transferred(response).map_err(|malformed| unreachable(&malformed))
+        convert::read_transfer_response(response).map_err(|malformed| unreachable(&malformed))
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        let longer = |wait: &std::time::Duration| Some((*wait * 2).min(PACE_MAX));
-        Some(Backoff::new(std::iter::successors(Some(PACE_MIN), longer)))
+        let longer = |wait: &std::time::Duration| Some((*wait * 2).min(BACKOFF_MAX));
+        Some(Backoff::new(std::iter::successors(Some(BACKOFF_MIN), longer)))
     }
 }
 
-fn voted(told: Told) -> Rpc<VoteResponse<Types>> {
-    let Told::Vote(response) = told else {
-        return Err(unreachable(&Malformed("an answer to something else")));
+fn parse_vote(reply: ResponseKind) -> Rpc<VoteResponse<TypeConfig>> {
+    let ResponseKind::Vote(response) = reply else {
+        return Err(unreachable(&MalformedError("an answer to something else")));
     };
     convert::read_vote_response(response).map_err(|malformed| unreachable(&malformed))
 }

@@ -1,5 +1,5 @@
-//! openraft's types as messages of the wire, and back. Reading refuses whatever openraft takes for
-//! granted: a peer that is wrong must not stop this process.
+//! Converts between openraft's types and wire messages. Decoding validates everything that openraft
+//! assumes: a faulty peer must not crash this process.
 
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
@@ -9,11 +9,11 @@ use openraft::vote::RaftLeaderId as _;
 use tollgate_proto::peer as message;
 
 use crate::codec::{
-    Malformed, entry, log_id, read_entry, read_log_id, read_vote, some_log_id, vote,
+    MalformedError, entry, log_id, read_entry, read_log_id, read_vote, some_log_id, vote,
 };
-use crate::types::{NodeId, Types};
+use crate::types::{NodeId, TypeConfig};
 
-pub(super) fn append(request: &AppendEntriesRequest<Types>) -> message::AppendRequest {
+pub(super) fn append(request: &AppendEntriesRequest<TypeConfig>) -> message::AppendRequest {
     message::AppendRequest {
         route: None,
         vote: Some(vote(&request.vote)),
@@ -27,10 +27,10 @@ pub(super) fn append(request: &AppendEntriesRequest<Types>) -> message::AppendRe
 pub(super) fn read_append(
     from: NodeId,
     request: message::AppendRequest,
-) -> Result<AppendEntriesRequest<Types>, Malformed> {
+) -> Result<AppendEntriesRequest<TypeConfig>, MalformedError> {
     let vote = read_vote(request.vote)?;
     if !vote.committed || *vote.leader_id.node_id() != from {
-        return Err(Malformed("entries that do not come from their leader"));
+        return Err(MalformedError("entries that do not come from their leader"));
     }
     let prev_log_id = request.previous.map(read_log_id);
     let (mut term, mut next) = prev_log_id
@@ -40,7 +40,7 @@ pub(super) fn read_append(
         let entry = read_entry(entry)?;
         let entry_term = entry.log_id.leader_id.term;
         if entry.log_id.index != next || entry_term < term || entry_term > vote.leader_id.term() {
-            return Err(Malformed("entries out of order"));
+            return Err(MalformedError("entries out of order"));
         }
         (term, next) = (entry_term, next.saturating_add(1));
         entries.push(entry);
@@ -49,7 +49,7 @@ pub(super) fn read_append(
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-pub(super) fn appended(result: &StreamAppendResult<Types>) -> message::AppendResponse {
+pub(super) fn append_response(result: &StreamAppendResult<TypeConfig>) -> message::AppendResponse {
     use message::append_response::Outcome;
     let outcome = match result {
         Ok(id) => Outcome::Matching(message::Matching { id: some_log_id(id.as_ref()) }),
@@ -59,18 +59,18 @@ pub(super) fn appended(result: &StreamAppendResult<Types>) -> message::AppendRes
     message::AppendResponse { outcome: Some(outcome) }
 }
 
-pub(super) fn read_appended(
+pub(super) fn read_append_response(
     response: message::AppendResponse,
-) -> Result<StreamAppendResult<Types>, Malformed> {
+) -> Result<StreamAppendResult<TypeConfig>, MalformedError> {
     use message::append_response::Outcome;
-    Ok(match response.outcome.ok_or(Malformed("an answer without outcome"))? {
+    Ok(match response.outcome.ok_or(MalformedError("an answer without outcome"))? {
         Outcome::Matching(message::Matching { id }) => Ok(id.map(read_log_id)),
         Outcome::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
         Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(read_vote(Some(vote))?)),
     })
 }
 
-pub(super) fn vote_request(request: &VoteRequest<Types>) -> message::VoteRequest {
+pub(super) fn vote_request(request: &VoteRequest<TypeConfig>) -> message::VoteRequest {
     message::VoteRequest {
         vote: Some(vote(&request.vote)),
         last: some_log_id(request.last_log_id.as_ref()),
@@ -81,17 +81,17 @@ pub(super) fn vote_request(request: &VoteRequest<Types>) -> message::VoteRequest
 pub(super) fn read_vote_request(
     from: NodeId,
     request: message::VoteRequest,
-) -> Result<VoteRequest<Types>, Malformed> {
+) -> Result<VoteRequest<TypeConfig>, MalformedError> {
     let vote = read_vote(request.vote)?;
     if vote.committed || *vote.leader_id.node_id() != from {
-        return Err(Malformed("a vote for another node"));
+        return Err(MalformedError("a vote for another node"));
     }
     let mut read = VoteRequest::new(vote, request.last.map(read_log_id));
     read.leadership_transfer = request.is_transfer;
     Ok(read)
 }
 
-pub(super) fn vote_response(response: &VoteResponse<Types>) -> message::VoteResponse {
+pub(super) fn vote_response(response: &VoteResponse<TypeConfig>) -> message::VoteResponse {
     message::VoteResponse {
         vote: Some(vote(&response.vote)),
         is_granted: response.vote_granted,
@@ -101,12 +101,12 @@ pub(super) fn vote_response(response: &VoteResponse<Types>) -> message::VoteResp
 
 pub(super) fn read_vote_response(
     response: message::VoteResponse,
-) -> Result<VoteResponse<Types>, Malformed> {
+) -> Result<VoteResponse<TypeConfig>, MalformedError> {
     let last = response.last.map(read_log_id);
     Ok(VoteResponse::new(read_vote(response.vote)?, last, response.is_granted))
 }
 
-pub(super) fn transfer(request: &TransferLeaderRequest<Types>) -> message::TransferRequest {
+pub(super) fn transfer(request: &TransferLeaderRequest<TypeConfig>) -> message::TransferRequest {
     message::TransferRequest {
         from: Some(vote(request.from_leader())),
         to: *request.to_node_id(),
@@ -117,16 +117,16 @@ pub(super) fn transfer(request: &TransferLeaderRequest<Types>) -> message::Trans
 pub(super) fn read_transfer(
     from: NodeId,
     request: message::TransferRequest,
-) -> Result<TransferLeaderRequest<Types>, Malformed> {
+) -> Result<TransferLeaderRequest<TypeConfig>, MalformedError> {
     let vote = read_vote(request.from)?;
     if *vote.leader_id.node_id() != from {
-        return Err(Malformed("a leadership that is not the sender's"));
+        return Err(MalformedError("a leadership that is not the sender's"));
     }
     Ok(TransferLeaderRequest::new(vote, request.to, request.last.map(read_log_id)))
 }
 
-pub(super) fn transferred(
-    result: &Result<(), TransferLeaderError<Types>>,
+pub(super) fn transfer_response(
+    result: &Result<(), TransferLeaderError<TypeConfig>>,
 ) -> message::TransferResponse {
     use message::transfer_response::Refused;
     let refused = match result {
@@ -147,9 +147,9 @@ pub(super) fn transferred(
     message::TransferResponse { refused }
 }
 
-pub(super) fn read_transferred(
+pub(super) fn read_transfer_response(
     response: message::TransferResponse,
-) -> Result<Result<(), TransferLeaderError<Types>>, Malformed> {
+) -> Result<Result<(), TransferLeaderError<TypeConfig>>, MalformedError> {
     use message::transfer_response::Refused;
     Ok(match response.refused {
         None => Ok(()),

@@ -1,32 +1,33 @@
-//! The way between nodes: gRPC over connections that a [`Dial`] makes.
+//! Peer transport: gRPC over connections made by a [`Dial`].
 //!
-//! To each peer there are three connections, shared by all groups: entries and batches, what must
-//! not wait behind them, snapshots. A peer that is gone is dialed a few times a second whoever wants
-//! it ([`pace`](self)); a connection that does not answer is closed; every call has a deadline.
+//! All groups share three connections per peer: one for entries and batches, one for messages that
+//! must not queue behind them, and one for snapshots. An unreachable peer is dialed only a few
+//! times a second ([`backoff`](self)); an unresponsive connection is closed; every call has a
+//! deadline.
 
-mod appending;
+mod append_stream;
+mod backoff;
 mod client;
 pub(crate) mod convert;
-mod forwarded;
-mod forwarding;
-mod io;
-mod pace;
+mod forward_client;
+mod forward_server;
 mod peer;
 mod refusals;
 mod secret;
-mod serve;
+mod server;
+mod transport;
 #[cfg(test)]
 mod wire_tests;
 
-pub(crate) use client::Factory;
-pub use forwarding::Forwarder;
-pub use io::{
-    BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, STRANGER_TIMEOUT, TcpDial, incoming, incoming_by,
-};
-pub(crate) use peer::Peers;
+pub(crate) use client::NetworkFactory;
+pub use forward_client::Forwarder;
+pub(crate) use peer::PeerPool;
 pub use peer::{Contacts, DIAL_TIMEOUT, MESSAGE_BYTES_MAX};
 pub(crate) use refusals::NOT_A_MEMBER;
 pub use refusals::Refusal;
-pub(crate) use secret::Showing;
-pub use secret::{SECRET_BYTES_MAX, SECRET_BYTES_MIN, Secret};
-pub(crate) use serve::{Host, not_for_us, serve};
+pub(crate) use secret::SecretInterceptor;
+pub use secret::{ClusterSecret, SECRET_BYTES_MAX, SECRET_BYTES_MIN};
+pub(crate) use server::{PeerHandler, misrouted, serve};
+pub use transport::{
+    AUTH_TIMEOUT, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, TcpDial, incoming, incoming_with,
+};

@@ -1,4 +1,4 @@
-//! Calls and connections between nodes that one side refused: counted on both, and logged seldom.
+//! Refused peer calls and connections: counted on both sides, with throttled logging.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,77 +7,78 @@ use parking_lot::Mutex;
 
 use crate::types::NodeId;
 
-/// Rounds in a row without an answer of a peer until the log says so: a node that starts or ends is
-/// away for a moment.
+/// Consecutive failed rounds before logging: a node is briefly unreachable while it starts or
+/// stops.
 const ROUNDS_LOGGED: u32 = 10;
 
-/// Why a call is refused whose sender the cluster does not have.
+/// The refusal message for a sender that is not a member.
 pub(crate) const NOT_A_MEMBER: &str = "the calling node's incarnation is not in the cluster: it was \
     removed or replaced";
 
 /// What was refused, by whom and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// This node refused a call that showed another secret.
-    OtherSecret,
-    /// This node refused a call of a start that is no member.
+    /// This node refused a call that presented another secret.
+    WrongSecret,
+    /// This node refused a call from a non-member incarnation.
     NotMember,
-    /// This node closed a connection, because there were as many as may be.
+    /// This node closed a connection because the limit was reached.
     Connections,
-    /// This node closed a connection that did not show the secret in time.
-    Silent,
+    /// This node closed a connection that did not present the secret in time.
+    AuthTimeout,
     /// A peer refused the secret of this node.
-    OwnSecret,
+    OwnSecretRejected,
     /// A peer did not answer this node, or nobody did at its address.
-    NoAnswer,
+    NoResponse,
 }
 
 impl Refusal {
     /// All there are.
     pub const ALL: [Self; 6] = [
-        Self::OtherSecret,
+        Self::WrongSecret,
         Self::NotMember,
         Self::Connections,
-        Self::Silent,
-        Self::OwnSecret,
-        Self::NoAnswer,
+        Self::AuthTimeout,
+        Self::OwnSecretRejected,
+        Self::NoResponse,
     ];
 
     /// Who refused (`node` or `peer`) and why, as labels of a metric.
     pub fn labels(self) -> (&'static str, &'static str) {
         match self {
-            Self::OtherSecret => ("node", "secret"),
+            Self::WrongSecret => ("node", "secret"),
             Self::NotMember => ("node", "not_a_member"),
             Self::Connections => ("node", "connections"),
-            Self::Silent => ("node", "silent"),
-            Self::OwnSecret => ("peer", "secret"),
-            Self::NoAnswer => ("peer", "no_answer"),
+            Self::AuthTimeout => ("node", "silent"),
+            Self::OwnSecretRejected => ("peer", "secret"),
+            Self::NoResponse => ("peer", "no_answer"),
         }
     }
 }
 
 /// How often each happened since the start of this node.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals {
+pub(crate) struct RefusalStats {
     counts: [AtomicU64; Refusal::ALL.len()],
     /// Listed nodes that did not answer in the last round, each with why and in how many rounds.
-    unanswered: Mutex<BTreeMap<String, (Refusal, u32)>>,
+    unreachable: Mutex<BTreeMap<String, (Refusal, u32)>>,
 }
 
-impl Refusals {
-    /// Counts one; its number, if that is worth a line: a stranger can cause as many as it likes.
+impl RefusalStats {
+    /// Counts a refusal and returns the total if it should be logged. Throttled, because anyone can
+    /// cause refusals.
     pub(super) fn count(&self, refusal: Refusal) -> Option<u64> {
         let number = self.counts.get(refusal as usize)?.fetch_add(1, Ordering::Relaxed) + 1;
         number.is_power_of_two().then_some(number)
     }
 
     /// How often each happened.
-    pub(crate) fn counted(&self) -> Vec<(Refusal, u64)> {
+    pub(crate) fn totals(&self) -> Vec<(Refusal, u64)> {
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed));
         Refusal::ALL.into_iter().zip(counts).collect()
     }
 
-    /// Counts and logs a call of the start `id`, which is no member, for what only members may.
+    /// Counts and logs a members-only call from the non-member `id`.
     pub(crate) fn count_non_member(&self, id: NodeId) {
         if let Some(number) = self.count(Refusal::NotMember) {
             let id = format!("{id:016x}");
@@ -85,36 +86,36 @@ impl Refusals {
         }
     }
 
-    /// Notes that the node `name` did not answer a round of asking.
-    pub(crate) fn note_unanswered(&self, name: &str, refusal: Refusal, why: &str) {
+    /// Records that the node `name` failed a hello round.
+    pub(crate) fn note_unreachable(&self, name: &str, refusal: Refusal, reason: &str) {
         let _ = self.count(refusal);
         let rounds = {
-            let mut unanswered = self.unanswered.lock();
-            let seen = unanswered.entry(name.to_owned()).or_insert((refusal, 0));
-            let rounds = if seen.0 == refusal { seen.1.saturating_add(1) } else { 1 };
-            *seen = (refusal, rounds);
+            let mut unreachable = self.unreachable.lock();
+            let streak = unreachable.entry(name.to_owned()).or_insert((refusal, 0));
+            let rounds = if streak.0 == refusal { streak.1.saturating_add(1) } else { 1 };
+            *streak = (refusal, rounds);
             rounds
         };
         match refusal {
-            Refusal::OwnSecret if rounds == 1 => {
+            Refusal::OwnSecretRejected if rounds == 1 => {
                 tracing::warn!(
                     event = "own_secret_refused",
                     name,
-                    "{name} refuses this node: {why}"
+                    "{name} refuses this node: {reason}"
                 );
             }
-            Refusal::NoAnswer if rounds == ROUNDS_LOGGED => {
-                tracing::warn!(event = "peer_unanswered", name, "{name} does not answer: {why}");
+            Refusal::NoResponse if rounds == ROUNDS_LOGGED => {
+                tracing::warn!(event = "peer_unanswered", name, "{name} does not answer: {reason}");
             }
             _ => {}
         }
     }
 
     /// Notes that it answered.
-    pub(crate) fn note_answered(&self, name: &str) {
-        let before = self.unanswered.lock().remove(name);
+    pub(crate) fn note_reachable(&self, name: &str) {
+        let before = self.unreachable.lock().remove(name);
         let was_logged = |(refusal, rounds): (Refusal, u32)| {
-            refusal == Refusal::OwnSecret || rounds >= ROUNDS_LOGGED
+            refusal == Refusal::OwnSecretRejected || rounds >= ROUNDS_LOGGED
         };
         if before.is_some_and(was_logged) {
             tracing::info!(event = "peer_answers", name);
@@ -128,29 +129,29 @@ mod tests {
 
     #[test]
     fn each_refusal_has_its_own_labels() {
-        let refusals = Refusals::default();
+        let refusals = RefusalStats::default();
         for (times, refusal) in (1..).zip(Refusal::ALL) {
             for _ in 0..times {
                 refusals.count(refusal);
             }
         }
-        let counted = refusals.counted();
-        assert_eq!(counted.iter().map(|(_, count)| *count).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6]);
+        let totals = refusals.totals();
+        assert_eq!(totals.iter().map(|(_, count)| *count).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6]);
         let labels: std::collections::BTreeSet<_> =
-            counted.iter().map(|(refusal, _)| refusal.labels()).collect();
+            totals.iter().map(|(refusal, _)| refusal.labels()).collect();
         assert_eq!(labels.len(), Refusal::ALL.len());
     }
 
     #[test]
-    fn an_answer_resets_the_unanswered_rounds() {
-        let refusals = Refusals::default();
-        let rounds = || refusals.unanswered.lock().get("b").map(|(_, rounds)| *rounds);
-        refusals.note_unanswered("b", Refusal::NoAnswer, "away");
-        refusals.note_unanswered("b", Refusal::NoAnswer, "away");
+    fn response_resets_the_failure_streak() {
+        let refusals = RefusalStats::default();
+        let rounds = || refusals.unreachable.lock().get("b").map(|(_, rounds)| *rounds);
+        refusals.note_unreachable("b", Refusal::NoResponse, "away");
+        refusals.note_unreachable("b", Refusal::NoResponse, "away");
         assert_eq!(rounds(), Some(2));
-        refusals.note_unanswered("b", Refusal::OwnSecret, "another secret");
+        refusals.note_unreachable("b", Refusal::OwnSecretRejected, "another secret");
         assert_eq!(rounds(), Some(1), "another reason is news");
-        refusals.note_answered("b");
+        refusals.note_reachable("b");
         assert_eq!(rounds(), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The secret that the nodes of a cluster share: whoever shows it is one of them.
+//! The shared secret that authenticates a cluster's nodes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,7 +9,7 @@ use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::meta::{MEMBERS_MAX, is_name};
+use crate::meta::{MEMBERS_MAX, is_valid_name};
 
 /// Bytes of a secret, at least: 128 bits are beyond guessing.
 pub const SECRET_BYTES_MIN: usize = 16;
@@ -19,55 +19,55 @@ pub const SECRET_BYTES_MAX: usize = 1_024;
 
 const METADATA: &str = "tollgate-peer-secret-bin";
 
-/// The caller's name, for a node that does not take its secret. Nothing else relies on it.
+/// The caller's name, used only to report a rejected secret.
 const NAME_METADATA: &str = "tollgate-peer-name";
 
-/// The cluster's secret. No text shows it.
+/// The cluster's secret. It is never printed.
 #[derive(Clone)]
-pub struct Secret(Vec<u8>);
+pub struct ClusterSecret(Vec<u8>);
 
-impl Secret {
-    /// A secret of [`SECRET_BYTES_MIN`] to [`SECRET_BYTES_MAX`] bytes; nothing if there are fewer or
-    /// more.
+impl ClusterSecret {
+    /// A secret of [`SECRET_BYTES_MIN`] to [`SECRET_BYTES_MAX`] bytes; nothing if there are fewer
+    /// or more.
     pub fn new(bytes: Vec<u8>) -> Option<Self> {
         (SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&bytes.len()).then_some(Self(bytes))
     }
 
-    fn show(&self, metadata: &mut MetadataMap) {
+    fn attach(&self, metadata: &mut MetadataMap) {
         let mut value = BinaryMetadataValue::from_bytes(&self.0);
         value.set_sensitive(true);
         metadata.insert_bin(METADATA, value);
     }
 
-    /// Takes as long whatever the bytes are.
-    pub(super) fn is_shown(&self, metadata: &MetadataMap) -> bool {
-        let shown = metadata.get_bin(METADATA).and_then(|value| value.to_bytes().ok());
-        shown.is_some_and(|shown| verify_slices_are_equal(&shown, &self.0).is_ok())
+    /// Compares in constant time.
+    pub(super) fn verify(&self, metadata: &MetadataMap) -> bool {
+        let presented = metadata.get_bin(METADATA).and_then(|value| value.to_bytes().ok());
+        presented.is_some_and(|presented| verify_slices_are_equal(&presented, &self.0).is_ok())
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for ClusterSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret")
     }
 }
 
-/// Shows the cluster's secret with every call, and who calls.
+/// Attaches the cluster secret and the caller's name to every call.
 #[derive(Clone)]
-pub(crate) struct Showing {
-    secret: Secret,
+pub(crate) struct SecretInterceptor {
+    secret: ClusterSecret,
     name: Option<AsciiMetadataValue>,
 }
 
-impl Showing {
-    pub(crate) fn new(secret: Secret, name: &str) -> Self {
+impl SecretInterceptor {
+    pub(crate) fn new(secret: ClusterSecret, name: &str) -> Self {
         Self { secret, name: name.parse().ok() }
     }
 }
 
-impl Interceptor for Showing {
+impl Interceptor for SecretInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        self.secret.show(request.metadata_mut());
+        self.secret.attach(request.metadata_mut());
         if let Some(name) = &self.name {
             request.metadata_mut().insert(NAME_METADATA, name.clone());
         }
@@ -75,16 +75,16 @@ impl Interceptor for Showing {
     }
 }
 
-/// Who showed another secret: each name is told of once, until its node shows the right one. Strangers
-/// can claim any name, so there are as many as members may be.
+/// Names that presented a wrong secret, each logged once until it presents the right one. Anyone
+/// can claim any name, so the set is capped at the member limit.
 #[derive(Debug, Default)]
-pub(super) struct Strangers(Mutex<BTreeSet<String>>);
+pub(super) struct RejectedPeers(Mutex<BTreeSet<String>>);
 
-impl Strangers {
+impl RejectedPeers {
     pub(super) fn add(&self, metadata: &MetadataMap) {
-        let name = name_in(metadata);
-        let mut told = self.0.lock();
-        if told.len() < MEMBERS_MAX && told.insert(name.to_owned()) {
+        let name = caller_name(metadata);
+        let mut logged = self.0.lock();
+        if logged.len() < MEMBERS_MAX && logged.insert(name.to_owned()) {
             let who = if name.is_empty() { "somebody" } else { name };
             tracing::warn!(
                 event = "peer_secret_refused",
@@ -96,17 +96,17 @@ impl Strangers {
     }
 
     pub(super) fn remove(&self, metadata: &MetadataMap) {
-        let mut told = self.0.lock();
-        if !told.is_empty() {
-            told.remove(name_in(metadata));
+        let mut logged = self.0.lock();
+        if !logged.is_empty() {
+            logged.remove(caller_name(metadata));
         }
     }
 }
 
-/// What the caller calls itself; empty if that is no name.
-fn name_in(metadata: &MetadataMap) -> &str {
+/// The caller's claimed name; empty if invalid.
+fn caller_name(metadata: &MetadataMap) -> &str {
     let name = metadata.get(NAME_METADATA).and_then(|name| name.to_str().ok());
-    name.filter(|name| is_name(name)).unwrap_or_default()
+    name.filter(|name| is_valid_name(name)).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -114,32 +114,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_secret_is_let_in() {
-        let secret = |fill: u8| Secret::new(vec![fill; SECRET_BYTES_MIN]).unwrap();
+    fn only_the_same_secret_verifies() {
+        let secret = |fill: u8| ClusterSecret::new(vec![fill; SECRET_BYTES_MIN]).unwrap();
         let mut metadata = MetadataMap::new();
-        assert!(!secret(1).is_shown(&metadata));
-        secret(1).show(&mut metadata);
-        assert!(secret(1).is_shown(&metadata));
-        assert!(!secret(2).is_shown(&metadata));
+        assert!(!secret(1).verify(&metadata));
+        secret(1).attach(&mut metadata);
+        assert!(secret(1).verify(&metadata));
+        assert!(!secret(2).verify(&metadata));
         assert!(!format!("{metadata:?} {:?}", secret(1)).contains('1'));
-        assert!(Secret::new(vec![1; SECRET_BYTES_MIN - 1]).is_none());
+        assert!(ClusterSecret::new(vec![1; SECRET_BYTES_MIN - 1]).is_none());
     }
 
     #[test]
-    fn strangers_are_told_of_once_and_are_bounded() {
-        let (strangers, count) = (Strangers::default(), |one: &Strangers| one.0.lock().len());
+    fn rejected_peers_are_deduplicated_and_bounded() {
+        let (rejected, count) =
+            (RejectedPeers::default(), |one: &RejectedPeers| one.0.lock().len());
         let named = |name: &str| {
             let mut metadata = MetadataMap::new();
             metadata.insert(NAME_METADATA, name.parse().unwrap());
             metadata
         };
         for name in ["b", "b", "no name", "c"] {
-            strangers.add(&named(name));
+            rejected.add(&named(name));
         }
-        assert_eq!(count(&strangers), 3);
-        strangers.remove(&named("b"));
-        assert_eq!(count(&strangers), 2);
-        (0..1_000).for_each(|name| strangers.add(&named(&name.to_string())));
-        assert_eq!(count(&strangers), MEMBERS_MAX);
+        assert_eq!(count(&rejected), 3);
+        rejected.remove(&named("b"));
+        assert_eq!(count(&rejected), 2);
+        (0..1_000).for_each(|name| rejected.add(&named(&name.to_string())));
+        assert_eq!(count(&rejected), MEMBERS_MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! What a peer is refused, over real connections within one process.
+//! Peer refusals, over real connections within one process.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,23 +18,23 @@ use tonic::{Code, Status};
 use super::convert;
 use super::*;
 use crate::codec;
-use crate::group::{Committed, Group, NotProposed};
-use crate::machine::{Machine, Roster, SharedMachine};
-use crate::meta::{META_GROUP, Spec};
-use crate::network::refusals::Refusals;
-use crate::snapshot::Work;
-use crate::types::Types;
+use crate::group::{Committed, Group, ProposeError};
+use crate::machine::{ClusterMembership, GroupState, SharedState};
+use crate::meta::{ClusterSpec, META_GROUP};
+use crate::network::refusals::RefusalStats;
+use crate::snapshot::BlockingExecutor;
+use crate::types::TypeConfig;
 
 /// A node that belongs to no cluster, and answers batches in the reverse order.
-struct Nobody;
+struct FakeHandler;
 
-impl Host for Nobody {
+impl PeerHandler for FakeHandler {
     fn group(&self, _route: &message::Route) -> Result<Arc<Group>, Status> {
-        Err(not_for_us("another cluster"))
+        Err(misrouted("another cluster"))
     }
 
-    fn is_for_us(&self, route: &message::Route) -> Result<(), Status> {
-        if route.to == 2 { Ok(()) } else { Err(not_for_us("another incarnation of this node")) }
+    fn check_route(&self, route: &message::Route) -> Result<(), Status> {
+        if route.to == 2 { Ok(()) } else { Err(misrouted("another incarnation of this node")) }
     }
 
     fn is_member(&self, _group: Option<u32>, id: u64) -> bool {
@@ -45,7 +45,10 @@ impl Host for Nobody {
         message::HelloResponse::default()
     }
 
-    fn found(&self, _request: message::FoundRequest) -> BoxFuture<'static, message::FoundResponse> {
+    fn bootstrap(
+        &self,
+        _request: message::FoundRequest,
+    ) -> BoxFuture<'static, message::FoundResponse> {
         Box::pin(async { message::FoundResponse::default() })
     }
 
@@ -53,14 +56,14 @@ impl Host for Nobody {
         &self,
         _: message::JoinRequest,
     ) -> BoxFuture<'static, Result<message::JoinResponse, Status>> {
-        Box::pin(async { Err(not_for_us("nobody")) })
+        Box::pin(async { Err(misrouted("nobody")) })
     }
 
     fn change(
         &self,
         _: message::ChangeRequest,
     ) -> BoxFuture<'static, Result<message::ChangeResponse, Status>> {
-        Box::pin(async { Err(not_for_us("nobody")) })
+        Box::pin(async { Err(misrouted("nobody")) })
     }
 
     fn forwarded(
@@ -68,42 +71,49 @@ impl Host for Nobody {
         from: u64,
         group: u32,
         batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
         Box::pin(async move {
             match group {
                 1 => Ok(Committed { index: from, reply: batch }),
-                2 => Err(NotProposed::NotLeader(Some(3))),
-                3 => Err(NotProposed::NotLeader(None)),
-                4 => Err(NotProposed::Unknown),
+                2 => Err(ProposeError::NotLeader(Some(3))),
+                3 => Err(ProposeError::NotLeader(None)),
+                4 => Err(ProposeError::Unknown),
                 _ => std::future::pending().await,
             }
         })
     }
 }
 
-fn secret(fill: u8) -> Secret {
-    Secret::new(vec![fill; SECRET_BYTES_MIN]).unwrap()
+fn secret(fill: u8) -> ClusterSecret {
+    ClusterSecret::new(vec![fill; SECRET_BYTES_MIN]).unwrap()
 }
 
-fn peers(fill: u8) -> Arc<Peers> {
+fn peers(fill: u8) -> Arc<PeerPool> {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    Arc::new(Peers::new(Arc::new(TcpDial), clock, Showing::new(secret(fill), "b")))
+    Arc::new(PeerPool::new(Arc::new(TcpDial), clock, SecretInterceptor::new(secret(fill), "b")))
 }
 
 /// The address of a node that serves until the token is dropped.
-async fn served() -> (String, Arc<Refusals>, tokio_util::sync::DropGuard) {
-    let refusals = Arc::<Refusals>::default();
+async fn start_server() -> (String, Arc<RefusalStats>, tokio_util::sync::DropGuard) {
+    let refusals = Arc::<RefusalStats>::default();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let ended = CancellationToken::new();
+    let shutdown = CancellationToken::new();
     let (counters, incoming) = (Arc::clone(&refusals), incoming(listener));
-    tokio::spawn(serve(Arc::new(Nobody), secret(1), counters, Work::Here, incoming, ended.clone()));
-    (address, refusals, ended.drop_guard())
+    tokio::spawn(serve(
+        Arc::new(FakeHandler),
+        secret(1),
+        counters,
+        BlockingExecutor::Inline,
+        incoming,
+        shutdown.clone(),
+    ));
+    (address, refusals, shutdown.drop_guard())
 }
 
 /// How often a refusal was counted.
-fn count(refusals: &Refusals, refusal: Refusal) -> u64 {
-    refusals.counted().into_iter().find(|(of, _)| *of == refusal).unwrap().1
+fn count(refusals: &RefusalStats, refusal: Refusal) -> u64 {
+    refusals.totals().into_iter().find(|(of, _)| *of == refusal).unwrap().1
 }
 
 fn beat() -> message::BeatRequest {
@@ -113,17 +123,18 @@ fn beat() -> message::BeatRequest {
 }
 
 #[tokio::test]
-async fn another_secret_or_cluster_is_told_nothing() {
-    let (address, refusals, _ended) = served().await;
+async fn wrong_secret_or_cluster_is_refused() {
+    let (address, refusals, _shutdown) = start_server().await;
     let stranger = peers(2);
-    let refused = stranger.at(&address).beat.clone().beat(beat()).await.unwrap_err();
+    let refused = stranger.at(&address).control.clone().beat(beat()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let refused = stranger.at(&address).beat.clone().hello(message::HelloRequest::default()).await;
+    let refused =
+        stranger.at(&address).control.clone().hello(message::HelloRequest::default()).await;
     assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
-    assert_eq!(count(&refusals, Refusal::OtherSecret), 2);
+    assert_eq!(count(&refusals, Refusal::WrongSecret), 2);
 
     let peers = peers(1);
-    let refused = peers.at(&address).beat.clone().beat(beat()).await.unwrap_err();
+    let refused = peers.at(&address).control.clone().beat(beat()).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     let append = message::AppendRequest {
         route: Some(message::Route::default()),
@@ -136,68 +147,69 @@ async fn another_secret_or_cluster_is_told_nothing() {
     let snapshot = stream::iter([message::SnapshotRequest { part }]);
     let refused = peers.at(&address).snapshot.clone().snapshot(snapshot).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
-    assert_eq!(peers.tries.dialed.load(Ordering::Relaxed), 3);
+    assert_eq!(peers.dial_stats.dialed.load(Ordering::Relaxed), 3);
 }
 
 fn forwarder(address: &str, other: u64) -> Forwarder {
     forwarder_of(1, address, other)
 }
 
-/// The same from the start `own`.
-fn forwarder_of(own: u64, address: &str, other: u64) -> Forwarder {
-    let founder = |id, name: &str, address: &str| crate::meta::Start {
+/// The same from the incarnation `from`.
+fn forwarder_of(from: u64, address: &str, other: u64) -> Forwarder {
+    let incarnation = |id, name: &str, address: &str| crate::meta::Incarnation {
         id,
         member: crate::types::Member { name: name.into(), address: address.into() },
     };
     let bounds = tollgate_core::command::Bounds { keys_max: 1, bytes_max: 1, reservations_max: 1 };
-    let members = vec![founder(own, "a", "127.0.0.1:1"), founder(other, "b", address)];
-    let spec = Spec::new(crate::meta::ClusterId(1), [0; 16], 1, bounds, members).unwrap();
-    let roster = Roster::new(Arc::new(spec), SharedMachine::new(Machine::of_group(META_GROUP)));
-    Forwarder::new(peers(1), roster, own, TaskTracker::new(), CancellationToken::new())
+    let members = vec![incarnation(from, "a", "127.0.0.1:1"), incarnation(other, "b", address)];
+    let spec = ClusterSpec::new(crate::meta::ClusterId(1), [0; 16], 1, bounds, members).unwrap();
+    let membership =
+        ClusterMembership::new(Arc::new(spec), SharedState::new(GroupState::for_group(META_GROUP)));
+    Forwarder::new(peers(1), membership, from, TaskTracker::new(), CancellationToken::new())
 }
 
 #[tokio::test]
-async fn batches_are_answered_each_as_it_is_ready() {
-    let (address, _refusals, ended) = served().await;
+async fn forwarded_batches_complete_independently() {
+    let (address, _refusals, shutdown) = start_server().await;
     let forwarder = forwarder(&address, 2);
     let batch = Bytes::from_static(b"batch");
     let never = forwarder.forward(2, 9, batch.clone());
-    let answers = [1, 2, 3, 4].map(|group| forwarder.forward(2, group, batch.clone()));
-    let answers = futures_util::future::join_all(answers).await;
+    let responses = [1, 2, 3, 4].map(|group| forwarder.forward(2, group, batch.clone()));
+    let responses = futures_util::future::join_all(responses).await;
     assert_eq!(
-        answers,
+        responses,
         [
             Ok(Committed { index: 1, reply: batch.clone() }),
-            Err(NotProposed::NotLeader(Some(3))),
-            Err(NotProposed::NotLeader(None)),
-            Err(NotProposed::Unknown),
+            Err(ProposeError::NotLeader(Some(3))),
+            Err(ProposeError::NotLeader(None)),
+            Err(ProposeError::Unknown),
         ]
     );
-    // A stream that ends leaves in doubt what it had taken.
-    drop(ended);
-    assert_eq!(never.await, Err(NotProposed::Unknown));
+    // Batches on a closed stream are in doubt.
+    drop(shutdown);
+    assert_eq!(never.await, Err(ProposeError::Unknown));
 }
 
 #[tokio::test]
-async fn a_batch_that_did_not_leave_is_surely_not_executed() {
+async fn unsent_batch_reports_not_proposed() {
     let batch = Bytes::from_static(b"batch");
-    let surely_not = Err(NotProposed::NotLeader(None));
-    let nobody = forwarder("127.0.0.1:1", 2);
-    assert_eq!(nobody.forward(2, 1, batch.clone()).await, surely_not);
-    assert_eq!(nobody.forward(7, 1, batch.clone()).await, surely_not);
-    let (address, refusals, _ended) = served().await;
-    let another_start = forwarder(&address, 3);
-    assert_eq!(another_start.forward(3, 1, batch.clone()).await, surely_not);
+    let not_sent = Err(ProposeError::NotLeader(None));
+    let unreachable = forwarder("127.0.0.1:1", 2);
+    assert_eq!(unreachable.forward(2, 1, batch.clone()).await, not_sent);
+    assert_eq!(unreachable.forward(7, 1, batch.clone()).await, not_sent);
+    let (address, refusals, _shutdown) = start_server().await;
+    let other_incarnation = forwarder(&address, 3);
+    assert_eq!(other_incarnation.forward(3, 1, batch.clone()).await, not_sent);
     assert_eq!(count(&refusals, Refusal::NotMember), 0);
     let removed = forwarder_of(5, &address, 2);
-    assert_eq!(removed.forward(2, 1, batch.clone()).await, surely_not);
+    assert_eq!(removed.forward(2, 1, batch.clone()).await, not_sent);
     assert_eq!(count(&refusals, Refusal::NotMember), 1);
     assert!(forwarder(&address, 2).forward(2, 1, batch).await.is_ok(), "a member is not refused");
 }
 
 #[test]
-fn entries_that_openraft_would_not_expect_are_refused() {
-    let vote = |term, node| codec::vote(&VoteOf::<Types>::new_committed(term, node));
+fn malformed_append_requests_are_refused() {
+    let vote = |term, node| codec::vote(&VoteOf::<TypeConfig>::new_committed(term, node));
     let entry = |term, index| message::Entry {
         id: Some(message::LogId { term, index }),
         payload: Some(message::entry::Payload::Blank(message::Blank {})),
@@ -217,20 +229,20 @@ fn entries_that_openraft_would_not_expect_are_refused() {
     assert!(convert::read_append(2, append(Vec::new())).is_err(), "not the leader's");
     let nameless = message::AppendRequest { vote: None, ..append(Vec::new()) };
     assert!(!read(nameless));
-    let of_nobody = message::Membership::default();
+    let empty = message::Membership::default();
     let mut membership = entry(3, 8);
-    membership.payload = Some(message::entry::Payload::Membership(of_nobody));
+    membership.payload = Some(message::entry::Payload::Membership(empty));
     assert!(!read(append(vec![membership])), "an empty membership");
 }
 
 #[test]
-fn deaf_peers_are_reported_after_five_seconds() {
+fn one_way_partition_report_is_delayed() {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    let showing = Showing::new(secret(1), "b");
-    let peers = Peers::new(Arc::new(TcpDial), Arc::clone(&clock) as _, showing);
-    assert!(!peers.note_deaf("a", true), "this node may have started since");
+    let interceptor = SecretInterceptor::new(secret(1), "b");
+    let peers = PeerPool::new(Arc::new(TcpDial), Arc::clone(&clock) as _, interceptor);
+    assert!(!peers.note_one_way("a", true), "this node may have started since");
     clock.advance(Duration::from_secs(5));
-    assert!(peers.note_deaf("a", true));
-    assert!(!peers.note_deaf("a", false));
-    assert!(!peers.note_deaf("a", true), "from then on anew");
+    assert!(peers.note_one_way("a", true));
+    assert!(!peers.note_one_way("a", false));
+    assert!(!peers.note_one_way("a", true), "from then on anew");
 }

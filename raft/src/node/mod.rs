@@ -1,38 +1,38 @@
-//! A node of a cluster: founds it with the others, or joins it in the place of an earlier start, and
-//! runs its groups.
+//! A cluster node: it bootstraps a cluster with its peers, or joins in place of an earlier
+//! incarnation, and runs its groups.
 //!
 //! Everything runs as tasks on the runtime that [`Cluster::start`] is called on, and ends with
 //! [`Cluster::shutdown`].
 
-mod admitting;
-mod changing;
-mod complaints;
-mod copying;
-mod files;
-mod founding;
-mod fresh;
-mod keeping;
-mod leaving;
-mod legacy;
+mod admin;
+mod admission;
+mod backup;
+mod bootstrap;
+#[cfg(test)]
+mod cluster_tests;
+mod conflicts;
+mod data_dir;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod freshness;
+mod groups;
+mod inherited;
+mod init_groups;
+mod inner;
+mod log_positions;
 mod options;
 mod permissions;
+mod reconcile;
+mod record_writes;
 #[cfg(test)]
 mod records_tests;
 mod removal;
 #[cfg(test)]
 mod removal_tests;
-mod resident;
 #[cfg(test)]
-mod restarted_tests;
-mod resuming;
-mod running;
-mod seen_logs;
-mod settling;
-#[cfg(test)]
-pub(crate) mod simulated;
-#[cfg(test)]
-mod simulated_tests;
-mod writing;
+mod restart_tests;
+mod resume;
+mod step_down;
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
@@ -46,22 +46,22 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::admitting::Admitted;
-pub use self::changing::{Change, NotChanged};
-use self::complaints::Complaints;
-pub use self::files::Data;
-use self::files::Files;
-use self::legacy::Left;
-pub use self::options::{NotStarted, Options, Parts, Random, Timers, system_random};
+pub use self::admin::{ChangeError, ClusterChange};
+pub use self::admission::Admission;
+use self::conflicts::IdentityConflicts;
+use self::data_dir::DataDir;
+pub use self::data_dir::DataOptions;
+use self::groups::Freshness;
+use self::inherited::Inheritance;
 #[cfg(test)]
-use self::resident::Beginning;
-use self::resident::{Reached, Resident, State, new_id};
-use self::running::Fresh;
-pub use self::writing::{NotWritten, written};
+use self::inner::InitialState;
+use self::inner::{NodeHandler, NodeInner, NodeState, new_id};
+pub use self::options::{NodeOptions, NodeParts, Random, StartError, Timers, system_random};
+pub use self::record_writes::{WriteError, parse_write_reply};
 use crate::durable::Durability;
-use crate::group::{Committed, Group, GroupId, NotProposed};
-use crate::meta::{META_GROUP, Meta, Records, Spec, Write};
-use crate::network::{Forwarder, Peers, Showing, serve};
+use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::meta::{ClusterSpec, META_GROUP, MetaState, RecordWrite, Records};
+use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
 use crate::runtime::seeded;
 use crate::status::ClusterStatus;
 pub use crate::status::Phase;
@@ -70,8 +70,8 @@ use crate::types::NodeId;
 /// Longest wait for tasks to end.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Takes the batches that other nodes hand to this one.
-pub trait Forwarded: Send + Sync + 'static {
+/// Handles batches forwarded by other nodes.
+pub trait ForwardHandler: Send + Sync + 'static {
     /// Puts a batch of `from` into the log of a group that this node leads, and waits for its
     /// answers. Called in the order in which batches came.
     fn forwarded(
@@ -79,230 +79,231 @@ pub trait Forwarded: Send + Sync + 'static {
         from: NodeId,
         group: GroupId,
         batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>>;
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
 }
 
 /// This node of a cluster. Clones are the same node.
 #[derive(Clone)]
 pub struct Cluster {
-    resident: Arc<Resident>,
+    inner: Arc<NodeInner>,
 }
 
 impl Cluster {
-    /// Starts the node on the current runtime. It answers its peers at once and becomes a member when
-    /// it can: see [`Cluster::phase`].
+    /// Starts the node on the current runtime. It answers its peers at once and becomes a member
+    /// when it can: see [`Cluster::phase`].
     ///
     /// # Errors
     ///
-    /// If the options make no node.
-    pub fn start(options: Options, parts: Parts) -> Result<Self, NotStarted> {
-        let config = options.check()?;
-        let Parts { clock, dial, incoming, random, seed, work, boot, watcher } = parts;
+    /// If the options are invalid.
+    pub fn start(options: NodeOptions, parts: NodeParts) -> Result<Self, StartError> {
+        let config = options.validate()?;
+        let NodeParts { clock, dial, incoming, random, seed, executor, boot, watcher } = parts;
         let (id, session) = (new_id(&random)?, new_id(&random)?);
-        let files = options.data.as_ref().map(|data| Files::open(data, boot)).transpose()?;
-        let files = files.map(Arc::new);
+        let data_dir = options.data.as_ref().map(|data| DataDir::open(data, boot)).transpose()?;
+        let data_dir = data_dir.map(Arc::new);
         let secret = options.secret.clone();
-        let showing = Showing::new(secret.clone(), &options.name);
-        let peers = Arc::new(Peers::new(dial, Arc::clone(&clock), showing));
+        let interceptor = SecretInterceptor::new(secret.clone(), &options.name);
+        let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), interceptor));
         let missing = options.peers.keys().filter(|name| **name != options.name).cloned();
         let (phase, _) = watch::channel(Phase::Waiting { missing: missing.collect() });
-        let ended = CancellationToken::new();
-        let resident = Arc::new(Resident {
+        let shutdown = CancellationToken::new();
+        let inner = Arc::new(NodeInner {
             options,
             config,
             clock,
             random,
             seed,
-            work,
+            executor,
             watcher,
-            files,
+            data_dir,
             session,
             peers,
             tasks: TaskTracker::new(),
-            ended: ended.clone(),
+            shutdown: shutdown.clone(),
             phase,
-            complaints: Complaints::default(),
+            conflicts: IdentityConflicts::default(),
             removed: AtomicBool::new(false),
-            forwarded: OnceLock::new(),
+            forward_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
-            state: Mutex::new(State { id, running: None, left: Left::default() }),
-            becoming: tokio::sync::Mutex::default(),
+            state: Mutex::new(NodeState { id, running: None, inheritance: Inheritance::default() }),
+            membership_lock: tokio::sync::Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
         });
-        let host = Arc::new(Reached(Arc::clone(&resident)));
-        let refusals = Arc::clone(&resident.peers.refusals);
-        let knows_itself = CancellationToken::new();
-        let serving = serve(host, secret, refusals, work, incoming, ended.clone());
-        let is_ready = knows_itself.clone().cancelled_owned();
-        let until = ended.clone();
+        let handler = Arc::new(NodeHandler(Arc::clone(&inner)));
+        let refusals = Arc::clone(&inner.peers.refusals);
+        let identity_loaded = CancellationToken::new();
+        let serving = serve(handler, secret, refusals, executor, incoming, shutdown.clone());
+        let is_ready = identity_loaded.clone().cancelled_owned();
+        let until = shutdown.clone();
         let serving = async move {
-            // A node that cannot know what it was answers nobody: others would found without it.
+            // Do not respond before the previous identity is loaded: peers would bootstrap without
+            // its state.
             if until.run_until_cancelled(is_ready).await.is_some() {
                 serving.await;
             }
         };
-        let founding = founding::founding(Arc::clone(&resident), knows_itself);
-        let founding = async move { ended.run_until_cancelled(founding).await };
+        let lifecycle = bootstrap::run_lifecycle(Arc::clone(&inner), identity_loaded);
+        let lifecycle = async move { shutdown.run_until_cancelled(lifecycle).await };
         match seed {
             Some(seed) => {
-                resident.tasks.spawn(seeded(seed, serving));
-                resident.tasks.spawn(seeded(seed.rotate_left(32), founding));
+                inner.tasks.spawn(seeded(seed, serving));
+                inner.tasks.spawn(seeded(seed.rotate_left(32), lifecycle));
             }
             None => {
-                resident.tasks.spawn(serving);
-                resident.tasks.spawn(founding);
+                inner.tasks.spawn(serving);
+                inner.tasks.spawn(lifecycle);
             }
         }
-        Ok(Self { resident })
+        Ok(Self { inner })
     }
 
-    /// How far it has come, now and from now on.
+    /// Watches the node's lifecycle phase.
     pub fn phase(&self) -> watch::Receiver<Phase> {
-        self.resident.phase.subscribe()
+        self.inner.phase.subscribe()
     }
 
-    /// This start of the node. Another one, if a founding that came to nothing was given up.
+    /// This incarnation's id. It changes if a failed bootstrap is abandoned.
     pub fn id(&self) -> NodeId {
-        self.resident.state.lock().id
+        self.inner.state.lock().id
     }
 
-    /// Whether it was a member and is none any more: nothing that it knows counts.
+    /// Whether the node was removed, which makes its state invalid.
     pub fn is_removed(&self) -> bool {
-        self.resident.is_removed()
+        self.inner.is_removed()
     }
 
-    /// Names this process to the groups' memories of answers; no other process has it, not even one
-    /// that goes on as the same node.
+    /// This process's session id for batch deduplication. Unique even among processes that resume
+    /// as the same node.
     pub fn session(&self) -> u64 {
-        self.resident.session
+        self.inner.session
     }
 
-    /// What the cluster is, once there is one.
-    pub fn spec(&self) -> Option<Arc<Spec>> {
-        self.resident.running().map(|running| running.roster.spec())
+    /// The cluster's spec, once there is a cluster.
+    pub fn spec(&self) -> Option<Arc<ClusterSpec>> {
+        self.inner.running().map(|running| running.membership.spec())
     }
 
     /// A group, once there is a cluster.
     pub fn group(&self, id: GroupId) -> Option<Arc<Group>> {
-        let running = self.resident.running()?;
+        let running = self.inner.running()?;
         running.group(id).cloned()
     }
 
-    /// The way to the leaders of groups, once there is a cluster.
+    /// The forwarder to group leaders, once there is a cluster.
     pub fn forwarder(&self) -> Option<Arc<Forwarder>> {
-        self.resident.running().map(|running| Arc::clone(&running.forwarder))
+        self.inner.running().map(|running| Arc::clone(&running.forwarder))
     }
 
-    /// Who takes the batches of other nodes. Until it is said, they hear that this node leads
-    /// nothing; it is said once.
-    pub fn set_forwarded(&self, forwarded: Arc<dyn Forwarded>) {
-        let _ = self.resident.forwarded.set(forwarded);
+    /// Sets, once, the handler for forwarded batches. Until then they fail with "not leader".
+    pub fn set_forward_handler(&self, forwarded: Arc<dyn ForwardHandler>) {
+        let _ = self.inner.forward_handler.set(forwarded);
     }
 
-    /// Sets, once, what is called for each start that this node admits as the leader of group 0. It
-    /// must not wait for anything.
-    pub fn on_admitted(&self, callback: impl Fn(&Admitted) + Send + Sync + 'static) {
-        let _ = self.resident.on_admitted.set(Arc::new(callback));
+    /// Sets, once, the callback for each incarnation that this node admits as group 0's leader. It
+    /// must not block.
+    pub fn on_admitted(&self, callback: impl Fn(&Admission) + Send + Sync + 'static) {
+        let _ = self.inner.on_admitted.set(Arc::new(callback));
     }
 
     /// What operators see.
     pub fn status(&self) -> ClusterStatus {
-        let (running, options) = (self.resident.running(), &self.resident.options);
-        let kept = options.data.as_ref();
-        let spec = running.as_ref().map(|running| running.roster.spec());
+        let (running, options) = (self.inner.running(), &self.inner.options);
+        let data = options.data.as_ref();
+        let spec = running.as_ref().map(|running| running.membership.spec());
         let groups = running.iter().flat_map(|running| &running.groups);
         ClusterStatus {
             name: options.name.clone(),
             id: self.id(),
-            phase: self.resident.phase.borrow().clone(),
+            phase: self.inner.phase.borrow().clone(),
             cluster: running.as_ref().map(|running| running.cluster),
             members: spec.iter().flat_map(|spec| spec.members()).cloned().collect(),
             level: spec.as_ref().map_or(0, |spec| spec.level()),
             invited: spec.iter().flat_map(|spec| spec.invited()).cloned().collect(),
             groups: groups.map(|group| group.status()).collect(),
-            contacts: self.resident.peers.contacts.lock().clone(),
-            complaints: self.resident.complaints.shown(self.resident.clock.monotonic()),
-            refusals: self.resident.peers.refusals.counted(),
-            keeps_counters: kept.is_some_and(|kept| kept.durability != Durability::Memory),
+            contacts: self.inner.peers.contacts.lock().clone(),
+            warnings: self.inner.conflicts.recent(self.inner.clock.monotonic()),
+            refusals: self.inner.peers.refusals.totals(),
+            persists_counters: data.is_some_and(|data| data.durability != Durability::Memory),
             is_leaderless: running.as_ref().is_some_and(|running| running.is_leaderless()),
         }
     }
 
-    /// A defect: the node takes the name and the place of a start that is over.
+    /// An injected bug: the node reuses the id and membership of a dead incarnation.
     #[cfg(test)]
-    pub(crate) async fn go_on_as(&self, old: NodeId, spec: Spec) {
-        self.resident.state.lock().id = old;
-        drop(self.resident.become_member(spec, Beginning::After(None)).await);
+    pub(crate) async fn impersonate(&self, old: NodeId, spec: ClusterSpec) {
+        self.inner.state.lock().id = old;
+        drop(self.inner.become_member(spec, InitialState::FromLeader(None)).await);
     }
 
     /// Changes who belongs to the cluster, or who leads a group. May be called on any runtime.
     ///
     /// # Errors
     ///
-    /// [`NotChanged`].
-    pub async fn change(&self, change: Change) -> Result<(), NotChanged> {
-        let resident = Arc::clone(&self.resident);
-        let made = async move { changing::change(&resident, change).await };
-        let made = self.resident.tasks.spawn_on(made, &self.resident.runtime).await;
-        made.unwrap_or(Err(NotChanged::Unheard))
+    /// [`ChangeError`].
+    pub async fn change(&self, change: ClusterChange) -> Result<(), ChangeError> {
+        let inner = Arc::clone(&self.inner);
+        let result = async move { admin::submit_change(&inner, change).await };
+        let result = self.inner.tasks.spawn_on(result, &self.inner.runtime).await;
+        result.unwrap_or(Err(ChangeError::NoResponse))
     }
 
-    /// What group 0 keeps for others, as far as this node has it, once there is a cluster. It changes
-    /// no more; [`Watcher::wrote`](crate::machine::Watcher::wrote) tells of later writes.
+    /// An immutable view of this node's group 0 records, once there is a cluster.
+    /// [`ApplyWatcher::on_records_written`](crate::machine::ApplyWatcher::on_records_written)
+    /// reports later writes.
     pub fn records(&self) -> Option<Records> {
         let meta = self.group(META_GROUP)?;
-        meta.machine().read(|machine| machine.meta().map(Meta::records).cloned())
+        meta.machine().read(|machine| machine.meta().map(MetaState::records).cloned())
     }
 
-    /// Makes all of these writes or none, whoever leads group 0, and returns their revision. This node's
-    /// [`Cluster::records`] have them by then. May be called on any runtime.
+    /// Applies the writes atomically through group 0's leader and returns their revision. This
+    /// node's [`Cluster::records`] have them by then. May be called on any runtime.
     ///
     /// # Errors
     ///
-    /// [`NotWritten`].
-    pub async fn write(&self, writes: Vec<Write>) -> Result<u64, NotWritten> {
-        let resident = Arc::clone(&self.resident);
-        let written = async move { writing::write(&resident, writes).await };
-        let written = self.resident.tasks.spawn_on(written, &self.resident.runtime).await;
-        written.unwrap_or(Err(NotWritten::Unheard))
+    /// [`WriteError`].
+    pub async fn write(&self, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
+        let inner = Arc::clone(&self.inner);
+        let written = async move { record_writes::write(&inner, writes).await };
+        let written = self.inner.tasks.spawn_on(written, &self.inner.runtime).await;
+        written.unwrap_or(Err(WriteError::NoResponse))
     }
 
-    /// How long ago this node surely had all that was committed in group 0; nothing if it never had.
-    /// Some hundred milliseconds where all is well.
+    /// How long ago this node provably had all committed entries of group 0; `None` if never. A few
+    /// hundred milliseconds when healthy.
     pub fn meta_age(&self) -> Option<Duration> {
-        let running = self.resident.running()?;
+        let running = self.inner.running()?;
         let fresh = *running.fresh.lock();
-        let Fresh { asked, before } = fresh?;
-        Some(self.resident.clock.monotonic().since(asked) + before)
+        let Freshness { requested_at, quorum_age: before } = fresh?;
+        Some(self.inner.clock.monotonic().since(requested_at) + before)
     }
 
-    /// Writes the state of every group into `folder`, which must be empty or not there: for another
-    /// cluster that is to go on from it (`Options::recover_from`). May be called on any runtime.
+    /// Backs up every group's state into `dir`, which must be empty or absent, for use with
+    /// `NodeOptions::recover_from`. May be called on any runtime.
     ///
     /// # Errors
     ///
     /// Why it could not.
-    pub async fn copy(&self, folder: PathBuf) -> Result<(), String> {
-        let resident = Arc::clone(&self.resident);
-        let copied = async move { copying::copy(&resident, folder).await };
-        let copied = self.resident.tasks.spawn_on(copied, &self.resident.runtime).await;
-        copied.unwrap_or_else(|ended| Err(ended.to_string()))
+    pub async fn backup(&self, dir: PathBuf) -> Result<(), String> {
+        let inner = Arc::clone(&self.inner);
+        let result = async move { backup::write_backup(&inner, dir).await };
+        let result = self.inner.tasks.spawn_on(result, &self.inner.runtime).await;
+        result.unwrap_or_else(|error| Err(error.to_string()))
     }
 
-    /// Hands the groups that this node leads to others, so that nobody waits for an election when it
-    /// ends. Takes a moment, and at most a second; what cannot be handed on stays.
-    pub async fn hand_over(&self) {
-        if let Some(running) = self.resident.running() {
-            leaving::hand_over(&running.groups, &running.factory).await;
+    /// Transfers leadership of this node's groups, so that its shutdown causes no election. Takes
+    /// at most a second; groups that cannot be transferred stay.
+    pub async fn transfer_leadership(&self) {
+        if let Some(running) = self.inner.running() {
+            step_down::transfer_all(&running.groups, &running.factory).await;
         }
     }
 
     /// Ends every task of the node.
     pub async fn shutdown(&self) {
-        self.resident.ended.cancel();
-        self.resident.end().await;
-        self.resident.tasks.close();
-        if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.resident.tasks.wait()).await.is_err() {
+        self.inner.shutdown.cancel();
+        self.inner.stop().await;
+        self.inner.tasks.close();
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.inner.tasks.wait()).await.is_err() {
             tracing::warn!(event = "cluster_not_stopped");
         }
     }

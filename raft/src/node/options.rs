@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! A node's startup options and dependencies.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,14 +10,14 @@ use openraft::Config;
 use tollgate_core::command::Bounds;
 use tollgate_core::time::Clock;
 
-use super::files::Data;
+use super::data_dir::DataOptions;
 use crate::group::GroupId;
-use crate::machine::{Watcher, configure};
-use crate::meta::{GROUPS_MAX, LEVEL_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, is_name};
-use crate::network::{Dial, Incoming, Secret};
-use crate::snapshot::Work;
+use crate::machine::{ApplyWatcher, configure};
+use crate::meta::{GROUPS_MAX, LEVEL_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
+use crate::network::{ClusterSecret, Dial, Incoming};
+use crate::snapshot::BlockingExecutor;
 
-/// Fills bytes with randomness that nobody guesses; an error if there is none.
+/// Fills bytes with secure randomness, or fails.
 pub type Random = Arc<dyn Fn(&mut [u8]) -> io::Result<()> + Send + Sync>;
 
 /// The system's randomness.
@@ -25,33 +25,33 @@ pub fn system_random() -> Random {
     Arc::new(|bytes| getrandom::fill(bytes).map_err(|error| io::Error::other(error.to_string())))
 }
 
-/// What an operator says.
+/// The operator's settings.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct NodeOptions {
     /// This node's name: one of `peers`.
     pub name: String,
     /// Where each node is reached by the others, `host:port` by name; this one too.
     pub peers: BTreeMap<String, String>,
-    /// What the nodes know each other by.
-    pub secret: Secret,
-    /// Groups of counters of a cluster that this node founds: 1 to [`GROUPS_MAX`]. A cluster that
-    /// exists keeps its own.
+    /// Authenticates the nodes to each other.
+    pub secret: ClusterSecret,
+    /// Groups of counters of a cluster that this node bootstraps: 1 to [`GROUPS_MAX`]. A cluster
+    /// that exists keeps its own.
     pub groups: u32,
-    /// What each group of counters may hold, of a cluster that this node founds.
+    /// What each group of counters may hold, of a cluster that this node bootstraps.
     pub bounds: Bounds,
     /// How fast a lost leader is noticed.
     pub timers: Timers,
-    /// Where the node keeps what is to outlast its process; nowhere, if everything is in memory.
-    pub data: Option<Data>,
+    /// Where the node persists state; `None` keeps everything in memory.
+    pub data: Option<DataOptions>,
     /// The newest feature level that this node agrees to; all that it knows, if absent.
     pub level_max: Option<u32>,
-    /// A copy of a cluster's state, which this node goes on from as a new cluster, alone at first.
+    /// A backup to restore as a new cluster, initially of this node only.
     pub recover_from: Option<PathBuf>,
 }
 
-/// What a node is made of beside its options: time, randomness and connections, so that a simulation
-/// decides all of them.
-pub struct Parts {
+/// A node's injected dependencies: time, randomness and connections, so that a simulation controls
+/// them.
+pub struct NodeParts {
     /// Both clocks.
     pub clock: Arc<dyn Clock>,
     /// How peers are dialed.
@@ -63,21 +63,21 @@ pub struct Parts {
     /// Seeds the election times of a simulation; `None` elsewhere.
     pub seed: Option<u64>,
     /// Where snapshots are written.
-    pub work: Work,
-    /// Names this run of the kernel, if that is known: see [`boot_id`](crate::durable::boot_id).
+    pub executor: BlockingExecutor,
+    /// The kernel boot id, if known: see [`boot_id`](crate::durable::boot_id).
     pub boot: Option<String>,
-    /// Who is told of what entries forget, for each group.
-    pub watcher: Arc<dyn Fn(GroupId) -> Arc<dyn Watcher> + Send + Sync>,
+    /// Creates each group's apply watcher.
+    pub watcher: Arc<dyn Fn(GroupId) -> Arc<dyn ApplyWatcher> + Send + Sync>,
 }
 
-/// How fast a lost leader is noticed. Milliseconds count; less is cut off.
+/// Raft timers, truncated to milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timers {
-    /// A leader gives a sign of life this often.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// A follower that hears of none for this long, at least, wants to lead.
+    /// The minimum election timeout.
     pub election_min: Duration,
-    /// And for this long at most. A new leader is found within about twice this.
+    /// The maximum election timeout. Failover takes up to about twice this.
     pub election_max: Duration,
 }
 
@@ -93,7 +93,7 @@ impl Default for Timers {
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum NotStarted {
+pub enum StartError {
     /// This cannot be a name.
     #[error(
         "{0:?} cannot be a node's name: it has letters, digits, `-`, `_` and `.`, at most \
@@ -120,7 +120,7 @@ pub enum NotStarted {
     InUse(String),
     /// It cannot be made or written to.
     #[error("{0}: {1}")]
-    Folder(String, io::Error),
+    Dir(String, io::Error),
     /// There is no randomness.
     #[error("the system gives no randomness: {0}")]
     Random(#[from] io::Error),
@@ -136,31 +136,32 @@ const GROUP_QUEUE_MAX: u64 = 1_024;
 /// Entries of one message, at most; its bytes are bounded by the log.
 const MESSAGE_ENTRIES_MAX: u64 = 1_024;
 
-impl Options {
+impl NodeOptions {
     /// The newest feature level that this node agrees to.
     pub(super) fn level(&self) -> u32 {
-        self.level_max.map_or(LEVEL_MAX, |most| most.clamp(LEVEL_MIN, LEVEL_MAX))
+        self.level_max.map_or(LEVEL_MAX, |max| max.clamp(LEVEL_MIN, LEVEL_MAX))
     }
 
-    /// Judges the options, and says what they mean to openraft.
-    pub(super) fn check(&self) -> Result<Arc<Config>, NotStarted> {
-        if let Some(name) = self.peers.keys().chain([&self.name]).find(|name| !is_name(name)) {
-            return Err(NotStarted::Name(name.clone()));
+    /// Validates the options and builds openraft's configuration.
+    pub(super) fn validate(&self) -> Result<Arc<Config>, StartError> {
+        if let Some(name) = self.peers.keys().chain([&self.name]).find(|name| !is_valid_name(name))
+        {
+            return Err(StartError::Name(name.clone()));
         }
         if !self.peers.contains_key(&self.name) {
-            return Err(NotStarted::NotAPeer(self.name.clone()));
+            return Err(StartError::NotAPeer(self.name.clone()));
         }
         if self.peers.len() > MEMBERS_MAX {
-            return Err(NotStarted::Peers(self.peers.len()));
+            return Err(StartError::Peers(self.peers.len()));
         }
-        let is_wrong = |(_, address): &(&String, &String)| {
+        let is_invalid = |(_, address): &(&String, &String)| {
             address.len() > ADDRESS_BYTES_MAX || !address.contains(':')
         };
-        if let Some((name, _)) = self.peers.iter().find(is_wrong) {
-            return Err(NotStarted::Address(name.clone()));
+        if let Some((name, _)) = self.peers.iter().find(is_invalid) {
+            return Err(StartError::Address(name.clone()));
         }
         if !(1..=GROUPS_MAX).contains(&self.groups) {
-            return Err(NotStarted::Groups(self.groups));
+            return Err(StartError::Groups(self.groups));
         }
         Ok(Arc::new(self.timers.config().validate()?))
     }
@@ -176,8 +177,8 @@ impl Timers {
             election_timeout_max: millis(self.election_max),
             // A node that was cut off must not unseat the leader when it is back.
             enable_pre_vote: Some(true),
-            // A follower that lost some of its log unnoticed is sent it again. Otherwise its leader
-            // panics, or never brings it anything more.
+            // Resend entries to a follower that silently lost some. Otherwise the leader panics, or
+            // stops replicating to it.
             allow_log_reversion: Some(true),
             max_payload_entries: MESSAGE_ENTRIES_MAX,
             api_channel_size: Some(GROUP_QUEUE_MAX),
@@ -197,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_cure_of_openraft_s_defaults_is_set() {
+    fn unsuitable_openraft_defaults_are_overridden() {
         let config = Timers::default().config().validate().unwrap();
         assert_eq!(config.snapshot_policy, SnapshotPolicy::Never);
         assert_eq!(config.max_in_snapshot_log_to_keep, u64::MAX);

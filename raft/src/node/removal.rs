@@ -1,30 +1,30 @@
 //! How a member finds out that it was removed, and what it does then.
 //!
 //! The leader sends nothing to a removed member, so the entry that removes it may never come to it.
-//! But every member calls the others all the time (`fresh.rs`, `seen_logs.rs`), and their answers
-//! list the members.
+//! But every member calls the others all the time (`freshness.rs`, `log_positions.rs`), and their
+//! answers list the members.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Phase;
-use super::leaving::hand_over;
-use super::resident::Resident;
-use super::resuming::is_replaced;
-use super::running::Running;
-use crate::birth::Answer;
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use super::resume::is_replaced;
+use super::step_down::transfer_all;
+use crate::bootstrap::PeerInfo;
 
-/// Between two looks at whether this node is a member.
-const LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// Interval for checking this node's membership.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-impl Resident {
+impl NodeInner {
     /// Whether this node was a member and is none any more.
     pub(super) fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Relaxed)
     }
 
-    /// What has become of it, and what helps.
-    pub(super) fn removal(&self) -> String {
+    /// Explains the removal and the remedy.
+    pub(super) fn removal_message(&self) -> String {
         let name = &self.options.name;
         format!(
             "this node is no member of its cluster any more: {name} was removed, or another \
@@ -33,43 +33,42 @@ impl Resident {
         )
     }
 
-    /// Notes if a newer list of members lacks this node.
-    pub(super) fn note_members<'a>(
+    /// Marks this node as removed if a newer member list lacks it.
+    pub(super) fn check_membership<'a>(
         &self,
-        running: &Running,
-        answers: impl IntoIterator<Item = &'a Answer>,
+        running: &RunningGroups,
+        responses: impl IntoIterator<Item = &'a PeerInfo>,
     ) {
-        if is_replaced(running, answers) {
+        if is_replaced(running, responses) {
             self.removed.store(true, Ordering::Relaxed);
         }
     }
 }
 
 /// Waits until this node is a member no more.
-pub(super) async fn removed(resident: &Resident) {
-    while !resident.is_removed() {
-        tokio::time::sleep(LOOK_PERIOD).await;
-        let Some(running) = resident.running() else { continue };
-        let spec = running.roster.spec();
+pub(super) async fn wait_removed(node: &NodeInner) {
+    while !node.is_removed() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let Some(running) = node.running() else { continue };
+        let spec = running.membership.spec();
         if spec.cluster() == running.cluster && spec.member(running.id).is_none() {
-            resident.removed.store(true, Ordering::Relaxed);
+            node.removed.store(true, Ordering::Relaxed);
         }
     }
 }
 
-/// Ends the part of a node that is no member: it seeks no votes, and whatever it leads goes to
-/// others. Its groups stay, as it answers what they need of it until they have changed their
-/// members.
-pub(super) async fn retire(resident: &Resident) {
-    let why = resident.removal();
-    tracing::error!(event = "cluster_removed_this_node", "{why}");
-    resident.phase.send_replace(Phase::Removed(why));
-    let Some(running) = resident.running() else { return };
+/// Stops a removed node from campaigning and transfers its leaderships. Its groups keep responding
+/// until their memberships have changed.
+pub(super) async fn retire(node: &NodeInner) {
+    let reason = node.removal_message();
+    tracing::error!(event = "cluster_removed_this_node", "{reason}");
+    node.phase.send_replace(Phase::Removed(reason));
+    let Some(running) = node.running() else { return };
     for group in &running.groups {
         group.raft().runtime_config().elect(false);
     }
     while running.groups.iter().any(|group| group.is_leader().is_some()) {
-        hand_over(&running.groups, &running.factory).await;
-        tokio::time::sleep(LOOK_PERIOD).await;
+        transfer_all(&running.groups, &running.factory).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

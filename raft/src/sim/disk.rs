@@ -1,4 +1,4 @@
-//! What a host keeps while nothing runs there: a real folder, and what a loss of power leaves of it.
+//! A host's disk: a real directory, with simulated power loss.
 
 use std::fs;
 use std::io;
@@ -9,17 +9,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tempfile::TempDir;
 
 use crate::durable::{Durability, remove};
-use crate::node::Data;
+use crate::node::DataOptions;
 
 /// Files in memory, where there are any: runs sync a lot.
 const IN_MEMORY: &str = "/dev/shm";
 
-/// What a disk writes whole. A segment's first frame is shorter.
+/// The disk's unit of atomic writes. A segment's first frame is shorter.
 const SECTOR: usize = 512;
 
-/// What a process leaves behind.
+/// Which data survives a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum Survives {
     /// All that it wrote.
     Written,
     /// All that it synced: the machine lost its power.
@@ -30,44 +30,43 @@ pub(super) enum Left {
 
 /// The disk of a host.
 pub(super) struct Disk {
-    folder: TempDir,
+    dir: TempDir,
     durability: Durability,
-    /// Runs of its kernel.
+    /// Number of boots.
     boots: AtomicU64,
 }
 
 impl Disk {
     pub(super) fn new(durability: Durability) -> Self {
         let memory = Path::new(IN_MEMORY);
-        let folder =
-            if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
-        Self { folder: folder.unwrap(), durability, boots: AtomicU64::new(1) }
+        let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
+        Self { dir: dir.unwrap(), durability, boots: AtomicU64::new(1) }
     }
 
-    pub(super) fn data(&self) -> Data {
-        Data { folder: self.folder.path().join("data"), durability: self.durability }
+    pub(super) fn data(&self) -> DataOptions {
+        DataOptions { dir: self.dir.path().join("data"), durability: self.durability }
     }
 
-    /// Names this run of the kernel.
+    /// The current boot id.
     pub(super) fn boot(&self) -> String {
         self.boots.load(Ordering::Relaxed).to_string()
     }
 
-    /// The kernel runs anew.
-    pub(super) fn boot_anew(&self) {
+    /// Changes the boot id.
+    pub(super) fn reboot(&self) {
         self.boots.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The process that ran here is over.
-    pub(super) fn ended(&self, left: Left) {
-        let data = self.data().folder;
-        match left {
-            Left::Written => {}
-            Left::Nothing => remove(&data).unwrap(),
-            Left::Synced => {
-                self.boot_anew();
-                // With `disk` there is nothing to lose: here, no process ends between a write and its
-                // sync. What a log makes of such an end is in the tests of `durable`.
+    /// Applies the data loss of a process exit.
+    pub(super) fn on_exit(&self, survives: Survives) {
+        let data = self.data().dir;
+        match survives {
+            Survives::Written => {}
+            Survives::Nothing => remove(&data).unwrap(),
+            Survives::Synced => {
+                self.reboot();
+                // With `disk` there is nothing to lose: here, no process ends between a write and
+                // its sync. What a log makes of such an end is in the tests of `durable`.
                 if self.durability == Durability::Os {
                     let groups = fs::read_dir(data.join("groups")).into_iter().flatten();
                     let groups = groups.map(|group| group.unwrap().path());
@@ -88,7 +87,7 @@ fn lose_unsynced(group: &Path) -> io::Result<()> {
     let Some(last) = logs.max() else { return Ok(()) };
     let written = fs::read(&last)?;
     let end = written.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let kept = (end / 2).next_multiple_of(SECTOR);
-    let zeros = vec![0; end.saturating_sub(kept)];
-    fs::File::options().write(true).open(last)?.write_all_at(&zeros, kept as u64)
+    let intact = (end / 2).next_multiple_of(SECTOR);
+    let zeros = vec![0; end.saturating_sub(intact)];
+    fs::File::options().write(true).open(last)?.write_all_at(&zeros, intact as u64)
 }

@@ -1,5 +1,4 @@
-//! What happened in a run: calls and their answers, entries as nodes executed them, and the events
-//! that a person reads when a run is broken.
+//! A run's history: calls and responses, executed entries, and an event log for debugging failures.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +12,7 @@ use parking_lot::Mutex;
 use siphasher::sip::SipHasher13;
 use tollgate_core::command::Call;
 
-use crate::gateway::{Answered, Unavailable};
+use crate::gateway::{CallError, CallResponse};
 use crate::group::GroupId;
 use crate::meta::ClusterId;
 use crate::types::{LogId, NodeId, RaftVote};
@@ -21,33 +20,33 @@ use crate::types::{LogId, NodeId, RaftVote};
 /// Events that are kept; the last ones tell most.
 const EVENTS_MAX: usize = 20_000;
 
-/// A promise that was broken.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Broken {
+pub(super) struct Violation {
     /// The invariant.
-    pub(super) what: &'static str,
-    pub(super) how: String,
+    pub(super) invariant: &'static str,
+    pub(super) detail: String,
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, self.how)
+        write!(f, "{}: {}", self.invariant, self.detail)
     }
 }
 
-/// A call, as its caller met it.
+/// A call, as its caller saw it.
 #[derive(Clone, Debug)]
 pub(super) struct Op {
     pub(super) call: Call,
     /// True time.
     pub(super) invoked: Duration,
-    /// True time, and what was told; absent while nobody was told anything.
-    pub(super) told: Option<(Duration, Result<Answered, Unavailable>)>,
+    /// The true completion time and the result; `None` while pending.
+    pub(super) response: Option<(Duration, Result<CallResponse, CallError>)>,
 }
 
 /// An entry, as the first node executed it.
 #[derive(Clone, Debug)]
-pub(super) struct Logged {
+pub(super) struct LoggedEntry {
     pub(super) id: LogId,
     pub(super) data: Bytes,
     /// Who executed it first.
@@ -57,7 +56,7 @@ pub(super) struct Logged {
 /// The state after an entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Digest {
-    pub(super) of: u64,
+    pub(super) hash: u64,
     /// Who had it first.
     pub(super) host: usize,
 }
@@ -67,30 +66,30 @@ pub(super) struct Digest {
 pub(super) struct History {
     pub(super) ops: Vec<Op>,
     /// By group and index.
-    pub(super) logs: BTreeMap<(GroupId, u64), Logged>,
+    pub(super) logs: BTreeMap<(GroupId, u64), LoggedEntry>,
     /// States after some entries, by group and index.
     pub(super) digests: BTreeMap<(GroupId, u64), Digest>,
     /// When a leader stamped an entry, in true time, by group and data.
     pub(super) stamped: BTreeMap<(GroupId, Bytes), Duration>,
-    /// Starts of nodes that are over: none of them may ever speak again.
+    /// Dead incarnations, which must never act again.
     pub(super) dead: BTreeSet<NodeId>,
-    /// When so many processes ended that nobody may know how much time went by, in true time: then wall
-    /// clocks tell.
+    /// True times at which so many processes stopped that elapsed time may have to come from wall
+    /// clocks.
     pub(super) stops: Vec<Duration>,
     /// The cluster that these groups are of.
     cluster: Option<ClusterId>,
-    /// What a start last voted, by its group.
+    /// Each incarnation's last vote, by group.
     votes: BTreeMap<(NodeId, GroupId), RaftVote>,
-    /// Figures of clusters that are over.
+    /// Statistics of earlier clusters.
     past: [usize; 3],
-    /// What was seen to be broken while the run went on.
-    pub(super) broken: Vec<Broken>,
+    /// Violations detected during the run.
+    pub(super) violations: Vec<Violation>,
     events: Vec<(Duration, String)>,
     trace: u64,
 }
 
 /// What all tasks of a run write into.
-pub(super) type Shared = Arc<Mutex<History>>;
+pub(super) type SharedHistory = Arc<Mutex<History>>;
 
 impl History {
     /// Notes an event for people, and for the comparison of two runs.
@@ -105,15 +104,15 @@ impl History {
         }
     }
 
-    pub(super) fn broke(&mut self, what: &'static str, how: String) {
-        self.event(format!("BROKEN {what}: {how}"));
-        self.broken.push(Broken { what, how });
+    pub(super) fn record_violation(&mut self, invariant: &'static str, detail: String) {
+        self.event(format!("BROKEN {invariant}: {detail}"));
+        self.violations.push(Violation { invariant, detail });
     }
 
-    /// Everything was lost, as it may be: what comes now is another cluster's.
-    pub(super) fn begin_anew(&mut self) {
+    /// Resets after a permitted total loss; what follows belongs to a new cluster.
+    pub(super) fn reset(&mut self) {
         self.event("all is lost".to_owned());
-        self.past = self.figures();
+        self.past = self.stats();
         self.cluster = None;
         self.ops.clear();
         self.logs.clear();
@@ -123,44 +122,45 @@ impl History {
     }
 
     /// Calls, those that were answered, and entries.
-    pub(super) fn figures(&self) -> [usize; 3] {
-        let is_answered = |op: &&Op| matches!(op.told, Some((_, Ok(_))));
-        let answered = self.ops.iter().filter(is_answered).count();
-        let [ops, all_answered, logs] = self.past;
-        [ops + self.ops.len(), all_answered + answered, logs + self.logs.len()]
+    pub(super) fn stats(&self) -> [usize; 3] {
+        let is_ok = |op: &&Op| matches!(op.response, Some((_, Ok(_))));
+        let succeeded = self.ops.iter().filter(is_ok).count();
+        let [ops, past_succeeded, logs] = self.past;
+        [ops + self.ops.len(), past_succeeded + succeeded, logs + self.logs.len()]
     }
 
-    /// A node is a member. There is one cluster.
-    pub(super) fn belongs(&mut self, host: usize, cluster: ClusterId) {
-        self.event(format!("{} is a member", name(host)));
+    /// Records a membership and checks that there is only one cluster.
+    pub(super) fn record_member(&mut self, host: usize, cluster: ClusterId) {
+        self.event(format!("{} is a member", host_name(host)));
         let first = *self.cluster.get_or_insert(cluster);
         if first != cluster {
-            let how = format!("{} is a member of {cluster}, others of {first}", name(host));
-            self.broke("one cluster", how);
+            let detail = format!("{} is a member of {cluster}, others of {first}", host_name(host));
+            self.record_violation("one cluster", detail);
         }
     }
 
-    /// A start last voted so. It votes once in a term, and never in an earlier one; only who was
-    /// elected in spite of it counts more.
-    pub(super) fn voted(&mut self, host: usize, id: NodeId, group: GroupId, vote: RaftVote) {
-        // Before it read its own log, it has the vote of nobody.
+    /// Records a vote. An incarnation votes once per term and never in an earlier one; only an
+    /// elected leader overrides its vote.
+    pub(super) fn record_vote(&mut self, host: usize, id: NodeId, group: GroupId, vote: RaftVote) {
+        // It has no vote before it has loaded its log.
         if vote.leader_id.term == 0 {
             return;
         }
         let Some(before) = self.votes.insert((id, group), vote) else { return };
-        let is_kept = match vote.leader_id.term.cmp(&before.leader_id.term) {
+        let is_valid = match vote.leader_id.term.cmp(&before.leader_id.term) {
             Ordering::Less => false,
             Ordering::Equal if vote.leader_id == before.leader_id => true,
             Ordering::Equal => vote.committed && !before.committed,
             Ordering::Greater => true,
         };
-        if !is_kept {
-            let how = format!("{} voted {before} in group {group}, and then {vote}", name(host));
-            self.broke("one vote", how);
+        if !is_valid {
+            let detail =
+                format!("{} voted {before} in group {group}, and then {vote}", host_name(host));
+            self.record_violation("one vote", detail);
         }
     }
 
-    /// A number that two runs share only if the same happened in them.
+    /// A hash of all events, for comparing runs.
     pub(super) fn trace(&self) -> u64 {
         self.trace
     }
@@ -170,41 +170,41 @@ impl History {
     }
 
     /// A node executed an entry. Others must have executed the same.
-    pub(super) fn applied(&mut self, host: usize, group: GroupId, id: LogId, data: &Bytes) {
+    pub(super) fn record_applied(&mut self, host: usize, group: GroupId, id: LogId, data: &Bytes) {
         match self.logs.get(&(group, id.index)) {
             None => {
-                self.event(format!("{} applies {group}/{id}", name(host)));
-                self.logs.insert((group, id.index), Logged { id, data: data.clone(), host });
+                self.event(format!("{} applies {group}/{id}", host_name(host)));
+                self.logs.insert((group, id.index), LoggedEntry { id, data: data.clone(), host });
             }
             Some(logged) if logged.id == id && logged.data == *data => {}
             Some(logged) => {
-                let first = name(logged.host);
-                let how = format!(
+                let first = host_name(logged.host);
+                let detail = format!(
                     "entry {} of group {group}: {} executed {id}, {first} executed {}",
                     id.index,
-                    name(host),
+                    host_name(host),
                     logged.id
                 );
-                self.broke("one log", how);
+                self.record_violation("one log", detail);
             }
         }
     }
 
     /// A node has this state after an entry. Others must have the same.
-    pub(super) fn reached(&mut self, host: usize, group: GroupId, index: u64, of: u64) {
-        let first = *self.digests.entry((group, index)).or_insert(Digest { of, host });
-        if first.of != of {
-            let how = format!(
+    pub(super) fn record_digest(&mut self, host: usize, group: GroupId, index: u64, hash: u64) {
+        let first = *self.digests.entry((group, index)).or_insert(Digest { hash, host });
+        if first.hash != hash {
+            let detail = format!(
                 "group {group} after entry {index}: {} is not as {}",
-                name(host),
-                name(first.host)
+                host_name(host),
+                host_name(first.host)
             );
-            self.broke("equal replicas", how);
+            self.record_violation("equal replicas", detail);
         }
     }
 }
 
 /// The name of a node.
-pub(super) fn name(host: usize) -> &'static str {
+pub(super) fn host_name(host: usize) -> &'static str {
     ["a", "b", "c", "d", "e"][host]
 }

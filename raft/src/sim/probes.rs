@@ -1,18 +1,18 @@
-//! Calls in a fixed order whose answers are known beforehand: a denial ends when hits are given back,
-//! and every node decides again once faults are over.
+//! Scripted calls with known results: a refund ends a denial, and every node decides again after
+//! faults.
 
 use std::time::Duration;
 
-use tollgate_core::command::{Answer, Call, Command, Rule};
+use tollgate_core::command::{Atomicity, Call, Command, Reply};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::Algorithm;
 
-use super::clock::pass;
-use super::dice::Dice;
-use super::history::name;
-use super::keys::{Limited, Use, limited, quota};
+use super::clock::sleep;
+use super::history::host_name;
+use super::keys::{SimLimit, Usage, quota, sim_limit};
+use super::rng::SimRng;
 use super::workload::Caller;
-use crate::gateway::Answered;
+use crate::gateway::CallResponse;
 
 /// Keys of probes begin here: no caller knows them.
 const FIRST_KEY: u64 = 1_000_000;
@@ -23,81 +23,80 @@ const WINDOW_MILLIS: u64 = 600_000;
 /// Hits of a probe's limit.
 const HITS: u64 = 3;
 
-/// Between two rounds of asking for what nobody decided yet.
-const ASKED_AGAIN: Duration = Duration::from_millis(20);
+/// Retry interval for undecided keys.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Caller {
-    /// Spends all of a limit at this node, is denied, gives back or forgets, and must be let in again:
-    /// the node was told that it is so, and nobody else knows the key. Ends where anything is in
-    /// doubt.
-    pub(super) async fn exhaust_and_give_back(self, mut dice: Dice) {
+    /// Exhausts a private key's limit, is denied, refunds or resets it, and must then be admitted
+    /// on the same node. Stops if any outcome is in doubt.
+    pub(super) async fn exhaust_and_refund(self, mut rng: SimRng) {
         let number = FIRST_KEY + self.history.lock().ops.len() as u64;
         let algorithm =
-            if dice.percent(50) { Algorithm::FixedWindow } else { Algorithm::SlidingWindow };
-        let slot = self.limits[dice.place(self.limits.len())].slot.0;
+            if rng.percent(50) { Algorithm::FixedWindow } else { Algorithm::SlidingWindow };
+        let slot = self.limits[rng.index(self.limits.len())].slot.0;
         let quota = quota(u32::try_from(HITS).unwrap(), WINDOW_MILLIS, algorithm);
-        let mine = limited(number, slot, quota, Use::GivenBack, HITS);
+        let probe = sim_limit(number, slot, quota, Usage::Refunds, HITS);
         // A bucket that is full is refused for as long as its window, wherever it is asked for.
         for expected in [Some(false), Some(true), Some(true)] {
             let hits = if expected == Some(false) { HITS } else { 1 };
-            if self.is_over(&mine, Charge::Hits(hits), &mut dice).await != expected {
+            if self.is_over(&probe, Charge::Hits(hits), &mut rng).await != expected {
                 return;
             }
         }
-        let is_given_back = if dice.percent(50) {
-            self.is_over(&mine, Charge::Refund(1), &mut dice).await == Some(false)
+        let is_refunded = if rng.percent(50) {
+            self.is_over(&probe, Charge::Refund(1), &mut rng).await == Some(false)
         } else {
-            let command = Command::Forget { keys: vec![mine.key] };
-            let told = self.ask(Call { once: None, command }, &mut dice).await;
-            matches!(told, Ok(Answered { answer: Answer::Forgotten(_), .. }))
+            let command = Command::Reset { keys: vec![probe.key] };
+            let result = self.execute(Call { idempotency: None, command }, &mut rng).await;
+            matches!(result, Ok(CallResponse { response: Reply::Reset(_), .. }))
         };
-        if is_given_back && self.is_over(&mine, Charge::Hits(1), &mut dice).await == Some(true) {
-            let how = format!(
+        if is_refunded && self.is_over(&probe, Charge::Hits(1), &mut rng).await == Some(true) {
+            let detail = format!(
                 "{} was told that hits of {} were given back, and goes on refusing it",
-                name(self.host),
-                mine.key.low()
+                host_name(self.host),
+                probe.key.low()
             );
-            self.history.lock().broke("denials end", how);
+            self.history.lock().record_violation("denials end", detail);
         }
     }
 
-    /// Whether one charge is over; `None` if nobody knows.
+    /// Whether one charge is over; `None` if unknown.
     pub(super) async fn is_over(
         &self,
-        limited: &Limited,
+        bucket: &SimLimit,
         charge: Charge,
-        dice: &mut Dice,
+        rng: &mut SimRng,
     ) -> Option<bool> {
-        let charges = vec![limited.charging(charge, "".into())];
-        let command = Command::Charge { charges, rule: Rule::Each };
-        match self.ask(Call { once: None, command }, dice).await {
-            Ok(Answered { answer: Answer::Outcomes(outcomes), .. }) => {
+        let charges = vec![bucket.charging(charge, "".into())];
+        let command = Command::Charge { charges, atomicity: Atomicity::Independent };
+        match self.execute(Call { idempotency: None, command }, rng).await {
+            Ok(CallResponse { response: Reply::Outcomes(outcomes), .. }) => {
                 outcomes.first().map(|outcome| outcome.over)
             }
             _ => None,
         }
     }
 
-    /// Asks for each key until it is answered for, within `patience` of true time.
-    pub(super) async fn is_decided_again(&self, patience: Duration, dice: &mut Dice) {
-        let begin = self.truth.now();
-        let mut left: Vec<_> = self.limits.iter().copied().collect();
-        while !left.is_empty() {
-            if self.truth.now() - begin > patience {
-                let keys: Vec<_> = left.iter().map(|limited| limited.key.low()).collect();
-                let how = format!("{} answers for none of {keys:?}", name(self.host));
-                return self.history.lock().broke("progress", how);
+    /// Retries each key until it gets a response, within `timeout` of true time.
+    pub(super) async fn check_progress(&self, timeout: Duration, rng: &mut SimRng) {
+        let started = self.true_time.now();
+        let mut pending: Vec<_> = self.limits.iter().copied().collect();
+        while !pending.is_empty() {
+            if self.true_time.now() - started > timeout {
+                let keys: Vec<_> = pending.iter().map(|bucket| bucket.key.low()).collect();
+                let detail = format!("{} answers for none of {keys:?}", host_name(self.host));
+                return self.history.lock().record_violation("progress", detail);
             }
-            let asked = left.iter().map(|limited| {
-                let mut dice = dice.fork();
-                async move { (*limited, self.is_over(limited, Charge::Hits(0), &mut dice).await) }
+            let calls = pending.iter().map(|bucket| {
+                let mut rng = rng.fork();
+                async move { (*bucket, self.is_over(bucket, Charge::Hits(0), &mut rng).await) }
             });
-            let told: Vec<_> = asked.collect();
-            let told = futures_util::future::join_all(told).await;
-            let undecided = told.into_iter().filter(|(_, over)| over.is_none());
-            left = undecided.map(|(limited, _)| limited).collect();
-            // A group without a leader is not waited for: callers are told so at once.
-            pass(ASKED_AGAIN).await;
+            let result: Vec<_> = calls.collect();
+            let result = futures_util::future::join_all(result).await;
+            let undecided = result.into_iter().filter(|(_, over)| over.is_none());
+            pending = undecided.map(|(bucket, _)| bucket).collect();
+            // Calls to a leaderless group fail fast, so pause here.
+            sleep(RETRY_INTERVAL).await;
         }
     }
 }

@@ -1,5 +1,4 @@
-//! What stands between a node's parts and is told by them what they do; it also sends batches twice
-//! and loses answers.
+//! Wrappers that record what a node's parts do, duplicate batches and lose responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,20 +7,20 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::Charging;
+use tollgate_core::command::ChargeOp;
 use tollgate_core::key::Key;
 use tollgate_core::time::{Monotonic, Now};
 
-use super::clock::{Truth, pass};
-use super::dice::Dice;
-use super::history::{Shared, name};
-use crate::gateway::Denials;
-use crate::gateway::groups::{Committed, Forward, Known, NotProposed, OneGroup};
+use super::clock::{TrueTime, sleep};
+use super::history::{SharedHistory, host_name};
+use super::rng::SimRng;
+use crate::gateway::DenialCache;
+use crate::gateway::traits::{Committed, Forward, GroupHandle, GroupSummary, ProposeError};
 use crate::group::GroupId;
-use crate::machine::{Machine, Watcher};
+use crate::machine::{ApplyWatcher, GroupState};
 use crate::types::{LogId, NodeId};
 
-/// Between two entries after which states are compared. A state is written down whole for it.
+/// Entries between state comparisons, each of which serializes the whole state.
 const COMPARED_EVERY: u64 = 16;
 
 /// The longest that the second copy of a batch is late.
@@ -30,30 +29,30 @@ const LATE_MILLIS_MAX: u64 = 2_500;
 /// The longest until a node finds that an answer is lost.
 const LOST_MILLIS_MAX: u64 = 400;
 
-/// Tells the history what a node's groups execute, and the memory of denials what they forget.
+/// Records applied entries in the history and invalidates the denial cache.
 pub(super) struct Recorder {
     pub(super) host: usize,
     pub(super) group: GroupId,
-    pub(super) history: Shared,
-    pub(super) denials: Arc<Denials>,
+    pub(super) history: SharedHistory,
+    pub(super) denials: Arc<DenialCache>,
 }
 
-impl Watcher for Recorder {
-    fn forgot(&self, index: u64, keys: &[Key]) {
-        self.denials.forgot(self.group, index, keys);
+impl ApplyWatcher for Recorder {
+    fn on_invalidated(&self, index: u64, keys: &[Key]) {
+        self.denials.invalidate(self.group, index, keys);
     }
 
-    fn installed(&self, index: u64) {
-        self.denials.installed(self.group, index);
-        let what = format!("{} takes group {} as of {index}", name(self.host), self.group);
+    fn on_snapshot_installed(&self, index: u64) {
+        self.denials.on_snapshot_installed(self.group, index);
+        let what = format!("{} takes group {} as of {index}", host_name(self.host), self.group);
         self.history.lock().event(what);
     }
 
-    fn applied(&self, id: LogId, data: &Bytes, machine: &Machine) {
+    fn on_applied(&self, id: LogId, data: &Bytes, machine: &GroupState) {
         let mut history = self.history.lock();
-        history.applied(self.host, self.group, id, data);
+        history.record_applied(self.host, self.group, id, data);
         if id.index.is_multiple_of(COMPARED_EVERY) {
-            history.reached(self.host, self.group, id.index, machine.view().digest());
+            history.record_digest(self.host, self.group, id.index, machine.view().digest());
         }
     }
 
@@ -63,14 +62,14 @@ impl Watcher for Recorder {
 }
 
 /// A group whose stamps are noted.
-pub(super) struct Noted {
-    pub(super) group: Arc<dyn OneGroup>,
+pub(super) struct RecordingGroup {
+    pub(super) group: Arc<dyn GroupHandle>,
     pub(super) host: usize,
-    pub(super) history: Shared,
-    pub(super) truth: Truth,
+    pub(super) history: SharedHistory,
+    pub(super) true_time: TrueTime,
 }
 
-impl OneGroup for Noted {
+impl GroupHandle for RecordingGroup {
     fn id(&self) -> GroupId {
         self.group.id()
     }
@@ -79,18 +78,18 @@ impl OneGroup for Noted {
         self.group.leader()
     }
 
-    fn leads(&self) -> Option<u64> {
-        self.group.leads()
+    fn leader_term(&self) -> Option<u64> {
+        self.group.leader_term()
     }
 
     fn propose(
         &self,
         term: u64,
         data: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
         let mut history = self.history.lock();
-        history.stamped.entry((self.id(), data.clone())).or_insert(self.truth.now());
-        history.event(format!("{} proposes in {} of term {term}", name(self.host), self.id()));
+        history.stamped.entry((self.id(), data.clone())).or_insert(self.true_time.now());
+        history.event(format!("{} proposes in {} of term {term}", host_name(self.host), self.id()));
         drop(history);
         self.group.propose(term, data)
     }
@@ -99,71 +98,72 @@ impl OneGroup for Noted {
         self.group.last_stamp()
     }
 
-    fn changed(&self) -> BoxFuture<'static, ()> {
-        self.group.changed()
+    fn leader_changed(&self) -> BoxFuture<'static, ()> {
+        self.group.leader_changed()
     }
 
-    fn known(&self) -> Known {
-        self.group.known()
+    fn summary(&self) -> GroupSummary {
+        self.group.summary()
     }
 
-    fn look(&self, charges: &[Charging]) -> Vec<(Outcome, Outcome)> {
-        self.group.look(charges)
+    fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
+        self.group.preview(charges)
     }
 }
 
-/// A way to other nodes on which batches are sent twice and answers are lost.
-pub(super) struct Unsure {
-    pub(super) way: Arc<dyn Forward>,
+/// A transport that duplicates batches and loses responses.
+pub(super) struct LossyForward {
+    pub(super) inner: Arc<dyn Forward>,
     /// The groups from 1 on.
-    pub(super) groups: Vec<Arc<dyn OneGroup>>,
-    pub(super) dice: Mutex<Dice>,
-    pub(super) twice_percent: u64,
+    pub(super) groups: Vec<Arc<dyn GroupHandle>>,
+    pub(super) rng: Mutex<SimRng>,
+    pub(super) duplicate_percent: u64,
     pub(super) lost_percent: u64,
 }
 
-impl Unsure {
+impl LossyForward {
     /// Sends a batch once more, to whoever leads then.
-    fn again(
+    fn duplicate(
         &self,
         to: NodeId,
         group: GroupId,
         batch: Bytes,
         late: Duration,
     ) -> BoxFuture<'static, ()> {
-        let way = Arc::clone(&self.way);
-        let place = usize::try_from(group).unwrap() - 1;
-        let of_group = self.groups.get(place).cloned();
+        let inner = Arc::clone(&self.inner);
+        let position = usize::try_from(group).unwrap() - 1;
+        let handle = self.groups.get(position).cloned();
         Box::pin(async move {
-            pass(late).await;
-            let leader = of_group.and_then(|group| group.leader()).map(|(leader, _)| leader);
-            drop(way.forward(leader.unwrap_or(to), group, batch).await);
+            sleep(late).await;
+            let leader = handle.and_then(|group| group.leader()).map(|(leader, _)| leader);
+            drop(inner.forward(leader.unwrap_or(to), group, batch).await);
         })
     }
 }
 
-impl Forward for Unsure {
+impl Forward for LossyForward {
     fn forward(
         &self,
         to: NodeId,
         group: GroupId,
         batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, NotProposed>> {
-        let mut dice = self.dice.lock();
-        let late = dice.percent(self.twice_percent).then(|| dice.between(0, LATE_MILLIS_MAX));
-        let lost = dice.percent(self.lost_percent).then(|| dice.between(0, LOST_MILLIS_MAX));
-        drop(dice);
-        let told = self.way.forward(to, group, batch.clone());
-        let again = late.map(|millis| self.again(to, group, batch, Duration::from_millis(millis)));
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        let mut rng = self.rng.lock();
+        let late = rng.percent(self.duplicate_percent).then(|| rng.between(0, LATE_MILLIS_MAX));
+        let lost = rng.percent(self.lost_percent).then(|| rng.between(0, LOST_MILLIS_MAX));
+        drop(rng);
+        let result = self.inner.forward(to, group, batch.clone());
+        let duplicate =
+            late.map(|millis| self.duplicate(to, group, batch, Duration::from_millis(millis)));
         Box::pin(async move {
-            let told = told.await;
-            // One that was surely refused is gone, and its number is used anew.
-            if !matches!(told, Err(NotProposed::NotLeader(_))) {
-                again.into_iter().for_each(|again| drop(tokio::spawn(again)));
+            let result = result.await;
+            // Do not duplicate a refused batch: its sequence number is reused.
+            if !matches!(result, Err(ProposeError::NotLeader(_))) {
+                duplicate.into_iter().for_each(|duplicate| drop(tokio::spawn(duplicate)));
             }
-            let Some(millis) = lost else { return told };
-            pass(Duration::from_millis(millis)).await;
-            told.and(Err(NotProposed::Unknown))
+            let Some(millis) = lost else { return result };
+            sleep(Duration::from_millis(millis)).await;
+            result.and(Err(ProposeError::Unknown))
         })
     }
 }

@@ -1,170 +1,176 @@
-//! Processes that end and come back: as who they were, as others, or all at once with nothing left.
+//! Process faults: restarts under the same id or a new one, and total loss.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 
-use super::clock::pass;
-use super::dice::Dice;
-use super::disk::Left;
-use super::faults::pass_some;
-use super::history::name;
-use super::planted::{self, Planted};
-use super::run::until;
-use super::world::{GROUPS, Order, World};
+use super::bugs::{self, InjectedBug};
+use super::clock::sleep;
+use super::disk::Survives;
+use super::faults::sleep_random;
+use super::harness::{GROUPS, Harness, HostCommand};
+use super::history::host_name;
+use super::rng::SimRng;
+use super::run::wait_until;
 use crate::durable::Durability;
-use crate::meta::{META_GROUP, Meta, Spec};
+use crate::meta::{ClusterSpec, META_GROUP, MetaState};
 
-/// The longest that a change of members is tried.
+/// Timeout for a membership change.
 const CHANGE_MAX: Duration = Duration::from_secs(3);
 
-/// The end of a node and of what it knew; as many go on as make a majority. Another start may take its
-/// place.
-pub(super) async fn lose(world: &World, host: usize, dice: &mut Dice) {
-    let _ending = world.ending.lock().await;
-    let alive = world.alive();
-    if !alive.contains(&host) || alive.len() - 1 <= world.hosts.len() / 2 {
+/// Kills a node and its state, always leaving a majority. A new incarnation may replace it.
+pub(super) async fn lose_node(harness: &Harness, host: usize, rng: &mut SimRng) {
+    let _guard = harness.crash_lock.lock().await;
+    let alive = harness.alive();
+    if !alive.contains(&host) || alive.len() - 1 <= harness.hosts.len() / 2 {
         return;
     }
-    world.end(host, lost(world, dice));
-    if dice.percent(60) {
-        pass_some(dice, 0, 1_500).await;
-        world.start(host);
+    harness.crash(host, loss_kind(harness, rng));
+    if rng.percent(60) {
+        sleep_random(rng, 0, 1_500).await;
+        harness.start(host);
     }
 }
 
 /// What is left of a node that is lost.
-fn lost(world: &World, dice: &mut Dice) -> Left {
-    match world.durability {
-        Durability::Memory => Left::Written,
-        Durability::Os if dice.percent(50) || planted::is(Planted::IgnoredIdentity) => Left::Synced,
-        Durability::Os | Durability::Disk => Left::Nothing,
+fn loss_kind(harness: &Harness, rng: &mut SimRng) -> Survives {
+    match harness.durability {
+        Durability::Memory => Survives::Written,
+        Durability::Os if rng.percent(50) || bugs::is_active(InjectedBug::IgnoredIdentity) => {
+            Survives::Synced
+        }
+        Durability::Os | Durability::Disk => Survives::Nothing,
     }
 }
 
-/// Members end at the same moment, some or all, and come back as who they were.
-pub(super) async fn restart(world: &World, are_all: bool, dice: &mut Dice) {
-    let _ending = world.ending.lock().await;
-    let mut members = world.members();
-    if world.durability == Durability::Memory || members.is_empty() {
+/// Stops some or all members at once and restarts them under the same ids.
+pub(super) async fn restart(harness: &Harness, are_all: bool, rng: &mut SimRng) {
+    let _guard = harness.crash_lock.lock().await;
+    let mut members = harness.members();
+    if harness.durability == Durability::Memory || members.is_empty() {
         return;
     }
-    let some = if dice.percent(50) { 1 } else { 1 + dice.place(members.len()) };
+    let some = if rng.percent(50) { 1 } else { 1 + rng.index(members.len()) };
     let count = if are_all { members.len() } else { some };
     while members.len() > count {
-        members.swap_remove(dice.place(members.len()));
+        members.swap_remove(rng.index(members.len()));
     }
-    let is_in_order = dice.percent(20);
-    if is_in_order {
-        world.event("some stop in order".to_owned());
-        let clusters: Vec<_> = members.iter().filter_map(|host| world.cluster(*host)).collect();
-        members.iter().for_each(|host| world.hosts[*host].state.lock().caller = None);
+    let is_graceful = rng.percent(20);
+    if is_graceful {
+        harness.event("some stop in order".to_owned());
+        let clusters: Vec<_> = members.iter().filter_map(|host| harness.cluster(*host)).collect();
+        members.iter().for_each(|host| harness.hosts[*host].state.lock().caller = None);
         join_all(clusters.iter().map(|cluster| cluster.shutdown())).await;
     }
     for host in &members {
-        let left = match world.durability {
-            Durability::Disk if dice.percent(50) => Left::Synced,
-            _ => Left::Written,
+        let survives = match harness.durability {
+            Durability::Disk if rng.percent(50) => Survives::Synced,
+            _ => Survives::Written,
         };
-        world.end(*host, left);
-        if is_in_order && dice.percent(50) {
-            world.hosts[*host].disk.boot_anew();
+        harness.crash(*host, survives);
+        if is_graceful && rng.percent(50) {
+            harness.hosts[*host].disk.reboot();
         }
     }
     for host in members {
-        pass_some(dice, 0, 800).await;
-        world.start(host);
+        sleep_random(rng, 0, 800).await;
+        harness.start(host);
     }
 }
 
-/// All end, and with them the cluster, unless it is on the disk. Before that, a majority may be lost
-/// that does not hear the last one who knows anything: those must found nothing.
-pub(super) async fn lose_all(world: &World, last: usize, dice: &mut Dice) {
-    if world.durability == Durability::Disk {
-        return restart(world, true, dice).await;
+/// Stops all nodes, which ends the cluster unless it is on disk. First a majority may lose its
+/// state while partitioned from the last survivor: it must not bootstrap.
+pub(super) async fn lose_all(harness: &Harness, last: usize, rng: &mut SimRng) {
+    if harness.durability == Durability::Disk {
+        return restart(harness, true, rng).await;
     }
-    let _ending = world.ending.lock().await;
-    let all = 0..world.hosts.len();
+    let _guard = harness.crash_lock.lock().await;
+    let all = 0..harness.hosts.len();
     let others = || all.clone().filter(|host| *host != last);
-    if dice.percent(60) && world.members().contains(&last) {
-        world.event(format!("{} is the last that knows anything", name(last)));
-        others().for_each(|host| turmoil::partition(name(last), name(host)));
+    if rng.percent(60) && harness.members().contains(&last) {
+        harness.event(format!("{} is the last that knows anything", host_name(last)));
+        others().for_each(|host| turmoil::partition(host_name(last), host_name(host)));
         for host in others() {
-            world.end(host, lost(world, dice));
+            harness.crash(host, loss_kind(harness, rng));
         }
-        pass(Duration::from_millis(2)).await;
-        others().for_each(|host| world.start(host));
-        pass_some(dice, 1_000, 5_000).await;
-        others().for_each(|host| turmoil::repair(name(last), name(host)));
-        pass_some(dice, 0, 300).await;
+        sleep(Duration::from_millis(2)).await;
+        others().for_each(|host| harness.start(host));
+        sleep_random(rng, 1_000, 5_000).await;
+        others().for_each(|host| turmoil::repair(host_name(last), host_name(host)));
+        sleep_random(rng, 0, 300).await;
     }
     for host in all.clone() {
-        if !world.end(host, lost(world, dice)) {
+        if !harness.crash(host, loss_kind(harness, rng)) {
             // Whoever was away must not come back with the old cluster either.
-            world.hosts[host].disk.ended(Left::Nothing);
+            harness.hosts[host].disk.on_exit(Survives::Nothing);
         }
     }
-    // With this defect they go on with what is left, and are judged by all that there was.
-    if !planted::is(Planted::IgnoredIdentity) {
-        world.orders.lock().push(Order::Anew);
+    // With this bug they resume from what is left, and are checked against the whole history.
+    if !bugs::is_active(InjectedBug::IgnoredIdentity) {
+        harness.commands.lock().push(HostCommand::Reset);
     }
     for host in all {
-        pass_some(dice, 2, 200).await;
-        world.start(host);
+        sleep_random(rng, 2, 200).await;
+        harness.start(host);
     }
 }
 
-/// A member is removed from the cluster. It may be invited again, and joins as another.
-pub(super) async fn leave(world: &World, host: usize, dice: &mut Dice) {
-    let _ending = world.ending.lock().await;
-    if world.members().len() < world.hosts.len() {
+/// A member is removed from the cluster. It may be invited again, and joins with a new id.
+pub(super) async fn remove_member(harness: &Harness, host: usize, rng: &mut SimRng) {
+    let _guard = harness.crash_lock.lock().await;
+    if harness.members().len() < harness.hosts.len() {
         return;
     }
-    let id = world.cluster(host).map(|cluster| cluster.id());
-    let is_gone = |spec: &Spec| spec.named(name(host)).is_none();
-    // From now on the others cannot do without one more of them.
-    world.hosts[host].state.lock().is_lost = true;
-    world.event(format!("{} is to leave", name(host)));
-    change(world, &Meta::removing(name(host)), is_gone).await;
+    let id = harness.cluster(host).map(|cluster| cluster.id());
+    let is_gone = |spec: &ClusterSpec| spec.by_name(host_name(host)).is_none();
+    // From now on the cluster cannot lose another node.
+    harness.hosts[host].state.lock().is_lost = true;
+    harness.event(format!("{} is to leave", host_name(host)));
+    commit_change(harness, &MetaState::remove_entry(host_name(host)), is_gone).await;
     let is_voter = |of: usize| {
-        let cluster = world.cluster(of);
+        let cluster = harness.cluster(of);
         let groups = (META_GROUP..=GROUPS).filter_map(|group| cluster.as_ref()?.group(group));
         groups.into_iter().any(|group| id.is_some_and(|id| group.voters().contains(&id)))
     };
-    until(CHANGE_MAX, || !world.alive().into_iter().any(is_voter)).await;
-    let is_empty = dice.percent(50) || world.durability == Durability::Memory;
-    world.end(host, if is_empty { lost(world, dice) } else { Left::Written });
-    pass_some(dice, 100, 1_000).await;
-    if dice.percent(20) {
+    wait_until(CHANGE_MAX, || !harness.alive().into_iter().any(is_voter)).await;
+    let is_empty = rng.percent(50) || harness.durability == Durability::Memory;
+    harness.crash(host, if is_empty { loss_kind(harness, rng) } else { Survives::Written });
+    sleep_random(rng, 100, 1_000).await;
+    if rng.percent(20) {
         return;
     }
-    let may_join = |spec: &Spec| spec.invited().contains(name(host)) || !is_gone(spec);
-    if change(world, &Meta::inviting(name(host)), may_join).await {
-        world.start(host);
+    let may_join = |spec: &ClusterSpec| spec.invited().contains(host_name(host)) || !is_gone(spec);
+    if commit_change(harness, &MetaState::invite_entry(host_name(host)), may_join).await {
+        harness.start(host);
     }
 }
 
-/// Has whoever leads group 0 change the cluster until it is so.
-async fn change(world: &World, entry: &Bytes, is_so: impl Fn(&Spec) -> bool) -> bool {
-    let begin = world.truth.now();
-    while world.truth.now() - begin < CHANGE_MAX {
-        for host in world.alive() {
-            let Some(meta) = world.cluster(host).and_then(|cluster| cluster.group(META_GROUP))
+/// Proposes an entry on group 0's leader until the condition holds.
+async fn commit_change(
+    harness: &Harness,
+    entry: &Bytes,
+    condition: impl Fn(&ClusterSpec) -> bool,
+) -> bool {
+    let started = harness.true_time.now();
+    while harness.true_time.now() - started < CHANGE_MAX {
+        for host in harness.alive() {
+            let Some(meta) = harness.cluster(host).and_then(|cluster| cluster.group(META_GROUP))
             else {
                 continue;
             };
-            let led = meta.last_leader().filter(|(leader, _)| leader == meta.raft().node_id());
-            if let Some((_, term)) = led {
+            let leadership =
+                meta.last_leader().filter(|(leader, _)| leader == meta.raft().node_id());
+            if let Some((_, term)) = leadership {
                 let proposed = meta.propose(term, entry.clone());
                 let _ = tokio::time::timeout(Duration::from_millis(500), proposed).await;
             }
         }
-        let specs = world.alive().into_iter().filter_map(|host| world.cluster(host)?.spec());
-        if specs.into_iter().any(|spec| is_so(&spec)) {
+        let specs = harness.alive().into_iter().filter_map(|host| harness.cluster(host)?.spec());
+        if specs.into_iter().any(|spec| condition(&spec)) {
             return true;
         }
-        pass(Duration::from_millis(50)).await;
+        sleep(Duration::from_millis(50)).await;
     }
     false
 }

@@ -1,21 +1,21 @@
-//! One run: a seed's nodes, faults and calls, and what was broken in it.
+//! One simulation run: a seed's nodes, faults and calls, and its violations.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::clock::pass;
-use super::dice::Dice;
+use super::bugs::{self, InjectedBug};
+use super::clock::sleep;
 use super::faults::{self, LATENCY_MAX};
-use super::history::{Broken, name};
+use super::harness::{GROUPS, Harness, HostCommand};
+use super::history::{Violation, host_name};
 use super::invariants;
-use super::planted::{self, Planted};
+use super::rng::SimRng;
 use super::workload::Caller;
-use super::world::{GROUPS, Order, World};
 use crate::durable::kill::kill;
 
-/// The longest that nodes take to be a cluster.
-const BIRTH_MAX: Duration = Duration::from_secs(15);
+/// Timeout for bootstrap.
+const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
 
 /// Once faults are over, every key is decided again within this.
 const PROGRESS_MAX: Duration = Duration::from_secs(8);
@@ -23,46 +23,46 @@ const PROGRESS_MAX: Duration = Duration::from_secs(8);
 /// The longest that a run takes.
 const RUN_MAX: Duration = Duration::from_secs(90);
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub(super) struct Report {
     pub(super) seed: u64,
-    pub(super) broken: Vec<Broken>,
+    pub(super) violations: Vec<Violation>,
     pub(super) trace: u64,
     pub(super) events: Vec<(Duration, String)>,
     /// Calls, those that were answered, and entries.
-    pub(super) figures: [usize; 3],
+    pub(super) stats: [usize; 3],
 }
 
 /// Runs a seed, with a defect or without.
-pub(super) fn run(seed: u64, planted: Option<Planted>) -> Report {
-    planted::plant(planted);
-    let mut dice = Dice::new(seed);
-    let nodes = if dice.percent(15) { 5 } else { 3 };
-    let world = World::new(nodes, &mut dice);
-    turn(&world, &mut dice);
-    let mut history = world.history.lock();
-    let mut broken = history.broken.clone();
-    broken.extend(invariants::check(&history));
-    planted::plant(None);
-    let figures = history.figures();
+pub(super) fn run(seed: u64, bug: Option<InjectedBug>) -> Report {
+    bugs::inject(bug);
+    let mut rng = SimRng::new(seed);
+    let nodes = if rng.percent(15) { 5 } else { 3 };
+    let harness = Harness::new(nodes, &mut rng);
+    run_loop(&harness, &mut rng);
+    let mut history = harness.history.lock();
+    let mut violations = history.violations.clone();
+    violations.extend(invariants::check(&history));
+    bugs::inject(None);
+    let stats = history.stats();
     let (trace, events) = (history.trace(), history.take_events());
-    Report { seed, broken, trace, events, figures }
+    Report { seed, violations, trace, events, stats }
 }
 
-fn turn(world: &Arc<World>, dice: &mut Dice) {
+fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
     let mut sim = turmoil::Builder::new()
         .simulation_duration(RUN_MAX)
         .tick_duration(Duration::from_millis(1))
         .min_message_latency(Duration::from_micros(200))
         .max_message_latency(LATENCY_MAX)
-        .rng_seed(dice.draw())
+        .rng_seed(rng.next_u64())
         .build();
-    for host in 0..world.hosts.len() {
-        let world = Arc::clone(world);
-        sim.host(name(host), move || Arc::clone(&world).run(host));
+    for host in 0..harness.hosts.len() {
+        let harness = Arc::clone(harness);
+        sim.host(host_name(host), move || Arc::clone(&harness).run(host));
     }
-    let driven = drive(Arc::clone(world), dice.fork());
+    let driven = drive(Arc::clone(harness), rng.fork());
     sim.client("driver", async move {
         driven.await;
         Ok(())
@@ -71,71 +71,86 @@ fn turn(world: &Arc<World>, dice: &mut Dice) {
         match sim.step() {
             Ok(true) => return,
             Ok(false) => {}
-            Err(error) => return world.history.lock().broke("the run", error.to_string()),
+            Err(error) => {
+                return harness.history.lock().record_violation("the run", error.to_string());
+            }
         }
-        look(world);
-        if !world.history.lock().broken.is_empty() {
+        check_live(harness);
+        if !harness.history.lock().violations.is_empty() {
             return;
         }
-        for order in std::mem::take(&mut *world.orders.lock()) {
-            match order {
-                Order::Crash(host, left) => {
-                    kill(|| sim.crash(name(host)));
-                    world.hosts[host].disk.ended(left);
+        for command in std::mem::take(&mut *harness.commands.lock()) {
+            match command {
+                HostCommand::Crash(host, survives) => {
+                    kill(|| sim.crash(host_name(host)));
+                    harness.hosts[host].disk.on_exit(survives);
                 }
-                Order::Bounce(host) => sim.bounce(name(host)),
-                Order::Anew => world.begin_anew(),
-                Order::Slow(a, b, most) => sim.set_link_max_message_latency(name(a), name(b), most),
+                HostCommand::Bounce(host) => sim.bounce(host_name(host)),
+                HostCommand::Reset => harness.reset(),
+                HostCommand::Slow(a, b, limit) => {
+                    sim.set_link_max_message_latency(host_name(a), host_name(b), limit)
+                }
             }
         }
     }
 }
 
-async fn drive(world: Arc<World>, mut dice: Dice) {
-    let all: Vec<_> = (0..world.hosts.len()).collect();
-    let is_born = || all.iter().all(|host| world.caller(*host).is_some());
-    if !until(BIRTH_MAX, is_born).await {
-        return world.history.lock().broke("progress", "no cluster is born".to_owned());
+async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
+    let all: Vec<_> = (0..harness.hosts.len()).collect();
+    let is_bootstrapped = || all.iter().all(|host| harness.caller(*host).is_some());
+    if !wait_until(BOOTSTRAP_MAX, is_bootstrapped).await {
+        return harness
+            .history
+            .lock()
+            .record_violation("progress", "no cluster is born".to_owned());
     }
-    pass(Duration::from_millis(dice.between(0, 1_000))).await;
-    let mut second = dice.fork();
-    if dice.percent(40) {
-        tokio::join!(faults::happen(&world, &mut dice), faults::happen(&world, &mut second));
+    sleep(Duration::from_millis(rng.between(0, 1_000))).await;
+    let mut second = rng.fork();
+    if rng.percent(40) {
+        tokio::join!(
+            faults::inject_faults(&harness, &mut rng),
+            faults::inject_faults(&harness, &mut second)
+        );
     } else {
-        faults::happen(&world, &mut dice).await;
+        faults::inject_faults(&harness, &mut rng).await;
     }
-    world.is_calling.store(false, Ordering::Relaxed);
-    if !are_members(&world).await {
-        return world.history.lock().broke("progress", "not all are members again".to_owned());
+    harness.is_calling.store(false, Ordering::Relaxed);
+    if !wait_members(&harness).await {
+        return harness
+            .history
+            .lock()
+            .record_violation("progress", "not all are members again".to_owned());
     }
-    let callers: Vec<_> = world.alive().into_iter().filter_map(|host| world.caller(host)).collect();
+    let callers: Vec<_> =
+        harness.alive().into_iter().filter_map(|host| harness.caller(host)).collect();
     let decided = callers.iter().map(|caller| {
-        let mut dice = dice.fork();
-        async move { caller.is_decided_again(PROGRESS_MAX, &mut dice).await }
+        let mut rng = rng.fork();
+        async move { caller.check_progress(PROGRESS_MAX, &mut rng).await }
     });
     let decided: Vec<_> = decided.collect();
     futures_util::future::join_all(decided).await;
-    let probed = callers.into_iter().map(|caller| caller.exhaust_and_give_back(dice.fork()));
+    let probed = callers.into_iter().map(|caller| caller.exhaust_and_refund(rng.fork()));
     let probed: Vec<_> = probed.collect();
     futures_util::future::join_all(probed).await;
-    converge(&world).await;
+    converge(&harness).await;
 }
 
-/// Waits for those that came back as who they were; for all, if all began anew.
-async fn are_members(world: &World) -> bool {
-    let alive = world.alive();
-    let all: Vec<_> = (0..world.hosts.len()).collect();
-    let (waits, most) = if alive.is_empty() { (all, BIRTH_MAX) } else { (alive, PROGRESS_MAX) };
-    until(most, || waits.iter().all(|host| world.caller(*host).is_some())).await
+/// Waits for the resumed nodes; for all nodes after a total loss.
+async fn wait_members(harness: &Harness) -> bool {
+    let alive = harness.alive();
+    let all: Vec<_> = (0..harness.hosts.len()).collect();
+    let (waits, limit) =
+        if alive.is_empty() { (all, BOOTSTRAP_MAX) } else { (alive, PROGRESS_MAX) };
+    wait_until(limit, || waits.iter().all(|host| harness.caller(*host).is_some())).await
 }
 
-/// All that live must come to the same entry, and be equal there.
-async fn converge(world: &World) {
+/// All live nodes must reach the same entry with equal state.
+async fn converge(harness: &Harness) {
     let groups = || {
-        let clusters = world.alive().into_iter().filter_map(|host| world.cluster(host));
+        let clusters = harness.alive().into_iter().filter_map(|host| harness.cluster(host));
         clusters.collect::<Vec<_>>()
     };
-    let are_level = || {
+    let have_converged = || {
         (1..=GROUPS).all(|group| {
             let applied =
                 |cluster: &crate::node::Cluster| cluster.group(group)?.machine().applied();
@@ -144,52 +159,55 @@ async fn converge(world: &World) {
             applied.len() == 1 && applied[0].is_some()
         })
     };
-    if !until(PROGRESS_MAX, are_level).await {
-        return world.history.lock().broke("progress", "replicas do not come together".to_owned());
+    if !wait_until(PROGRESS_MAX, have_converged).await {
+        return harness
+            .history
+            .lock()
+            .record_violation("progress", "replicas do not come together".to_owned());
     }
-    for host in world.alive() {
+    for host in harness.alive() {
         for group in 1..=GROUPS {
-            let machine = world.cluster(host).and_then(|cluster| cluster.group(group));
+            let machine = harness.cluster(host).and_then(|cluster| cluster.group(group));
             let Some(machine) = machine else { continue };
             let (Some(applied), view) = machine.machine().view_at() else { continue };
-            world.history.lock().reached(host, group, applied.index, view.digest());
+            harness.history.lock().record_digest(host, group, applied.index, view.digest());
         }
     }
 }
 
-/// No start that forgot what it acknowledged ever runs again, and none votes twice.
-fn look(world: &World) {
-    for host in 0..world.hosts.len() {
-        let Some(cluster) = world.cluster(host) else { continue };
+/// Checks that no incarnation runs after losing acknowledged data, and none votes twice.
+fn check_live(harness: &Harness) {
+    for host in 0..harness.hosts.len() {
+        let Some(cluster) = harness.cluster(host) else { continue };
         let id = cluster.id();
-        let mut history = world.history.lock();
+        let mut history = harness.history.lock();
         if history.dead.contains(&id) && cluster.spec().is_some() {
-            let how = format!("{} forgot its log and goes on as {id}", name(host));
-            history.broke("forgotten logs", how);
+            let detail = format!("{} forgot its log and goes on as {id}", host_name(host));
+            history.record_violation("forgotten logs", detail);
         }
         for group in (0..=GROUPS).filter_map(|group| cluster.group(group)) {
-            history.voted(host, id, group.id(), group.vote());
+            history.record_vote(host, id, group.id(), group.vote());
         }
     }
 }
 
-pub(super) async fn until(most: Duration, is_so: impl Fn() -> bool) -> bool {
-    let begin = turmoil::sim_elapsed().unwrap();
-    while !is_so() {
-        if turmoil::sim_elapsed().unwrap() - begin > most {
+pub(super) async fn wait_until(limit: Duration, condition: impl Fn() -> bool) -> bool {
+    let started = turmoil::sim_elapsed().unwrap();
+    while !condition() {
+        if turmoil::sim_elapsed().unwrap() - started > limit {
             return false;
         }
-        pass(Duration::from_millis(5)).await;
+        sleep(Duration::from_millis(5)).await;
     }
     true
 }
 
-/// Keeps a caller's promise to end.
-pub(super) async fn call(world: Arc<World>, caller: Caller, dice: Dice) {
-    let calling = caller.call_on(dice);
+/// Runs a caller until the workload stops.
+pub(super) async fn run_caller(harness: Arc<Harness>, caller: Caller, rng: SimRng) {
+    let calling = caller.run(rng);
     let ended = async {
-        while world.is_calling.load(Ordering::Relaxed) {
-            pass(Duration::from_millis(20)).await;
+        while harness.is_calling.load(Ordering::Relaxed) {
+            sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::select! {

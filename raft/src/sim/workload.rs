@@ -1,20 +1,20 @@
-//! Callers at every node: what they ask, and what they note of it.
+//! The workload: callers on every node, and the recording of their calls.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tollgate_core::command::{Call, Combining, Command, Once, Rule, Shown};
+use tollgate_core::command::{Atomicity, Call, Combiner, Command, DescriptorMatch, Idempotency};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{Fingerprint, ReservationId};
 use tollgate_core::time::Clock as _;
 
-use super::clock::{NodeClock, Truth, pass};
-use super::dice::Dice;
-use super::history::{Op, Shared, name};
-use super::keys::{Limited, Use, text};
-use crate::gateway::{Answered, Gateway, Unavailable};
+use super::clock::{NodeClock, TrueTime, sleep};
+use super::history::{Op, SharedHistory, host_name};
+use super::keys::{SimLimit, Usage, charge_tag};
+use super::rng::SimRng;
+use crate::gateway::{CallError, CallResponse, Gateway};
 
 /// Calls that a caller makes at once, at most, so that batches have several.
 const BURST_MAX: u64 = 5;
@@ -23,195 +23,209 @@ const BURST_MAX: u64 = 5;
 const PAUSE_MILLIS_MAX: u64 = 160;
 
 /// Percent of calls that carry an idempotency key.
-const ONCE_PERCENT: u64 = 12;
+const IDEMPOTENT_PERCENT: u64 = 12;
 
 /// Open reservations that callers know of, at most.
 const OPEN_MAX: usize = 32;
 
-/// What all callers of a run know together: a caller goes on at any node.
+/// State shared by all callers, so that they can continue on any node.
 #[derive(Debug, Default)]
-pub(super) struct Known {
-    /// Calls with idempotency keys that are asked again, elsewhere.
-    again: Vec<Call>,
+pub(super) struct WorkloadState {
+    /// Idempotent calls to retry on any node.
+    retries: Vec<Call>,
     open: Vec<ReservationId>,
-    numbers: u64,
+    key_count: u64,
 }
 
-/// A node, as its callers meet it.
+/// A client of one node.
 #[derive(Clone)]
 pub(super) struct Caller {
     pub(super) host: usize,
     pub(super) gateway: Arc<Gateway>,
     pub(super) clock: Arc<NodeClock>,
-    pub(super) truth: Truth,
-    pub(super) history: Shared,
-    pub(super) limits: Arc<Vec<Limited>>,
-    pub(super) known: Arc<Mutex<Known>>,
+    pub(super) true_time: TrueTime,
+    pub(super) history: SharedHistory,
+    pub(super) limits: Arc<Vec<SimLimit>>,
+    pub(super) workload: Arc<Mutex<WorkloadState>>,
 }
 
 impl Caller {
-    /// Asks, for as long as it is polled.
-    pub(super) async fn call_on(self, mut dice: Dice) {
+    /// Sends calls for as long as it is polled.
+    pub(super) async fn run(self, mut rng: SimRng) {
         loop {
-            pass(Duration::from_millis(dice.between(1, PAUSE_MILLIS_MAX))).await;
-            if dice.percent(6) {
-                drop(tokio::spawn(self.clone().exhaust_and_give_back(dice.fork())));
+            sleep(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX))).await;
+            if rng.percent(6) {
+                drop(tokio::spawn(self.clone().exhaust_and_refund(rng.fork())));
             }
-            for _ in 0..dice.between(1, BURST_MAX) {
+            for _ in 0..rng.between(1, BURST_MAX) {
                 let caller = self.clone();
-                let mut dice = dice.fork();
+                let mut rng = rng.fork();
                 drop(tokio::spawn(async move {
-                    let call = caller.call(&mut dice);
-                    drop(caller.ask(call, &mut dice).await);
+                    let call = caller.next_call(&mut rng);
+                    drop(caller.execute(call, &mut rng).await);
                 }));
             }
         }
     }
 
-    /// Asks, and notes call and answer.
-    pub(super) async fn ask(&self, call: Call, dice: &mut Dice) -> Result<Answered, Unavailable> {
+    /// Executes a call and records it with its result.
+    pub(super) async fn execute(
+        &self,
+        call: Call,
+        rng: &mut SimRng,
+    ) -> Result<CallResponse, CallError> {
         let op = {
             let mut history = self.history.lock();
             let op = history.ops.len();
-            let call = named(call, op);
-            history.event(format!("{op} at {}: {}", name(self.host), shown(&call)));
-            let invoked = self.truth.now();
-            history.ops.push(Op { call, invoked, told: None });
+            let call = tagged(call, op);
+            history.event(format!("{op} at {}: {}", host_name(self.host), format_call(&call)));
+            let invoked = self.true_time.now();
+            history.ops.push(Op { call, invoked, response: None });
             op
         };
         let call = self.history.lock().ops[op].call.clone();
-        let deadline = Duration::from_millis(dice.between(100, 1_500));
+        let deadline = Duration::from_millis(rng.between(100, 1_500));
         let deadline = Some(self.clock.monotonic().plus(deadline));
-        let told = self.gateway.ask(call.clone(), deadline).await;
+        let result = self.gateway.execute(call.clone(), deadline).await;
         let mut history = self.history.lock();
-        history.event(format!("{op} is told {}", shown_told(&told)));
-        let at = self.truth.now();
-        history.ops[op].told = Some((at, told.clone()));
+        history.event(format!("{op} is told {}", format_result(&result)));
+        let at = self.true_time.now();
+        history.ops[op].response = Some((at, result.clone()));
         drop(history);
-        self.learn(&call, &told, dice);
-        told
+        self.track(&call, &result, rng);
+        result
     }
 
-    fn learn(&self, call: &Call, told: &Result<Answered, Unavailable>, dice: &mut Dice) {
-        let mut known = self.known.lock();
-        if call.once.is_some() && (told.is_err() || dice.percent(50)) {
-            known.again.push(call.clone());
+    fn track(&self, call: &Call, result: &Result<CallResponse, CallError>, rng: &mut SimRng) {
+        let mut workload = self.workload.lock();
+        if call.idempotency.is_some() && (result.is_err() || rng.percent(50)) {
+            workload.retries.push(call.clone());
         }
-        if let Ok(Answered {
-            answer: tollgate_core::command::Answer::Held { id, is_held: true, .. },
+        if let Ok(CallResponse {
+            response: tollgate_core::command::Reply::Held { id, is_held: true, .. },
             ..
-        }) = told
-            && known.open.len() < OPEN_MAX
+        }) = result
+            && workload.open.len() < OPEN_MAX
         {
-            known.open.push(*id);
+            workload.open.push(*id);
         }
     }
 
-    fn call(&self, dice: &mut Dice) -> Call {
-        let again = {
-            let mut known = self.known.lock();
-            (!known.again.is_empty() && dice.percent(30)).then(|| {
-                let place = dice.place(known.again.len());
-                known.again.swap_remove(place)
+    fn next_call(&self, rng: &mut SimRng) -> Call {
+        let retry = {
+            let mut workload = self.workload.lock();
+            (!workload.retries.is_empty() && rng.percent(30)).then(|| {
+                let position = rng.index(workload.retries.len());
+                workload.retries.swap_remove(position)
             })
         };
-        if let Some(call) = again {
+        if let Some(call) = retry {
             return call;
         }
-        let command = self.command(dice);
+        let command = self.command(rng);
         let may_repeat = matches!(command, Command::Charge { .. } | Command::Hold { .. });
-        let once = (may_repeat && dice.percent(ONCE_PERCENT)).then(|| {
-            let mut known = self.known.lock();
-            known.numbers += 1;
-            let fingerprint = Fingerprint::from_halves(1, known.numbers);
-            Once { key: format!("once-{}", known.numbers).into(), fingerprint }
+        let once = (may_repeat && rng.percent(IDEMPOTENT_PERCENT)).then(|| {
+            let mut workload = self.workload.lock();
+            workload.key_count += 1;
+            let fingerprint = Fingerprint::from_halves(1, workload.key_count);
+            Idempotency { key: format!("once-{}", workload.key_count).into(), fingerprint }
         });
-        Call { once, command }
+        Call { idempotency: once, command }
     }
 
-    fn command(&self, dice: &mut Dice) -> Command {
-        match dice.below(100) {
-            0..50 => self.charge_one(dice),
-            50..75 => self.plan(dice),
+    fn command(&self, rng: &mut SimRng) -> Command {
+        match rng.below(100) {
+            0..50 => self.charge_one(rng),
+            50..75 => self.plan(rng),
             75..80 => {
-                let limited = self.limited(Use::GivenBack, dice);
-                Command::Forget { keys: vec![limited.key] }
+                let limit = self.pick_limit(Usage::Refunds, rng);
+                Command::Reset { keys: vec![limit.key] }
             }
-            80..90 => self.hold(dice),
-            _ => self.end_hold(dice),
+            80..90 => self.hold(rng),
+            _ => self.end_hold(rng),
         }
     }
 
     /// A limit of this use, a few of them more often than the others.
-    fn limited(&self, uses: Use, dice: &mut Dice) -> Limited {
-        let all: Vec<_> = self.limits.iter().filter(|limited| limited.uses == uses).collect();
-        let count = if dice.percent(60) { all.len().min(3) } else { all.len() };
-        **dice.pick(&all[..count])
+    fn pick_limit(&self, usage: Usage, rng: &mut SimRng) -> SimLimit {
+        let all: Vec<_> = self.limits.iter().filter(|limit| limit.usage == usage).collect();
+        let count = if rng.percent(60) { all.len().min(3) } else { all.len() };
+        **rng.pick(&all[..count])
     }
 
-    fn charge_one(&self, dice: &mut Dice) -> Command {
-        let uses = if dice.percent(70) { Use::Hits } else { Use::GivenBack };
-        let limited = self.limited(uses, dice);
-        let charge = match dice.below(10) {
+    fn charge_one(&self, rng: &mut SimRng) -> Command {
+        let usage = if rng.percent(70) { Usage::Hits } else { Usage::Refunds };
+        let limit = self.pick_limit(usage, rng);
+        let charge = match rng.below(10) {
             0 => Charge::Hits(0),
-            1..4 if uses == Use::GivenBack => Charge::Refund(dice.between(1, limited.hits_max)),
-            _ => Charge::Hits(dice.between(1, limited.hits_max)),
+            1..4 if usage == Usage::Refunds => Charge::Refund(rng.between(1, limit.hits_max)),
+            _ => Charge::Hits(rng.between(1, limit.hits_max)),
         };
-        Command::Charge { charges: vec![limited.charging(charge, "".into())], rule: Rule::Each }
+        Command::Charge {
+            charges: vec![limit.charging(charge, "".into())],
+            atomicity: Atomicity::Independent,
+        }
     }
 
-    fn plan(&self, dice: &mut Dice) -> Command {
+    fn plan(&self, rng: &mut SimRng) -> Command {
         let mut charges = Vec::new();
-        for _ in 0..dice.between(2, 3) {
-            let limited = self.limited(Use::Plans, dice);
-            if charges
-                .iter()
-                .all(|known: &tollgate_core::command::Charging| known.key != limited.key)
+        for _ in 0..rng.between(2, 3) {
+            let limit = self.pick_limit(Usage::Plans, rng);
+            if charges.iter().all(|other: &tollgate_core::command::ChargeOp| other.key != limit.key)
             {
-                let hits = dice.between(1, limited.hits_max);
-                charges.push(limited.charging(Charge::Hits(hits), "".into()));
+                let hits = rng.between(1, limit.hits_max);
+                charges.push(limit.charging(Charge::Hits(hits), "".into()));
             }
         }
-        let rule = if dice.percent(70) { Rule::AllOrNone(each(charges.len())) } else { Rule::Each };
-        Command::Charge { charges, rule }
+        let rule = if rng.percent(70) {
+            Atomicity::AllOrNone(each(charges.len()))
+        } else {
+            Atomicity::Independent
+        };
+        Command::Charge { charges, atomicity: rule }
     }
 
-    fn hold(&self, dice: &mut Dice) -> Command {
+    fn hold(&self, rng: &mut SimRng) -> Command {
         let mut holdings = Vec::new();
-        for _ in 0..dice.between(1, 2) {
-            let limited = self.limited(Use::Holds, dice);
+        for _ in 0..rng.between(1, 2) {
+            let limit = self.pick_limit(Usage::Holds, rng);
             if holdings
                 .iter()
-                .all(|known: &tollgate_core::command::Holding| known.charging.key != limited.key)
+                .all(|other: &tollgate_core::command::HoldOp| other.op.key != limit.key)
             {
-                holdings.push(limited.holding(dice.between(1, limited.hits_max), "".into()));
+                holdings.push(limit.holding(rng.between(1, limit.hits_max), "".into()));
             }
         }
-        let slots: Vec<_> = holdings.iter().map(|holding| holding.charging.slot).collect();
+        let slots: Vec<_> = holdings.iter().map(|holding| holding.op.slot).collect();
         let combining = each(holdings.len());
-        let hold_for = Duration::from_millis(dice.between(1_000, 4_000));
-        Command::Hold { id: self.gateway.reservation_id(&slots), hold_for, holdings, combining }
+        let hold_for = Duration::from_millis(rng.between(1_000, 4_000));
+        Command::Hold {
+            id: self.gateway.reservation_id(&slots),
+            hold_for,
+            holds: holdings,
+            combiner: combining,
+        }
     }
 
-    fn end_hold(&self, dice: &mut Dice) -> Command {
-        let mut known = self.known.lock();
-        if known.open.is_empty() {
-            drop(known);
-            return self.hold(dice);
+    fn end_hold(&self, rng: &mut SimRng) -> Command {
+        let mut workload = self.workload.lock();
+        if workload.open.is_empty() {
+            drop(workload);
+            return self.hold(rng);
         }
-        let place = dice.place(known.open.len());
-        let id = known.open[place];
-        match dice.below(10) {
+        let position = rng.index(workload.open.len());
+        let id = workload.open[position];
+        match rng.below(10) {
             0 => Command::Describe { id },
             // Others may settle it too.
             1..7 => {
-                if dice.percent(70) {
-                    known.open.swap_remove(place);
+                if rng.percent(70) {
+                    workload.open.swap_remove(position);
                 }
-                Command::Settle { id, hits: dice.between(0, 4), quotas: Vec::new() }
+                Command::Settle { id, hits: rng.between(0, 4), quotas: Vec::new() }
             }
             _ => {
-                known.open.swap_remove(place);
+                workload.open.swap_remove(position);
                 Command::Release { id }
             }
         }
@@ -219,68 +233,69 @@ impl Caller {
 }
 
 /// Each charge is an item that refuses by itself.
-pub(super) fn each(count: usize) -> Combining {
-    let items = (0..count).map(|place| Shown::Counted(place..place + 1)).collect();
-    Combining { items, modes: Modes::default() }
+pub(super) fn each(count: usize) -> Combiner {
+    let items =
+        (0..count).map(|position| DescriptorMatch::Counted(position..position + 1)).collect();
+    Combiner { items, modes: Modes::default() }
 }
 
-/// Writes the call's number into what it charges. A call that is asked again keeps its own.
-fn named(mut call: Call, op: usize) -> Call {
-    let name = |place: usize, of: &mut Box<str>| {
+/// Tags the charges with the call's number. A retry keeps its tags.
+fn tagged(mut call: Call, op: usize) -> Call {
+    let name = |position: usize, of: &mut Box<str>| {
         if of.is_empty() {
-            *of = text(op, place);
+            *of = charge_tag(op, position);
         }
     };
     match &mut call.command {
         Command::Charge { charges, .. } => {
             charges.iter_mut().enumerate().for_each(|(at, one)| name(at, &mut one.text));
         }
-        Command::Hold { holdings, .. } => {
+        Command::Hold { holds: holdings, .. } => {
             let all = holdings.iter_mut().enumerate();
-            all.for_each(|(at, one)| name(at, &mut one.charging.text));
+            all.for_each(|(at, one)| name(at, &mut one.op.text));
         }
         _ => {}
     }
     call
 }
 
-fn shown(call: &Call) -> String {
-    let once = call.once.as_ref().map_or("", |once| &once.key);
+fn format_call(call: &Call) -> String {
+    let once = call.idempotency.as_ref().map_or("", |once| &once.key);
     let command = match &call.command {
-        Command::Charge { charges, rule } => {
+        Command::Charge { charges, atomicity: rule } => {
             let rule = match rule {
-                Rule::Each => "each",
-                Rule::All => "all",
-                Rule::AllOrNone(_) => "all or none",
+                Atomicity::Independent => "each",
+                Atomicity::All => "all",
+                Atomicity::AllOrNone(_) => "all or none",
             };
             let charges = charges.iter();
             let charges =
                 charges.map(|one| format!("{:?} of {} ({})", one.charge, one.key.low(), one.text));
             format!("{rule} {}", charges.collect::<Vec<_>>().join(", "))
         }
-        Command::Hold { id, holdings, .. } => {
-            let keys: Vec<_> = holdings.iter().map(|one| one.charging.key.low()).collect();
+        Command::Hold { id, holds: holdings, .. } => {
+            let keys: Vec<_> = holdings.iter().map(|one| one.op.key.low()).collect();
             format!("hold {id} of {keys:?}")
         }
-        Command::Forget { keys } => format!("forget {}", keys[0].low()),
+        Command::Reset { keys } => format!("forget {}", keys[0].low()),
         other => format!("{other:?}"),
     };
     format!("{command} {once}")
 }
 
-fn shown_told(told: &Result<Answered, Unavailable>) -> String {
-    use tollgate_core::command::Answer;
-    match told {
+fn format_result(result: &Result<CallResponse, CallError>) -> String {
+    use tollgate_core::command::Reply;
+    match result {
         Err(error) => format!("{error:?}"),
-        Ok(Answered { answer, index, .. }) => {
+        Ok(CallResponse { response: answer, index, .. }) => {
             let answer = match answer {
-                Answer::Outcomes(all) => {
+                Reply::Outcomes(all) => {
                     let all = all.iter().map(|one| (one.over, one.before, one.after));
                     format!("{:?}", all.collect::<Vec<_>>())
                 }
-                Answer::Held { is_held, .. } => format!("held {is_held}"),
-                Answer::Settled { settled, .. } => format!("charged {}", settled.charged),
-                Answer::Forgotten(_) => "forgotten".to_owned(),
+                Reply::Held { is_held, .. } => format!("held {is_held}"),
+                Reply::Settled { settled, .. } => format!("charged {}", settled.charged),
+                Reply::Reset(_) => "forgotten".to_owned(),
                 other => format!("{other:?}"),
             };
             format!("{answer} at {index}")

@@ -1,4 +1,4 @@
-//! Frames: checked one by one by their sums, and all together by their hash.
+//! Snapshot frames, each with a checksum, and a hash over the whole stream.
 
 use std::hash::Hasher as _;
 
@@ -6,83 +6,83 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use tollgate_proto::log::CHUNK_BYTES_MAX;
 
-/// Bytes of a frame: of a part of the state that is as long as any may be, and of what goes before it.
+/// Maximum frame size: the largest chunk plus its prefix.
 pub const FRAME_BYTES_MAX: usize = CHUNK_BYTES_MAX + 64;
 
 const PREFIX_LEN: usize = 5;
 
 /// What a frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FrameKind {
     Header = 1,
     Chunk = 2,
     Trailer = 3,
 }
 
-/// Why a snapshot was not taken.
+/// Why a snapshot was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadSnapshot {
-    /// A frame is longer than any may be, or shorter than any can be.
+pub enum SnapshotError {
+    /// A frame is too long or too short.
     #[error("a frame of {0} bytes")]
     Length(usize),
-    /// A frame is not what was sent.
-    #[error("a frame's checksum is {found:08x}, not {told:08x}")]
-    Sum {
-        /// Of what came.
+    /// A frame's checksum does not match.
+    #[error("a frame's checksum is {found:08x}, not {expected:08x}")]
+    Checksum {
+        /// Computed from the payload.
         found: u32,
-        /// As it was told.
-        told: u32,
+        /// Stored in the frame.
+        expected: u32,
     },
-    /// A frame of no known kind, or not of the kind that is due.
+    /// An unknown or unexpected kind of frame.
     #[error("a frame of kind {0} where another is due")]
     Order(u8),
     /// It does not begin as a snapshot does.
     #[error("this is no snapshot")]
     Magic,
-    /// It is written in a form that this version does not know.
+    /// An unsupported format version.
     #[error("a snapshot of form {0}, which this version cannot read")]
     Version(u16),
-    /// The header cannot be read, or says what cannot be.
+    /// The header is malformed or invalid.
     #[error("the header: {0}")]
     Header(&'static str),
     /// It is another cluster's, or another group's.
     #[error("it is of group {} of cluster {}", .0.group, .0.cluster)]
-    Stranger(super::Whose),
+    WrongOwner(super::GroupRef),
     /// A chunk is missing or came twice.
-    #[error("chunk {found} where chunk {due} is due")]
-    Number {
-        /// That came.
+    #[error("chunk {found} where chunk {expected} is due")]
+    Sequence {
+        /// The received chunk number.
         found: u64,
-        /// That was to come.
-        due: u64,
+        /// The expected chunk number.
+        expected: u64,
     },
-    /// The end tells of other chunks than came.
-    #[error("{found} chunks of {found_bytes} bytes, not {told} of {told_bytes}")]
+    /// The trailer's counts do not match the received chunks.
+    #[error("{found} chunks of {found_bytes} bytes, not {expected} of {expected_bytes}")]
     Count {
         /// Chunks that came.
         found: u64,
         /// Bytes of them.
         found_bytes: u64,
-        /// Chunks that were told of.
-        told: u64,
+        /// Chunks according to the trailer.
+        expected: u64,
         /// Bytes of them.
-        told_bytes: u64,
+        expected_bytes: u64,
     },
-    /// The whole is not what was sent.
+    /// The stream's hash does not match.
     #[error("the hash of the whole differs")]
     Hash,
     /// The stream ended before its trailer.
     #[error("the stream ended early")]
-    Early,
-    /// The state that it tells of cannot be.
+    Truncated,
+    /// The decoded state is invalid.
     #[error("the state: {0}")]
     State(String),
 }
 
 /// The hash of frames, in their order.
-pub(super) struct Sum(SipHasher13);
+pub(super) struct StreamHash(SipHasher13);
 
-impl Sum {
+impl StreamHash {
     pub(super) fn new() -> Self {
         Self(SipHasher13::new())
     }
@@ -98,11 +98,11 @@ impl Sum {
 }
 
 /// A frame of this payload.
-pub(super) fn framed(kind: Kind, payload: &[&[u8]]) -> Bytes {
+pub(super) fn encode_frame(kind: FrameKind, payload: &[&[u8]]) -> Bytes {
     let len: usize = payload.iter().map(|part| part.len()).sum();
     let mut frame = BytesMut::with_capacity(PREFIX_LEN + len);
     frame.put_u8(kind as u8);
-    frame.put_u32_le(sum(kind as u8, payload));
+    frame.put_u32_le(checksum(kind as u8, payload));
     for part in payload {
         frame.put_slice(part);
     }
@@ -110,28 +110,28 @@ pub(super) fn framed(kind: Kind, payload: &[&[u8]]) -> Bytes {
 }
 
 /// The kind of a frame, and its payload.
-pub(super) fn unframed(frame: &Bytes) -> Result<(Kind, Bytes), BadSnapshot> {
+pub(super) fn decode_frame(frame: &Bytes) -> Result<(FrameKind, Bytes), SnapshotError> {
     if frame.len() < PREFIX_LEN || frame.len() > FRAME_BYTES_MAX {
-        return Err(BadSnapshot::Length(frame.len()));
+        return Err(SnapshotError::Length(frame.len()));
     }
     let mut payload = frame.clone();
     let kind = payload.get_u8();
-    let told = payload.get_u32_le();
-    let found = sum(kind, &[&payload]);
-    if found != told {
-        return Err(BadSnapshot::Sum { found, told });
+    let expected = payload.get_u32_le();
+    let found = checksum(kind, &[&payload]);
+    if found != expected {
+        return Err(SnapshotError::Checksum { found, expected });
     }
     match kind {
-        1 => Ok((Kind::Header, payload)),
-        2 => Ok((Kind::Chunk, payload)),
-        3 => Ok((Kind::Trailer, payload)),
-        other => Err(BadSnapshot::Order(other)),
+        1 => Ok((FrameKind::Header, payload)),
+        2 => Ok((FrameKind::Chunk, payload)),
+        3 => Ok((FrameKind::Trailer, payload)),
+        other => Err(SnapshotError::Order(other)),
     }
 }
 
-fn sum(kind: u8, payload: &[&[u8]]) -> u32 {
-    let mut sum = crc32fast::Hasher::new();
-    sum.update(&[kind]);
-    payload.iter().for_each(|part| sum.update(part));
-    sum.finalize()
+fn checksum(kind: u8, payload: &[&[u8]]) -> u32 {
+    let mut checksum = crc32fast::Hasher::new();
+    checksum.update(&[kind]);
+    payload.iter().for_each(|part| checksum.update(part));
+    checksum.finalize()
 }

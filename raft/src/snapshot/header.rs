@@ -1,18 +1,18 @@
-//! The first frame: whose state it is, up to which entry, and who the members were.
+//! A snapshot's first frame: its group, last entry and membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 
-use super::frame::{Kind, framed};
-use super::{BadSnapshot, Whose};
+use super::frame::{FrameKind, encode_frame};
+use super::{GroupRef, SnapshotError};
 use crate::meta::ClusterId;
 use crate::types::{LogId, Member, Membership, NodeId, SnapshotMeta, log_id};
 
 const MAGIC: [u8; 8] = *b"TOLLSNAP";
 
-/// The form that this version writes, and the only one that it reads.
+/// The format that this version writes, and the only one that it reads.
 const VERSION: u16 = 1;
 
 /// Members of a group, with those of the change that is under way.
@@ -39,7 +39,7 @@ struct Header {
     #[prost(message, repeated, tag = "6")]
     voters: Vec<VoterSet>,
     #[prost(message, repeated, tag = "7")]
-    members: Vec<Named>,
+    members: Vec<MemberEntry>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -57,7 +57,7 @@ struct VoterSet {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Named {
+struct MemberEntry {
     #[prost(fixed64, tag = "1")]
     id: NodeId,
     #[prost(string, tag = "2")]
@@ -67,12 +67,12 @@ struct Named {
 }
 
 /// The header of a snapshot.
-pub(super) fn pack(whose: Whose, meta: &SnapshotMeta) -> Bytes {
+pub(super) fn encode(owner: GroupRef, meta: &SnapshotMeta) -> Bytes {
     let membership = meta.last_membership.membership();
     let header = Header {
-        cluster_high: (whose.cluster.0 >> 64) as u64,
-        cluster_low: whose.cluster.0 as u64,
-        group: whose.group,
+        cluster_high: (owner.cluster.0 >> 64) as u64,
+        cluster_low: owner.cluster.0 as u64,
+        group: owner.group,
         last: meta.last_log_id.map(position),
         members_since: meta.last_membership.log_id().map(position),
         voters: membership
@@ -82,34 +82,37 @@ pub(super) fn pack(whose: Whose, meta: &SnapshotMeta) -> Bytes {
             .collect(),
         members: membership
             .nodes()
-            .map(|(&id, member)| Named {
+            .map(|(&id, member)| MemberEntry {
                 id,
                 name: member.name.clone(),
                 address: member.address.clone(),
             })
             .collect(),
     };
-    framed(Kind::Header, &[&MAGIC, &VERSION.to_le_bytes(), &header.encode_to_vec()])
+    encode_frame(FrameKind::Header, &[&MAGIC, &VERSION.to_le_bytes(), &header.encode_to_vec()])
 }
 
-/// What a header says, if it is of the group that it should be of.
-pub(super) fn unpack(mut payload: Bytes, expected: Whose) -> Result<SnapshotMeta, BadSnapshot> {
+/// Decodes a header and checks that it is of the expected group.
+pub(super) fn decode(
+    mut payload: Bytes,
+    expected: GroupRef,
+) -> Result<SnapshotMeta, SnapshotError> {
     if payload.len() < MAGIC.len() + size_of_val(&VERSION) || !payload.starts_with(&MAGIC) {
-        return Err(BadSnapshot::Magic);
+        return Err(SnapshotError::Magic);
     }
     payload.advance(MAGIC.len());
     let version = payload.get_u16_le();
     if version != VERSION {
-        return Err(BadSnapshot::Version(version));
+        return Err(SnapshotError::Version(version));
     }
     let header =
-        Header::decode(payload).map_err(|_| BadSnapshot::Header("it is cut or mangled"))?;
+        Header::decode(payload).map_err(|_| SnapshotError::Header("it is cut or mangled"))?;
     let cluster = u128::from(header.cluster_high) << 64 | u128::from(header.cluster_low);
-    let whose = Whose { cluster: ClusterId(cluster), group: header.group };
-    if whose != expected {
-        return Err(BadSnapshot::Stranger(whose));
+    let owner = GroupRef { cluster: ClusterId(cluster), group: header.group };
+    if owner != expected {
+        return Err(SnapshotError::WrongOwner(owner));
     }
-    let last = header.last.ok_or(BadSnapshot::Header("it goes up to no entry"))?;
+    let last = header.last.ok_or(SnapshotError::Header("it goes up to no entry"))?;
     let since = header.members_since.map(|since| log_id(since.term, since.index));
     Ok(SnapshotMeta {
         last_log_id: Some(log_id(last.term, last.index)),
@@ -119,27 +122,27 @@ pub(super) fn unpack(mut payload: Bytes, expected: Whose) -> Result<SnapshotMeta
 
 fn members(
     voters: Vec<VoterSet>,
-    members: Vec<Named>,
-) -> Result<openraft::Membership<NodeId, Member>, BadSnapshot> {
+    members: Vec<MemberEntry>,
+) -> Result<openraft::Membership<NodeId, Member>, SnapshotError> {
     let sizes = voters.iter().map(|set| set.ids.len());
     if voters.len() > VOTER_SETS_MAX || sizes.chain([members.len()]).any(|len| len > MEMBERS_MAX) {
-        return Err(BadSnapshot::Header("it has too many members"));
+        return Err(SnapshotError::Header("it has too many members"));
     }
     let is_long = |text: &str| text.len() > TEXT_BYTES_MAX;
     if members.iter().any(|member| is_long(&member.name) || is_long(&member.address)) {
-        return Err(BadSnapshot::Header("a member's name is too long"));
+        return Err(SnapshotError::Header("a member's name is too long"));
     }
     let voters: Vec<BTreeSet<NodeId>> =
         voters.into_iter().map(|set| set.ids.into_iter().collect()).collect();
     let named: BTreeMap<NodeId, Member> = members
         .into_iter()
-        .map(|Named { id, name, address }| (id, Member { name, address }))
+        .map(|MemberEntry { id, name, address }| (id, Member { name, address }))
         .collect();
     if voters.is_empty() && named.is_empty() {
         return Ok(openraft::Membership::default());
     }
     openraft::Membership::new(voters, named)
-        .map_err(|_| BadSnapshot::Header("a voter is no member"))
+        .map_err(|_| SnapshotError::Header("a voter is no member"))
 }
 
 fn position(id: LogId) -> Position {

@@ -1,4 +1,4 @@
-//! A group's state on its way to another node: a view, and the frames that it is sent as.
+//! Snapshot transfer: a view of a group's state, and its wire frames.
 //!
 //! ```text
 //! frame   := kind u8 · crc32 of kind and payload u32 · payload      (little endian)
@@ -7,24 +7,24 @@
 //! trailer := chunks u64 · bytes of them u64 · hash of all frames before u128
 //! ```
 //!
-//! The reader makes a new state of the frames and gives it away only if all of it is right, so a bad
-//! stream changes nothing. Neither side holds more than a few frames beside the states.
+//! The receiver builds a new state and releases it only after full validation, so a bad stream
+//! changes nothing. Neither side buffers more than a few frames.
 
 mod frame;
 mod header;
 mod receive;
 mod send;
 
-pub use self::frame::{BadSnapshot, FRAME_BYTES_MAX};
-pub use self::receive::{Receiver, Unpacker};
-pub use self::send::{Packer, send};
+pub use self::frame::{FRAME_BYTES_MAX, SnapshotError};
+pub use self::receive::{SnapshotDecoder, SnapshotReceiver};
+pub use self::send::{SnapshotEncoder, send};
+pub use crate::executor::BlockingExecutor;
 pub use crate::machine::SnapshotData;
 use crate::meta::ClusterId;
-pub use crate::work::Work;
 
-/// Whose state a snapshot is.
+/// Identifies a group across clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Whose {
+pub struct GroupRef {
     /// The cluster.
     pub cluster: ClusterId,
     /// The group.

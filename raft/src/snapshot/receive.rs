@@ -1,11 +1,11 @@
-//! Makes a state of the frames of a snapshot, and gives it away only if all of it is right.
+//! Rebuilds a state from snapshot frames, and releases it only after full validation.
 
 use bytes::{Buf as _, Bytes};
 use tollgate_proto::log::Builder;
 
-use super::frame::{Kind, Sum, unframed};
-use super::{BadSnapshot, SnapshotData, Whose, Work, header};
-use crate::machine::View;
+use super::frame::{FrameKind, StreamHash, decode_frame};
+use super::{BlockingExecutor, GroupRef, SnapshotData, SnapshotError, header};
+use crate::machine::StateView;
 use crate::meta;
 use crate::meta::META_GROUP;
 use crate::types::SnapshotMeta;
@@ -13,146 +13,146 @@ use crate::types::SnapshotMeta;
 const NUMBER_LEN: usize = size_of::<u64>();
 const TRAILER_LEN: usize = 2 * NUMBER_LEN + size_of::<u128>();
 
-/// Takes frames one by one.
-pub struct Unpacker {
-    expected: Whose,
+/// Decodes frames one by one.
+pub struct SnapshotDecoder {
+    expected: GroupRef,
     state: State,
-    sum: Sum,
+    hash: StreamHash,
     chunks: u64,
     bytes: u64,
 }
 
 enum State {
     Empty,
-    Filling(SnapshotMeta, Assembly),
-    Whole(SnapshotMeta, View),
-    Bad,
+    Filling(SnapshotMeta, StateAssembler),
+    Complete(SnapshotMeta, StateView),
+    Failed,
 }
 
-impl Unpacker {
+impl SnapshotDecoder {
     /// Takes a snapshot of this group and no other.
-    pub fn new(expected: Whose) -> Self {
-        Self { expected, state: State::Empty, sum: Sum::new(), chunks: 0, bytes: 0 }
+    pub fn new(expected: GroupRef) -> Self {
+        Self { expected, state: State::Empty, hash: StreamHash::new(), chunks: 0, bytes: 0 }
     }
 
     /// Takes the next frame. After an error nothing more is taken.
-    pub fn push(&mut self, frame: &Bytes) -> Result<(), BadSnapshot> {
-        let state = std::mem::replace(&mut self.state, State::Bad);
-        let (kind, payload) = unframed(frame)?;
+    pub fn push(&mut self, frame: &Bytes) -> Result<(), SnapshotError> {
+        let state = std::mem::replace(&mut self.state, State::Failed);
+        let (kind, payload) = decode_frame(frame)?;
         self.state = match (state, kind) {
-            (State::Empty, Kind::Header) => {
-                let meta = header::unpack(payload, self.expected)?;
-                State::Filling(meta, Assembly::of(self.expected.group))
+            (State::Empty, FrameKind::Header) => {
+                let meta = header::decode(payload, self.expected)?;
+                State::Filling(meta, StateAssembler::for_group(self.expected.group))
             }
-            (State::Filling(meta, mut assembly), Kind::Chunk) => {
-                assembly.push(self.part(payload)?)?;
-                State::Filling(meta, assembly)
+            (State::Filling(meta, mut assembler), FrameKind::Chunk) => {
+                assembler.push(self.read_chunk(payload)?)?;
+                State::Filling(meta, assembler)
             }
-            (State::Filling(meta, assembly), Kind::Trailer) => {
-                self.check(payload)?;
-                State::Whole(meta, assembly.finish()?)
+            (State::Filling(meta, assembler), FrameKind::Trailer) => {
+                self.check_trailer(payload)?;
+                State::Complete(meta, assembler.finish()?)
             }
-            (_, kind) => return Err(BadSnapshot::Order(kind as u8)),
+            (_, kind) => return Err(SnapshotError::Order(kind as u8)),
         };
-        self.sum.add(frame);
+        self.hash.add(frame);
         Ok(())
     }
 
-    /// The state that the frames told of.
-    pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), BadSnapshot> {
+    /// Returns the decoded state.
+    pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), SnapshotError> {
         match self.state {
-            State::Whole(meta, view) => Ok((meta, SnapshotData::new(view))),
-            State::Empty | State::Filling(..) | State::Bad => Err(BadSnapshot::Early),
+            State::Complete(meta, view) => Ok((meta, SnapshotData::new(view))),
+            State::Empty | State::Filling(..) | State::Failed => Err(SnapshotError::Truncated),
         }
     }
 
-    fn part(&mut self, mut payload: Bytes) -> Result<Bytes, BadSnapshot> {
+    fn read_chunk(&mut self, mut payload: Bytes) -> Result<Bytes, SnapshotError> {
         if payload.len() < NUMBER_LEN {
-            return Err(BadSnapshot::Length(payload.len()));
+            return Err(SnapshotError::Length(payload.len()));
         }
         let found = payload.get_u64_le();
         if found != self.chunks {
-            return Err(BadSnapshot::Number { found, due: self.chunks });
+            return Err(SnapshotError::Sequence { found, expected: self.chunks });
         }
         self.chunks += 1;
         self.bytes = self.bytes.saturating_add(payload.len() as u64);
         Ok(payload)
     }
 
-    fn check(&self, mut payload: Bytes) -> Result<(), BadSnapshot> {
+    fn check_trailer(&self, mut payload: Bytes) -> Result<(), SnapshotError> {
         if payload.len() != TRAILER_LEN {
-            return Err(BadSnapshot::Length(payload.len()));
+            return Err(SnapshotError::Length(payload.len()));
         }
-        let (told, told_bytes) = (payload.get_u64_le(), payload.get_u64_le());
+        let (expected, expected_bytes) = (payload.get_u64_le(), payload.get_u64_le());
         let (found, found_bytes) = (self.chunks, self.bytes);
-        if (told, told_bytes) != (found, found_bytes) {
-            return Err(BadSnapshot::Count { found, found_bytes, told, told_bytes });
+        if (expected, expected_bytes) != (found, found_bytes) {
+            return Err(SnapshotError::Count { found, found_bytes, expected, expected_bytes });
         }
-        if payload.get_u128_le() != self.sum.finish() {
-            return Err(BadSnapshot::Hash);
+        if payload.get_u128_le() != self.hash.finish() {
+            return Err(SnapshotError::Hash);
         }
         Ok(())
     }
 }
 
-/// An [`Unpacker`] that works where it disturbs nobody.
-pub struct Receiver {
-    unpacker: Option<Unpacker>,
-    work: Work,
+/// An [`SnapshotDecoder`] that decodes off the async threads.
+pub struct SnapshotReceiver {
+    decoder: Option<SnapshotDecoder>,
+    executor: BlockingExecutor,
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     /// Takes a snapshot of this group and no other.
-    pub fn new(expected: Whose, work: Work) -> Self {
-        Self { unpacker: Some(Unpacker::new(expected)), work }
+    pub fn new(expected: GroupRef, executor: BlockingExecutor) -> Self {
+        Self { decoder: Some(SnapshotDecoder::new(expected)), executor }
     }
 
     /// Takes the next frame. After an error, or if it was dropped half-way, nothing more is taken.
-    pub async fn push(&mut self, frame: Bytes) -> Result<(), BadSnapshot> {
-        let mut unpacker = self.unpacker.take().ok_or(BadSnapshot::Early)?;
-        let pushed = move || unpacker.push(&frame).map(|()| unpacker);
-        self.unpacker = Some(self.work.run(pushed).await?);
+    pub async fn push(&mut self, frame: Bytes) -> Result<(), SnapshotError> {
+        let mut decoder = self.decoder.take().ok_or(SnapshotError::Truncated)?;
+        let pushed = move || decoder.push(&frame).map(|()| decoder);
+        self.decoder = Some(self.executor.run(pushed).await?);
         Ok(())
     }
 
-    /// The state that the frames told of.
-    pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), BadSnapshot> {
-        self.unpacker.ok_or(BadSnapshot::Early)?.finish()
+    /// Returns the decoded state.
+    pub fn finish(self) -> Result<(SnapshotMeta, SnapshotData), SnapshotError> {
+        self.decoder.ok_or(SnapshotError::Truncated)?.finish()
     }
 }
 
-/// A state that is made of its parts.
-enum Assembly {
-    Meta(Box<meta::Builder>),
+/// Reassembles a state from its chunks.
+enum StateAssembler {
+    Meta(Box<meta::MetaAssembler>),
     Counters(Box<Builder>),
 }
 
-impl Assembly {
-    fn of(group: u32) -> Self {
+impl StateAssembler {
+    fn for_group(group: u32) -> Self {
         match group {
             META_GROUP => Self::Meta(Box::default()),
             _ => Self::Counters(Box::default()),
         }
     }
 
-    fn push(&mut self, part: Bytes) -> Result<(), BadSnapshot> {
+    fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
         match self {
-            Self::Meta(builder) => builder.push(part).map_err(bad_state),
-            Self::Counters(builder) => builder.push(part).map_err(bad_state),
+            Self::Meta(builder) => builder.push(chunk).map_err(invalid_state),
+            Self::Counters(builder) => builder.push(chunk).map_err(invalid_state),
         }
     }
 
-    fn finish(self) -> Result<View, BadSnapshot> {
+    fn finish(self) -> Result<StateView, SnapshotError> {
         match self {
-            Self::Meta(builder) => builder.finish().map(View::Meta).map_err(bad_state),
+            Self::Meta(builder) => builder.finish().map(StateView::Meta).map_err(invalid_state),
             Self::Counters(builder) => {
-                let replica = builder.finish().map_err(bad_state)?;
-                Ok(View::Counters(Box::new(replica.view())))
+                let replica = builder.finish().map_err(invalid_state)?;
+                Ok(StateView::Counters(Box::new(replica.view())))
             }
         }
     }
 }
 
-fn bad_state(error: impl std::fmt::Display) -> BadSnapshot {
-    BadSnapshot::State(error.to_string())
+fn invalid_state(error: impl std::fmt::Display) -> SnapshotError {
+    SnapshotError::State(error.to_string())
 }

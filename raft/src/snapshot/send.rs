@@ -1,22 +1,22 @@
-//! Writes a view down as frames, a few ahead of whoever sends them.
+//! Encodes a view as frames, a few ahead of the sender.
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use tokio::sync::mpsc;
 
-use super::frame::{Kind, Sum, framed};
-use super::{SnapshotData, Whose, Work, header};
-use crate::machine::{Parts, View};
+use super::frame::{FrameKind, StreamHash, encode_frame};
+use super::{BlockingExecutor, GroupRef, SnapshotData, header};
+use crate::machine::{StateChunks, StateView};
 use crate::types::SnapshotMeta;
 
 /// Frames that are written ahead of the one that is being sent.
 const FRAMES_AHEAD: usize = 2;
 
 /// The frames of a snapshot.
-pub struct Packer {
+pub struct SnapshotEncoder {
     next: Next,
-    parts: Parts,
-    sum: Sum,
+    parts: StateChunks,
+    hash: StreamHash,
     chunks: u64,
     bytes: u64,
 }
@@ -24,18 +24,18 @@ pub struct Packer {
 enum Next {
     Header(Bytes),
     Chunk,
-    Nothing,
+    Done,
 }
 
-impl Packer {
-    /// Of this state, which goes up to where `meta` says.
-    pub fn new(whose: Whose, meta: &SnapshotMeta, view: View) -> Self {
-        let next = Next::Header(header::pack(whose, meta));
-        Self { next, parts: view.into_parts(), sum: Sum::new(), chunks: 0, bytes: 0 }
+impl SnapshotEncoder {
+    /// Encodes this state, whose position is in `meta`.
+    pub fn new(owner: GroupRef, meta: &SnapshotMeta, view: StateView) -> Self {
+        let next = Next::Header(header::encode(owner, meta));
+        Self { next, parts: view.into_chunks(), hash: StreamHash::new(), chunks: 0, bytes: 0 }
     }
 
     fn chunk(&mut self, part: &Bytes) -> Bytes {
-        let frame = framed(Kind::Chunk, &[&self.chunks.to_le_bytes(), part]);
+        let frame = encode_frame(FrameKind::Chunk, &[&self.chunks.to_le_bytes(), part]);
         self.chunks += 1;
         self.bytes = self.bytes.saturating_add(part.len() as u64);
         frame
@@ -43,11 +43,11 @@ impl Packer {
 
     fn trailer(&self) -> Bytes {
         let [chunks, bytes] = [self.chunks.to_le_bytes(), self.bytes.to_le_bytes()];
-        framed(Kind::Trailer, &[&chunks, &bytes, &self.sum.finish().to_le_bytes()])
+        encode_frame(FrameKind::Trailer, &[&chunks, &bytes, &self.hash.finish().to_le_bytes()])
     }
 }
 
-impl Iterator for Packer {
+impl Iterator for SnapshotEncoder {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
@@ -56,46 +56,46 @@ impl Iterator for Packer {
             Next::Chunk => match self.parts.next() {
                 Some(part) => self.chunk(&part),
                 None => {
-                    self.next = Next::Nothing;
+                    self.next = Next::Done;
                     return Some(self.trailer());
                 }
             },
-            Next::Nothing => {
-                self.next = Next::Nothing;
+            Next::Done => {
+                self.next = Next::Done;
                 return None;
             }
         };
-        self.sum.add(&frame);
+        self.hash.add(&frame);
         Some(frame)
     }
 }
 
-/// The frames of a snapshot, written while they are sent. Whoever drops the stream ends the work.
+/// Streams a snapshot's frames as they are encoded. Dropping the stream stops the work.
 pub fn send(
-    whose: Whose,
+    owner: GroupRef,
     meta: &SnapshotMeta,
     data: SnapshotData,
-    work: Work,
+    executor: BlockingExecutor,
 ) -> impl Stream<Item = Bytes> + Send + Unpin + 'static {
-    let mut packer = Packer::new(whose, meta, data.into_view());
-    let (frames, written) = mpsc::channel(FRAMES_AHEAD);
-    let here = match work {
-        Work::Here => Some(packer),
-        Work::Aside => {
+    let mut encoder = SnapshotEncoder::new(owner, meta, data.into_view());
+    let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
+    let inline = match executor {
+        BlockingExecutor::Inline => Some(encoder),
+        BlockingExecutor::ThreadPool => {
             tokio::task::spawn_blocking(move || {
-                packer.try_for_each(|frame| frames.blocking_send(frame))
+                encoder.try_for_each(|frame| frames.blocking_send(frame))
             });
             None
         }
     };
-    Box::pin(stream::unfold((here, written), |(mut here, mut written)| async move {
-        let frame = match &mut here {
-            Some(packer) => {
+    Box::pin(stream::unfold((inline, receiver), |(mut inline, mut receiver)| async move {
+        let frame = match &mut inline {
+            Some(encoder) => {
                 tokio::task::yield_now().await;
-                packer.next()
+                encoder.next()
             }
-            None => written.recv().await,
+            None => receiver.recv().await,
         };
-        frame.map(|frame| (frame, (here, written)))
+        frame.map(|frame| (frame, (inline, receiver)))
     }))
 }

@@ -1,4 +1,4 @@
-//! Every verb of the admin API, asked as everybody, over the connections that operators use.
+//! Calls every admin endpoint as every kind of caller, over real connections.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use tokio::runtime::LocalOptions;
 use tollgate_api::role::Role;
 use tollgate_config::CertificateRole;
 use tollgate_listen::tls::San;
-use tollgate_registry::access::{Caller, Shown, Who};
-use tollgate_testing::done::Done as _;
-use tollgate_testing::logs::logged;
+use tollgate_registry::access::{Actor, Caller, PeerIdentity};
+use tollgate_testing::block_on::BlockOn as _;
+use tollgate_testing::logs::capture_logs;
 
-use super::access_world::{World, request};
+use super::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use super::find;
-use super::verbs::{Does, VERBS, Verb};
+use super::fixture::{Fixture, request};
 
-/// Who asks, in the order of the table's columns.
+/// The callers, in column order.
 const CALLERS: [&str; 9] = [
     "none",
     "wrong token",
@@ -29,37 +29,37 @@ const CALLERS: [&str; 9] = [
     "socket",
 ];
 
-/// What each verb answers each of them.
-const TABLE: &[(Does, [u16; 9])] = &[
-    (Does::ListLimits, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::FindCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::TopCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ShowCounter, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ResetCounter, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::ListReservations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::Release, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::Explain, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ExplainRequest, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::Status, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::Cluster, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ChangeCluster, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (Does::Whoami, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ListTokens, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::CreateToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (Does::RevokeToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (Does::ListKeys, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::CreateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::ImportKeys, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::ShowKey, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ChangeKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::ForgetKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::RotateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::ListRevocations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::Revoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::Unrevoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (Does::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (Does::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+/// Each endpoint's status for each caller.
+const TABLE: &[(AdminOp, [u16; 9])] = &[
+    (AdminOp::ListLimits, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::FindCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::TopCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ShowCounter, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ResetCounter, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ListReservations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Release, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Explain, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ExplainRequest, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Status, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Cluster, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeCluster, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::Whoami, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ListTokens, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::RevokeToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    (AdminOp::ListKeys, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ImportKeys, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ShowKey, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::DeleteKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::RotateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::ListRevocations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::Revoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Unrevoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
 ];
 
 fn run(test: impl Future<Output = ()>) {
@@ -68,80 +68,80 @@ fn run(test: impl Future<Output = ()>) {
 }
 
 #[test]
-fn every_verb_is_for_those_whom_the_table_says() {
+fn every_endpoint_matches_access_table() {
     run(async {
-        let world = World::new();
-        assert_eq!(TABLE.len(), VERBS.len(), "a verb without a row, or a row without a verb");
-        for verb in VERBS {
-            let row = TABLE.iter().find(|(does, _)| *does == verb.does);
-            let (_, expected) = row.unwrap_or_else(|| panic!("no row for {verb:?}"));
-            for (column, who) in CALLERS.iter().enumerate() {
-                let (path, body) = world.target(verb);
-                let answered = world.ask(column, verb.method, &path, &body).await;
-                let status = answered.head.status.as_u16();
-                assert_eq!(status, expected[column], "{verb:?} as {who}: {answered:?}");
+        let fixture = Fixture::new();
+        assert_eq!(TABLE.len(), ENDPOINTS.len(), "a verb without a row, or a row without a verb");
+        for endpoint in ENDPOINTS {
+            let row = TABLE.iter().find(|(operation, _)| *operation == endpoint.op);
+            let (_, expected) = row.unwrap_or_else(|| panic!("no row for {endpoint:?}"));
+            for (column, actor) in CALLERS.iter().enumerate() {
+                let (path, body) = fixture.target(endpoint);
+                let response = fixture.call(column, endpoint.method, &path, &body).await;
+                let status = response.head.status.as_u16();
+                assert_eq!(status, expected[column], "{endpoint:?} as {actor}: {response:?}");
             }
         }
     });
 }
 
 #[test]
-fn a_call_that_is_refused_changes_nothing() {
+fn refused_call_changes_nothing() {
     run(async {
-        let world = World::new();
-        for verb in VERBS.iter().filter(|verb| writes(verb)) {
-            for (column, who) in CALLERS.iter().enumerate() {
-                let (path, body) = world.target(verb);
-                let before = state(&world);
-                let answered = world.ask(column, verb.method, &path, &body).await;
-                let is_changed = state(&world) != before;
-                let is_done = answered.head.status == StatusCode::OK;
-                assert_eq!(is_changed, is_done, "{verb:?} as {who}");
+        let fixture = Fixture::new();
+        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+            for (column, actor) in CALLERS.iter().enumerate() {
+                let (path, body) = fixture.target(endpoint);
+                let before = state(&fixture);
+                let response = fixture.call(column, endpoint.method, &path, &body).await;
+                let is_changed = state(&fixture) != before;
+                let is_done = response.head.status == StatusCode::OK;
+                assert_eq!(is_changed, is_done, "{endpoint:?} as {actor}");
             }
         }
     });
 }
 
-fn writes(verb: &Verb) -> bool {
-    verb.role > Role::Viewer
+fn is_write(endpoint: &Endpoint) -> bool {
+    endpoint.role > Role::Viewer
 }
 
 /// All that a write may change.
-fn state(world: &World) -> (usize, usize, Vec<String>, usize, u64) {
-    let tokens = world.access.tokens().iter().map(|record| record.id.to_string()).collect();
-    let changes = world.cluster.changes.lock().len();
-    let totals = world.decider.totals();
-    (totals.keys, totals.reservations, tokens, changes, world.registry.revision())
+fn state(fixture: &Fixture) -> (usize, usize, Vec<String>, usize, u64) {
+    let tokens = fixture.access.tokens().iter().map(|record| record.id.to_string()).collect();
+    let changes = fixture.cluster.changes.lock().len();
+    let totals = fixture.decider.totals();
+    (totals.keys, totals.reservations, tokens, changes, fixture.registry.revision())
 }
 
 #[test]
-fn without_credentials_every_path_and_method_is_told_the_same() {
+fn unauthenticated_responses_are_identical() {
     run(async {
-        let world = World::new();
+        let fixture = Fixture::new();
         let mut bodies = std::collections::BTreeSet::new();
         for path in ["/v1", "/v1/", "/v1/limits", "/v1/tokens/0123456789", "/v1/no/such/path"] {
             for method in ["GET", "POST", "DELETE", "PATCH", "OPTIONS"] {
-                let answered = world.ask(0, method, path, "").await;
-                assert_eq!(answered.head.status, StatusCode::UNAUTHORIZED, "{method} {path}");
-                assert_eq!(answered.head.headers[WWW_AUTHENTICATE], "Bearer");
-                bodies.insert(answered.body);
-                // Nor is somebody without a role told what there is.
-                let answered = world.ask(7, method, path, "").await;
-                assert_eq!(answered.head.status, StatusCode::FORBIDDEN, "{method} {path}");
+                let response = fixture.call(0, method, path, "").await;
+                assert_eq!(response.head.status, StatusCode::UNAUTHORIZED, "{method} {path}");
+                assert_eq!(response.head.headers[WWW_AUTHENTICATE], "Bearer");
+                bodies.insert(response.body);
+                // A caller without a role cannot discover paths either.
+                let response = fixture.call(7, method, path, "").await;
+                assert_eq!(response.head.status, StatusCode::FORBIDDEN, "{method} {path}");
             }
         }
         assert_eq!(bodies.len(), 1, "{bodies:?}");
         for path in ["/", "/livez", "/readyz", "/metrics", "/stats", "/rlconfig"] {
-            let status = world.ask(0, "GET", path, "").await.head.status;
+            let status = fixture.call(0, "GET", path, "").await.head.status;
             assert!(status.is_success() || path == "/readyz", "{path}: {status}");
         }
     });
 }
 
 #[test]
-fn http2_and_grpc_are_served_with_the_same_credentials() {
+fn http2_and_grpc_share_credentials() {
     run(async {
-        let world = World::new();
+        let fixture = Fixture::new();
         for (column, status, grpc) in [
             (0, 401, "16"),
             (1, 401, "16"),
@@ -150,15 +150,15 @@ fn http2_and_grpc_are_served_with_the_same_credentials() {
             (7, 403, "7"),
             (8, 200, "12"),
         ] {
-            let (shown, token) = world.column(column);
+            let (peer, token) = fixture.credentials(column);
             let uri = "http://node/v1/whoami";
             let json = request("GET", uri, "", token);
-            let answered = world.send(shown.clone(), json, true).await;
-            assert_eq!(answered.head.status.as_u16(), status, "{answered:?}");
+            let response = fixture.send(peer.clone(), json, true).await;
+            assert_eq!(response.head.status.as_u16(), status, "{response:?}");
             let mut call = request("POST", "http://node/tollgate.v1.Admin/List", "", token);
             call.headers_mut().insert(CONTENT_TYPE, "application/grpc+proto".parse().unwrap());
-            let answered = world.send(shown, call, true).await;
-            assert_eq!((answered.head.status.as_u16(), answered.grpc()), (200, grpc));
+            let response = fixture.send(peer, call, true).await;
+            assert_eq!((response.head.status.as_u16(), response.grpc_status()), (200, grpc));
         }
     });
 }
@@ -166,22 +166,23 @@ fn http2_and_grpc_are_served_with_the_same_credentials() {
 #[test]
 fn a_connection_ends_with_its_role() {
     run(async {
-        let world = World::new();
+        let fixture = Fixture::new();
         let san = |name: &str| San::parse(name).unwrap();
-        let names = |all: &[&str]| Shown::Names(all.iter().map(|name| san(name)).collect());
-        let give = |all: &[&str]| {
+        let names = |all: &[&str]| PeerIdentity::Names(all.iter().map(|name| san(name)).collect());
+        let grant = |all: &[&str]| {
             let rule = |name: &&str| CertificateRole { san: san(name), role: Role::Operator };
-            world.access.replace_roles(&all.iter().map(rule).collect::<Vec<_>>());
+            fixture.access.replace_roles(&all.iter().map(rule).collect::<Vec<_>>());
         };
-        give(&["ops.test", "left.test"]);
+        grant(&["ops.test", "left.test"]);
         let lost = async {
-            let idle = world.idle(names(&["ops.test"]));
+            let idle = fixture.idle(names(&["ops.test"]));
             // It has been opened when its role is taken away.
-            tokio::join!(biased; idle, async { give(&["left.test"]) });
+            tokio::join!(biased; idle, async { grant(&["left.test"]) });
         };
         let others = [names(&["left.test"]), names(&["none.test"]), names(&[])];
-        let others = others.into_iter().chain([Shown::Socket { uid: 7 }]);
-        let others = futures_util::future::select_all(others.map(|one| Box::pin(world.idle(one))));
+        let others = others.into_iter().chain([PeerIdentity::Socket { uid: 7 }]);
+        let others =
+            futures_util::future::select_all(others.map(|one| Box::pin(fixture.idle(one))));
         let bound = std::time::Duration::from_secs(20);
         tokio::select! {
             lost = tokio::time::timeout(bound, lost) => lost.unwrap(),
@@ -191,51 +192,58 @@ fn a_connection_ends_with_its_role() {
 }
 
 #[test]
-fn a_dry_run_says_what_would_change_and_changes_nothing() {
+fn dry_run_changes_nothing() {
     run(async {
-        let world = World::new();
-        for verb in VERBS.iter().filter(|verb| writes(verb)) {
-            let (path, body) = world.target(verb);
-            let before = state(&world);
+        let fixture = Fixture::new();
+        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+            let (path, body) = fixture.target(endpoint);
+            let before = state(&fixture);
             let path = format!("{path}?dry_run=true");
-            let answered = world.ask(6, verb.method, &path, &body).await;
-            assert_eq!(answered.head.status, StatusCode::OK, "{answered:?}");
-            let said: serde_json::Value = serde_json::from_slice(&answered.body).unwrap();
-            assert_eq!(said["dry_run"], true, "{said}");
-            assert_eq!(state(&world), before, "{verb:?}");
-            for wrong in ["dry_run=1", "dry_run=yes", "dry-run=true", "dry_run=true&dry_run=true"] {
-                let (path, body) = world.target(verb);
-                let before = state(&world);
-                let answered = world.ask(6, verb.method, &format!("{path}?{wrong}"), &body).await;
-                assert_eq!(answered.head.status, StatusCode::BAD_REQUEST, "{wrong}");
-                assert_eq!(state(&world), before, "{verb:?}?{wrong}");
+            let response = fixture.call(6, endpoint.method, &path, &body).await;
+            assert_eq!(response.head.status, StatusCode::OK, "{response:?}");
+            let parsed: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
+            assert_eq!(parsed["dry_run"], true, "{parsed}");
+            assert_eq!(state(&fixture), before, "{endpoint:?}");
+            for invalid in ["dry_run=1", "dry_run=yes", "dry-run=true", "dry_run=true&dry_run=true"]
+            {
+                let (path, body) = fixture.target(endpoint);
+                let before = state(&fixture);
+                let response =
+                    fixture.call(6, endpoint.method, &format!("{path}?{invalid}"), &body).await;
+                assert_eq!(response.head.status, StatusCode::BAD_REQUEST, "{invalid}");
+                assert_eq!(state(&fixture), before, "{endpoint:?}?{invalid}");
             }
         }
     });
 }
 
 #[test]
-fn every_write_has_one_audit_event_and_nothing_else_has_any() {
-    let world = World::new();
-    let who = Who::Token { id: "0123456789".into(), name: "ops".into() };
-    let caller = Caller { who, ..Caller::owner(0) };
-    for verb in VERBS {
+fn only_writes_emit_one_audit_event() {
+    let fixture = Fixture::new();
+    let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
+    let caller = Caller { actor, ..Caller::owner(0) };
+    for endpoint in ENDPOINTS {
         for (query, is_dry) in [("", false), ("dry_run=true", true)] {
-            if is_dry && !writes(verb) {
+            if is_dry && !is_write(endpoint) {
                 continue;
             }
-            let (path, body) = world.target(verb);
-            let found = find(verb.method, &path).unwrap();
-            let (answer, lines) =
-                logged(|| world.api.answer(&found, query, body.as_bytes(), &caller).done());
-            assert_eq!(answer.status(), StatusCode::OK, "{verb:?}");
+            let (path, body) = fixture.target(endpoint);
+            let found = find(endpoint.method, &path).unwrap();
+            let (response, lines) = capture_logs(|| {
+                fixture.api.handle(&found, query, body.as_bytes(), &caller).block_on()
+            });
+            assert_eq!(response.status(), StatusCode::OK, "{endpoint:?}");
             let events = lines.iter().filter(|line| line["event"] == "audit").collect::<Vec<_>>();
-            assert_eq!(events.len(), usize::from(writes(verb) && !is_dry), "{verb:?} {lines:?}");
+            assert_eq!(
+                events.len(),
+                usize::from(is_write(endpoint) && !is_dry),
+                "{endpoint:?} {lines:?}"
+            );
             for event in events {
                 assert_eq!(event["who"], "token:0123456789:ops");
                 for field in ["action", "resource", "label", "before", "after"] {
                     let text = event[field].as_str().unwrap_or_default();
-                    assert!(!text.is_empty(), "{verb:?}: no {field} in {event}");
+                    assert!(!text.is_empty(), "{endpoint:?}: no {field} in {event}");
                 }
             }
             assert!(!format!("{lines:?}").contains("tollgate_"), "a secret in {lines:?}");
@@ -244,53 +252,54 @@ fn every_write_has_one_audit_event_and_nothing_else_has_any() {
 }
 
 #[test]
-fn a_token_that_was_made_over_the_api_holds_until_it_is_revoked() {
+fn created_token_works_until_revoked() {
     run(async {
-        let world = World::new();
+        let fixture = Fixture::new();
         let body = r#"{"name": "ci", "role": "operator", "expires_seconds": 5}"#;
-        let made = world.ask(8, "POST", "/v1/tokens", body).await;
-        assert_eq!(made.head.headers[http::header::CACHE_CONTROL], "no-store");
-        let made: tollgate_api::view::TokenCreated = serde_json::from_slice(&made.body).unwrap();
-        let token = format!("Bearer {}", made.token.unwrap());
+        let created = fixture.call(8, "POST", "/v1/tokens", body).await;
+        assert_eq!(created.head.headers[http::header::CACHE_CONTROL], "no-store");
+        let created: tollgate_api::view::TokenCreated =
+            serde_json::from_slice(&created.body).unwrap();
+        let token = format!("Bearer {}", created.token.unwrap());
         let whoami = || request("GET", "/v1/whoami", "", Some(&token));
-        let tcp = || Shown::Names(Arc::default());
-        let answered = world.send(tcp(), whoami(), false).await;
-        let said: tollgate_api::view::Whoami = serde_json::from_slice(&answered.body).unwrap();
-        assert_eq!(said.who, format!("token:{}:ci", made.made.id));
-        assert_eq!(said.role.as_deref(), Some("operator"));
-        let path = format!("/v1/tokens/{}", made.made.id);
-        assert_eq!(world.ask(8, "DELETE", &path, "").await.head.status, StatusCode::OK);
-        let answered = world.send(tcp(), whoami(), false).await;
-        assert_eq!(answered.head.status, StatusCode::UNAUTHORIZED);
-        let again = world.ask(8, "DELETE", &path, "").await;
+        let tcp = || PeerIdentity::Names(Arc::default());
+        let response = fixture.send(tcp(), whoami(), false).await;
+        let parsed: tollgate_api::view::Whoami = serde_json::from_slice(&response.body).unwrap();
+        assert_eq!(parsed.who, format!("token:{}:ci", created.made.id));
+        assert_eq!(parsed.role.as_deref(), Some("operator"));
+        let path = format!("/v1/tokens/{}", created.made.id);
+        assert_eq!(fixture.call(8, "DELETE", &path, "").await.head.status, StatusCode::OK);
+        let response = fixture.send(tcp(), whoami(), false).await;
+        assert_eq!(response.head.status, StatusCode::UNAUTHORIZED);
+        let again = fixture.call(8, "DELETE", &path, "").await;
         assert_eq!(again.head.status, StatusCode::NOT_FOUND);
     });
 }
 
 #[test]
-fn a_node_writes_files_for_its_socket_alone_and_makes_no_senseless_change() {
+fn cluster_changes_and_backups_are_validated() {
     run(async {
-        let world = World::new();
-        let copy = r#"{"snapshot": "/tmp/copy"}"#;
+        let fixture = Fixture::new();
+        let backup = r#"{"snapshot": "/tmp/copy"}"#;
         for (column, body, status) in [
-            (6, copy, 403),
-            (8, copy, 200),
+            (6, backup, 403),
+            (8, backup, 200),
             (8, r#"{"snapshot": "copy"}"#, 400),
             (8, r#"{"add": "a"}"#, 409),
             (8, r#"{"add": "d", "remove": "a"}"#, 400),
             (8, r#"{"transfer": {"group": 1, "to": "b"}}"#, 200),
         ] {
-            let answered = world.ask(column, "POST", "/v1/cluster", body).await;
-            assert_eq!(answered.head.status.as_u16(), status, "{body}: {answered:?}");
+            let response = fixture.call(column, "POST", "/v1/cluster", body).await;
+            assert_eq!(response.head.status.as_u16(), status, "{body}: {response:?}");
         }
-        assert_eq!(world.cluster.changes.lock().len(), 1);
+        assert_eq!(fixture.cluster.changes.lock().len(), 1);
     });
 }
 
 #[test]
-fn what_is_no_token_to_make_is_refused() {
+fn invalid_token_request_is_refused() {
     run(async {
-        let world = World::new();
+        let fixture = Fixture::new();
         for body in [
             "",
             "[]",
@@ -304,9 +313,9 @@ fn what_is_no_token_to_make_is_refused() {
             r#"{"name": "a", "expires_seconds": 18446744073709551615}"#,
             r#"{"name": "a", "expires": 5}"#,
         ] {
-            let answered = world.ask(6, "POST", "/v1/tokens", body).await;
-            assert_eq!(answered.head.status, StatusCode::BAD_REQUEST, "{body}");
+            let response = fixture.call(6, "POST", "/v1/tokens", body).await;
+            assert_eq!(response.head.status, StatusCode::BAD_REQUEST, "{body}");
         }
-        assert!(!world.access.tokens().iter().any(|record| &*record.name == "a"));
+        assert!(!fixture.access.tokens().iter().any(|record| &*record.name == "a"));
     });
 }

@@ -1,6 +1,6 @@
-//! The admin API: what a path and a method do.
+//! Dispatches admin API calls to their handlers.
 //!
-//! It trusts its caller: who may call is decided before, by the verb's role ([`crate::listener::Admin`]).
+//! It trusts its caller: the endpoint's role is checked beforehand ([`crate::listener::Admin`]).
 
 use std::sync::Arc;
 
@@ -11,79 +11,79 @@ use tollgate_api::query::parse_key;
 use tollgate_api::view::Reset;
 use tollgate_core::key::Key;
 use tollgate_core::time::Monotonic;
-use tollgate_listen::state::State;
+use tollgate_listen::state::HealthState;
 use tollgate_proto::ratelimit;
 use tollgate_registry::Registry;
-use tollgate_registry::access::{Access, Caller, Who};
+use tollgate_registry::access::{AccessControl, Actor, Caller};
 use tollgate_reload::ConfigStatus;
-use tollgate_service::decide::{Decider, Unavailable};
-use tollgate_service::edges::Attached;
+use tollgate_service::decide::{DecideError, Decider};
+use tollgate_service::edge_control::AttachedEdges;
 use tollgate_service::error::CallError;
-use tollgate_service::http::{Answer, answer};
-use tollgate_service::native::Failure;
+use tollgate_service::http::{FullResponse, respond};
+use tollgate_service::native::NativeError;
 use tonic::Code;
 
-use super::cluster::Operated;
-use super::counters::{self, By, ROWS_MAX, Search};
-use super::figures::{self, Listening};
-use super::keys::read;
+use super::cluster::ClusterAdmin;
+use super::counters::{self, ROWS_MAX, Search, SortBy};
+use super::endpoints::{AdminOp, EndpointMatch};
+use super::keys::parse_body;
 use super::query::Query;
 use super::reservations::ReleaseRequest;
-use super::verbs::{Does, Found};
-use super::{authorization, explain, limits, tokens};
+use super::status::{self, ListenerRegistry};
+use super::{explain, explain_request, limits, tokens};
 
-/// Rows of a page where the caller does not say.
-pub(super) const ROWS: usize = 100;
+/// The default page size.
+pub(super) const ROWS_DEFAULT: usize = 100;
 
-/// Rows of a top list where the caller does not say.
-pub(super) const TOP_ROWS: usize = 20;
+/// The default length of a top list.
+pub(super) const TOP_ROWS_DEFAULT: usize = 20;
 
-/// What the API is made of.
-pub struct Parts {
-    /// Whose limits and counters are shown.
+/// The API's dependencies.
+pub struct ApiParts {
+    /// The source of limits and counters.
     pub decider: Arc<Decider>,
     /// The most that a request to explain may hold.
     pub bounds: ratelimit::Bounds,
     /// The most that the ledger may hold.
     pub ledger: tollgate_config::Ledger,
     /// Whether the node takes traffic.
-    pub state: State,
+    pub state: HealthState,
     /// The state of the configuration.
     pub config: ConfigStatus,
-    /// Whose tokens are made and revoked.
-    pub access: Arc<Access>,
+    /// The admin tokens.
+    pub access: Arc<AccessControl>,
     /// API keys and revocations.
     pub registry: Arc<Registry>,
-    /// The cluster; absent on a node that counts alone.
-    pub cluster: Option<Arc<dyn Operated>>,
-    /// Edges that stand apart.
-    pub attached: Arc<Attached>,
+    /// The cluster; `None` on a single node.
+    pub cluster: Option<Arc<dyn ClusterAdmin>>,
+    /// The attached standalone edges.
+    pub attached: Arc<AttachedEdges>,
 }
 
-/// Answers operators.
+/// The admin API.
 pub struct Api {
     pub(super) decider: Arc<Decider>,
     pub(super) bounds: ratelimit::Bounds,
     pub(super) ledger: tollgate_config::Ledger,
-    pub(super) state: State,
+    pub(super) state: HealthState,
     pub(super) config: ConfigStatus,
-    pub(super) access: Arc<Access>,
+    pub(super) access: Arc<AccessControl>,
     pub(super) registry: Arc<Registry>,
-    pub(super) cluster: Option<Arc<dyn Operated>>,
-    pub(super) attached: Arc<Attached>,
-    pub(super) listening: Listening,
+    pub(super) cluster: Option<Arc<dyn ClusterAdmin>>,
+    pub(super) attached: Arc<AttachedEdges>,
+    pub(super) listeners: ListenerRegistry,
     pub(super) started: Monotonic,
 }
 
-/// Why a call was not answered.
+/// An error response of the admin API.
 #[derive(Debug)]
-pub(super) struct Refused {
+pub(super) struct ApiError {
     status: StatusCode,
     reason: &'static str,
     message: String,
 }
 
-impl Refused {
+impl ApiError {
     pub(super) fn bad_request(message: String) -> Self {
         Self { status: StatusCode::BAD_REQUEST, reason: "bad_request", message }
     }
@@ -104,19 +104,19 @@ impl Refused {
         Self { status: StatusCode::FORBIDDEN, reason: "permission_denied", message }
     }
 
-    /// The same about one part of what was asked.
-    pub(super) fn at(self, place: &str) -> Self {
-        Self { message: format!("{place}: {}", self.message), ..self }
+    /// Prefixes the message with the offending field.
+    pub(super) fn at(self, field: &str) -> Self {
+        Self { message: format!("{field}: {}", self.message), ..self }
     }
 
-    /// All of them in one, if there are any; `most` of them in words.
-    pub(super) fn all(refused: Vec<Self>, most: usize) -> Option<Self> {
-        let (count, mut all) = (refused.len(), refused.into_iter());
+    /// Combines errors, if any, quoting at most `max` messages.
+    pub(super) fn combine(errors: Vec<Self>, max: usize) -> Option<Self> {
+        let (count, mut all) = (errors.len(), errors.into_iter());
         let first = all.next()?;
-        let rest = all.take(most.saturating_sub(1)).map(|other| other.message);
+        let rest = all.take(max.saturating_sub(1)).map(|other| other.message);
         let mut messages: Vec<_> = std::iter::once(first.message).chain(rest).collect();
-        if count > most {
-            messages.push(format!("and {} more", count - most));
+        if count > max {
+            messages.push(format!("and {} more", count - max));
         }
         Some(Self { message: messages.join("; "), ..first })
     }
@@ -127,8 +127,8 @@ impl Refused {
 }
 
 /// The same over gRPC.
-impl From<Refused> for Failure {
-    fn from(Refused { status, reason, message }: Refused) -> Self {
+impl From<ApiError> for NativeError {
+    fn from(ApiError { status, reason, message }: ApiError) -> Self {
         let code = match status {
             StatusCode::BAD_REQUEST => Code::InvalidArgument,
             StatusCode::FORBIDDEN => Code::PermissionDenied,
@@ -137,24 +137,33 @@ impl From<Refused> for Failure {
             StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
             _ => Code::Internal,
         };
-        Self::Managed { reason, code, message }
+        Self::Admin { reason, code, message }
     }
 }
 
-impl From<Unavailable> for Refused {
-    fn from(error: Unavailable) -> Self {
+impl From<DecideError> for ApiError {
+    fn from(error: DecideError) -> Self {
         let status = CallError::Unavailable(error).http_status();
-        Self { status, reason: error.word(), message: error.to_string() }
+        Self { status, reason: error.reason(), message: error.to_string() }
     }
 }
 
 impl Api {
     /// An API whose node starts now.
-    pub fn new(parts: Parts) -> Self {
-        let Parts { decider, bounds, ledger, state, config, access, registry, cluster, attached } =
-            parts;
+    pub fn new(parts: ApiParts) -> Self {
+        let ApiParts {
+            decider,
+            bounds,
+            ledger,
+            state,
+            config,
+            access,
+            registry,
+            cluster,
+            attached,
+        } = parts;
         let started = decider.clock().monotonic();
-        let listening = Listening::default();
+        let listeners = ListenerRegistry::default();
         Self {
             decider,
             bounds,
@@ -165,24 +174,24 @@ impl Api {
             registry,
             cluster,
             attached,
-            listening,
+            listeners,
             started,
         }
     }
 
-    /// Whose figures are shown.
+    /// The node's decider.
     pub(crate) fn decider(&self) -> &Decider {
         &self.decider
     }
 
-    /// What probes are told.
-    pub(crate) fn state(&self) -> &State {
+    /// The state that probes report.
+    pub(crate) fn state(&self) -> &HealthState {
         &self.state
     }
 
-    /// Where to tell of listeners.
-    pub fn listening(&self) -> &Listening {
-        &self.listening
+    /// Where listeners register.
+    pub fn listeners(&self) -> &ListenerRegistry {
+        &self.listeners
     }
 
     /// The lines of `/rlconfig`.
@@ -192,144 +201,155 @@ impl Api {
 
     /// The lines of `/stats`; `rendered` are all metrics as text.
     pub(crate) fn stats(&self, rendered: &str) -> String {
-        let own = figures::stats(&figures::status(self), rendered);
+        let own = status::stats(&status::status(self), rendered);
         own + &self.decider.statistics().lines(self.config.snapshot().loads())
     }
 
-    /// Answers a call of a verb, by a caller who may make it. Only verbs that are about the ledger
-    /// or the cluster are ever waited for.
-    pub(crate) async fn answer(
+    /// Handles an authorized call. Only ledger and cluster endpoints ever wait.
+    pub(crate) async fn handle(
         &self,
-        found: &Found,
+        matched: &EndpointMatch,
         query: &str,
         body: &[u8],
         caller: &Caller,
-    ) -> Answer {
-        let (open, who) = (found.open.as_str(), &caller.who);
-        let answered = match found.verb.does {
-            Does::ListLimits => self.limits(query),
-            Does::FindCounters => self.find(query),
-            Does::TopCounters => self.top(query),
-            Does::ShowCounter => self.show(open, query),
-            Does::ResetCounter => self.reset(open, query, who).await,
-            Does::Explain => self.explain(query, body).await,
-            Does::ExplainRequest => self.explain_request(query, body).await,
-            Does::Status => self.status(query),
-            Does::Cluster => hashes(query).and_then(|hashes| Ok(write(&self.cluster(hashes)?))),
-            Does::ChangeCluster => match dry_run(query) {
-                Ok(dry) => self.change_cluster(who, body, dry).await.map(|changed| write(&changed)),
-                Err(wrong) => Err(wrong),
+    ) -> FullResponse {
+        let (id, actor) = (matched.param.as_str(), &caller.actor);
+        let result = match matched.endpoint.op {
+            AdminOp::ListLimits => self.limits(query),
+            AdminOp::FindCounters => self.find(query),
+            AdminOp::TopCounters => self.top(query),
+            AdminOp::ShowCounter => self.show(id, query),
+            AdminOp::ResetCounter => self.reset(id, query, actor).await,
+            AdminOp::Explain => self.explain(query, body).await,
+            AdminOp::ExplainRequest => self.explain_request(query, body).await,
+            AdminOp::Status => self.status(query),
+            AdminOp::Cluster => hashes(query).and_then(|hashes| Ok(json(&self.cluster(hashes)?))),
+            AdminOp::ChangeCluster => match dry_run(query) {
+                Ok(dry) => {
+                    self.change_cluster(actor, body, dry).await.map(|changed| json(&changed))
+                }
+                Err(error) => Err(error),
             },
-            Does::Whoami => whole(query, || Ok(write(&tokens::whoami(caller)))),
-            Does::ListTokens => whole(query, || Ok(write(&tokens::list(&self.access)))),
-            _ => self.answer_of_records(found, query, body, who).await,
+            AdminOp::Whoami => no_params(query, || Ok(json(&tokens::whoami(caller)))),
+            AdminOp::ListTokens => no_params(query, || Ok(json(&tokens::list(&self.access)))),
+            _ => self.handle_records(matched, query, body, actor).await,
         };
-        answered.unwrap_or_else(|Refused { status, reason, message }| {
-            answer::error(status, reason, &message)
+        result.unwrap_or_else(|ApiError { status, reason, message }| {
+            respond::error(status, reason, &message)
         })
     }
 
-    /// Answers a call about tokens, reservations, API keys, revocations and what they have spent.
-    async fn answer_of_records(
+    /// Handles calls about tokens, reservations, API keys, revocations and usage.
+    async fn handle_records(
         &self,
-        found: &Found,
+        matched: &EndpointMatch,
         query: &str,
         body: &[u8],
-        who: &Who,
-    ) -> Result<Answer, Refused> {
-        let id = found.open.as_str();
-        Ok(match found.verb.does {
-            Does::CreateToken => {
-                secret(&tokens::create(&self.access, who, body, dry_run(query)?).await?)
+        actor: &Actor,
+    ) -> Result<FullResponse, ApiError> {
+        let id = matched.param.as_str();
+        Ok(match matched.endpoint.op {
+            AdminOp::CreateToken => {
+                json_no_store(&tokens::create(&self.access, actor, body, dry_run(query)?).await?)
             }
-            Does::RevokeToken => {
-                write(&tokens::revoke(&self.access, who, id, dry_run(query)?).await?)
+            AdminOp::RevokeToken => {
+                json(&tokens::revoke(&self.access, actor, id, dry_run(query)?).await?)
             }
-            Does::ListReservations => write(&self.reservations(query)?),
-            Does::Release => {
+            AdminOp::ListReservations => json(&self.reservations(query)?),
+            AdminOp::Release => {
                 let what = "a release is {ids}, or any of {contains, key, address, lasts_seconds}";
-                write(&self.release(who, read(body, what)?, dry_run(query)?).await?)
+                json(&self.release(actor, parse_body(body, what)?, dry_run(query)?).await?)
             }
-            Does::ListKeys => write(&self.keys(query)?),
-            Does::CreateKey => secret(&self.create_key(who, body, dry_run(query)?).await?),
-            Does::ImportKeys => write(&self.import_keys(who, body, dry_run(query)?).await?),
-            Does::ShowKey => whole(query, || Ok(write(&self.show_key(id)?)))?,
-            Does::ChangeKey => write(&self.change_key(who, id, body, dry_run(query)?).await?),
-            Does::RotateKey => secret(&self.rotate_key(who, id, body, dry_run(query)?).await?),
-            Does::ForgetKey => write(&self.forget_key(who, id, dry_run(query)?).await?),
-            Does::ListRevocations => write(&self.revocations(query)?),
-            Does::Revoke => write(&self.revoke(who, body, dry_run(query)?).await?),
-            Does::Unrevoke => write(&self.unrevoke(who, id, dry_run(query)?).await?),
-            Does::Usage => write(&self.usage(query).await?),
-            Does::ListRollouts => write(&self.rollouts(query)?),
-            Does::ChangeRollout => {
-                write(&self.change_rollout(who, id, body, dry_run(query)?).await?)
+            AdminOp::ListKeys => json(&self.keys(query)?),
+            AdminOp::CreateKey => {
+                json_no_store(&self.create_key(actor, body, dry_run(query)?).await?)
             }
-            _ => return Err(Refused::internal("no such call".to_owned())),
+            AdminOp::ImportKeys => json(&self.import_keys(actor, body, dry_run(query)?).await?),
+            AdminOp::ShowKey => no_params(query, || Ok(json(&self.show_key(id)?)))?,
+            AdminOp::ChangeKey => json(&self.change_key(actor, id, body, dry_run(query)?).await?),
+            AdminOp::RotateKey => {
+                json_no_store(&self.rotate_key(actor, id, body, dry_run(query)?).await?)
+            }
+            AdminOp::DeleteKey => json(&self.delete_key(actor, id, dry_run(query)?).await?),
+            AdminOp::ListRevocations => json(&self.revocations(query)?),
+            AdminOp::Revoke => json(&self.revoke(actor, body, dry_run(query)?).await?),
+            AdminOp::Unrevoke => json(&self.unrevoke(actor, id, dry_run(query)?).await?),
+            AdminOp::Usage => json(&self.usage(query).await?),
+            AdminOp::ListRollouts => json(&self.rollouts(query)?),
+            AdminOp::ChangeRollout => {
+                json(&self.change_rollout(actor, id, body, dry_run(query)?).await?)
+            }
+            _ => return Err(ApiError::internal("no such call".to_owned())),
         })
     }
 
-    fn limits(&self, query: &str) -> Result<Answer, Refused> {
+    fn limits(&self, query: &str) -> Result<FullResponse, ApiError> {
         let query = Query::parse(query, &["domain", "path"])?;
         let set = &self.decider.active().limits;
         let limits = limits::list(set, query.text("domain"), query.text("path"));
-        Ok(write(&limits))
+        Ok(json(&limits))
     }
 
-    fn find(&self, query: &str) -> Result<Answer, Refused> {
+    fn find(&self, query: &str) -> Result<FullResponse, ApiError> {
         let query = Query::parse(query, &["domain", "contains", "over", "limit", "after"])?;
         let search = Search {
             domain: query.text("domain").map(str::to_owned),
             contains: query.text("contains").map(str::to_owned),
-            over: query.switch("over")?,
-            after: query.text("after").map(key).transpose()?,
-            limit: query.count("limit", ROWS, ROWS_MAX)?,
+            over: query.flag("over")?,
+            after: query.text("after").map(parse_counter_key).transpose()?,
+            limit: query.count("limit", ROWS_DEFAULT, ROWS_MAX)?,
             tier: None,
         };
-        Ok(write(&counters::find(&self.decider, &self.registry, &search)))
+        Ok(json(&counters::find(&self.decider, &self.registry, &search)))
     }
 
-    fn top(&self, query: &str) -> Result<Answer, Refused> {
+    fn top(&self, query: &str) -> Result<FullResponse, ApiError> {
         let query = Query::parse(query, &["by", "n"])?;
         let by = match query.text("by") {
-            None | Some("hits") => By::Hits,
-            Some("fill") => By::Fill,
+            None | Some("hits") => SortBy::Hits,
+            Some("fill") => SortBy::Fill,
             Some(other) => {
                 let message = format!("`by` is hits or fill, not `{other}`");
-                return Err(Refused::bad_request(message));
+                return Err(ApiError::bad_request(message));
             }
         };
-        let count = query.count("n", TOP_ROWS, ROWS_MAX)?;
-        Ok(write(&counters::top(&self.decider, &self.registry, by, count)))
+        let count = query.count("n", TOP_ROWS_DEFAULT, ROWS_MAX)?;
+        Ok(json(&counters::top(&self.decider, &self.registry, by, count)))
     }
 
-    fn show(&self, text: &str, query: &str) -> Result<Answer, Refused> {
+    fn show(&self, text: &str, query: &str) -> Result<FullResponse, ApiError> {
         Query::parse(query, &[])?;
-        let key = key(text)?;
+        let key = parse_counter_key(text)?;
         let row = counters::show(&self.decider, &self.registry, key);
-        Ok(write(&row.ok_or_else(|| self.no_counter(key, text))?))
+        Ok(json(&row.ok_or_else(|| self.no_counter(key, text))?))
     }
 
-    async fn reset(&self, text: &str, query: &str, who: &Who) -> Result<Answer, Refused> {
-        let (key, query) = (key(text)?, Query::parse(query, &["dry_run", "release"])?);
-        let (dry_run, release) = (query.switch("dry_run")?, query.switch("release")?);
+    async fn reset(
+        &self,
+        text: &str,
+        query: &str,
+        actor: &Actor,
+    ) -> Result<FullResponse, ApiError> {
+        let (key, query) =
+            (parse_counter_key(text)?, Query::parse(query, &["dry_run", "release"])?);
+        let (dry_run, release) = (query.flag("dry_run")?, query.flag("release")?);
         let reset = match dry_run {
             true => counters::show(&self.decider, &self.registry, key),
-            false => counters::reset(&self.decider, &self.registry, key, who).await?,
+            false => counters::reset(&self.decider, &self.registry, key, actor).await?,
         };
         let reset = reset.ok_or_else(|| self.no_counter(key, text))?;
         let released = match release {
             true => {
                 let request = ReleaseRequest { key: text.to_owned(), ..Default::default() };
-                self.release(who, request, dry_run).await?.released
+                self.release(actor, request, dry_run).await?.released
             }
             false => Vec::new(),
         };
-        Ok(write(&Reset { reset, dry_run, released }))
+        Ok(json(&Reset { reset, dry_run, released }))
     }
 
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
-    fn no_counter(&self, key: Key, text: &str) -> Refused {
+    fn no_counter(&self, key: Key, text: &str) -> ApiError {
         let message = match self.decider.ledger().held(key, self.decider.now()) {
             0 => format!("no counter {text}: it may have expired or been reset"),
             held => format!(
@@ -337,60 +357,63 @@ impl Api {
                  reservations list --key {text}` shows them, and `release` frees them"
             ),
         };
-        Refused::not_found("no_counter", message)
+        ApiError::not_found("no_counter", message)
     }
 
-    async fn explain(&self, query: &str, body: &[u8]) -> Result<Answer, Refused> {
+    async fn explain(&self, query: &str, body: &[u8]) -> Result<FullResponse, ApiError> {
         Query::parse(query, &[])?;
-        Ok(write(&explain::explain(&self.decider, &self.bounds, body).await?))
+        Ok(json(&explain::explain(&self.decider, &self.bounds, body).await?))
     }
 
-    async fn explain_request(&self, query: &str, body: &[u8]) -> Result<Answer, Refused> {
+    async fn explain_request(&self, query: &str, body: &[u8]) -> Result<FullResponse, ApiError> {
         Query::parse(query, &[])?;
-        Ok(write(&authorization::explain(&self.decider, body).await?))
+        Ok(json(&explain_request::explain(&self.decider, body).await?))
     }
 
-    fn status(&self, query: &str) -> Result<Answer, Refused> {
+    fn status(&self, query: &str) -> Result<FullResponse, ApiError> {
         Query::parse(query, &[])?;
-        Ok(write(&figures::status(self)))
+        Ok(json(&status::status(self)))
     }
 }
 
-pub(super) fn key(text: &str) -> Result<Key, Refused> {
+pub(super) fn parse_counter_key(text: &str) -> Result<Key, ApiError> {
     parse_key(text).ok_or_else(|| {
-        Refused::bad_request(format!("a key has 32 hexadecimal digits, `{text}` has not"))
+        ApiError::bad_request(format!("a key has 32 hexadecimal digits, `{text}` has not"))
     })
 }
 
-/// Answers a call that takes no parameters.
-fn whole(query: &str, answer: impl FnOnce() -> Result<Answer, Refused>) -> Result<Answer, Refused> {
+/// Handles a call that takes no parameters.
+fn no_params(
+    query: &str,
+    respond: impl FnOnce() -> Result<FullResponse, ApiError>,
+) -> Result<FullResponse, ApiError> {
     Query::parse(query, &[])?;
-    answer()
+    respond()
 }
 
 /// Whether the cluster is to be shown with a hash of each group's state.
-fn hashes(query: &str) -> Result<bool, Refused> {
-    Query::parse(query, &["hashes"])?.switch("hashes")
+fn hashes(query: &str) -> Result<bool, ApiError> {
+    Query::parse(query, &["hashes"])?.flag("hashes")
 }
 
-/// Whether a write is only to say what it would change.
-fn dry_run(query: &str) -> Result<bool, Refused> {
-    Query::parse(query, &["dry_run"])?.switch("dry_run")
+/// Whether a write is a dry run.
+fn dry_run(query: &str) -> Result<bool, ApiError> {
+    Query::parse(query, &["dry_run"])?.flag("dry_run")
 }
 
-/// An answer that nobody on the way may keep.
-fn secret(created: &impl Serialize) -> Answer {
-    let mut answer = write(created);
-    answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    answer
+/// A response that must not be cached.
+fn json_no_store(created: &impl Serialize) -> FullResponse {
+    let mut response = json(created);
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
-fn write(body: &impl Serialize) -> Answer {
+fn json(body: &impl Serialize) -> FullResponse {
     match serde_json::to_vec(body) {
-        Ok(body) => answer::json(StatusCode::OK, body),
+        Ok(body) => respond::json(StatusCode::OK, body),
         Err(error) => {
             let status = StatusCode::INTERNAL_SERVER_ERROR;
-            answer::error(status, "internal", &error.to_string())
+            respond::error(status, "internal", &error.to_string())
         }
     }
 }

@@ -6,46 +6,47 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::runtime::LocalOptions;
 use tollgate_registry::access::Caller;
-use tollgate_testing::done::Done as _;
-use tollgate_testing::logs::logged;
+use tollgate_testing::block_on::BlockOn as _;
+use tollgate_testing::logs::capture_logs;
 
-use super::access_world::World;
 use super::find;
+use super::fixture::Fixture;
 
 /// The status of a call over the socket, and its audit events.
-fn post(world: &World, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
-    call(world, "POST", path, body)
+fn post(fixture: &Fixture, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
+    call(fixture, "POST", path, body)
 }
 
-fn call(world: &World, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
+fn call(fixture: &Fixture, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
     let found = find(method, path).unwrap();
-    let (answer, mut lines) =
-        logged(|| world.api.answer(&found, "", body.as_bytes(), &Caller::owner(7)).done());
+    let (response, mut lines) = capture_logs(|| {
+        fixture.api.handle(&found, "", body.as_bytes(), &Caller::owner(7)).block_on()
+    });
     lines.retain(|line| line["event"] == "audit");
-    (answer.status(), lines)
+    (response.status(), lines)
 }
 
 #[test]
-fn unanswered_changes_are_logged_as_unknown() {
-    let world = World::new();
+fn unconfirmed_changes_are_logged_as_unknown() {
+    let fixture = Fixture::new();
     let add = r#"{"add": "d"}"#;
-    world.cluster.is_silent.store(true, Ordering::Relaxed);
-    let (status, events) = post(&world, "/v1/cluster", add);
+    fixture.cluster.times_out.store(true, Ordering::Relaxed);
+    let (status, events) = post(&fixture, "/v1/cluster", add);
     assert_eq!((status, events.len()), (StatusCode::SERVICE_UNAVAILABLE, 1));
     assert_eq!(events[0]["outcome"], "unknown");
     assert_eq!((&events[0]["resource"], &events[0]["after"]), (&"d".into(), &"may join".into()));
-    world.cluster.is_silent.store(false, Ordering::Relaxed);
-    let (status, events) = post(&world, "/v1/cluster", add);
+    fixture.cluster.times_out.store(false, Ordering::Relaxed);
+    let (status, events) = post(&fixture, "/v1/cluster", add);
     assert_eq!((status, events.len()), (StatusCode::OK, 1));
     assert_eq!(events[0]["outcome"], "done");
 }
 
 #[test]
 fn renaming_a_key_logs_both_names() {
-    let world = World::new();
-    let (_, made) = post(&world, "/v1/keys", r#"{"client": "acme", "name": "old"}"#);
-    let path = format!("/v1/keys/{}", made[0]["resource"].as_str().unwrap());
-    let (status, events) = call(&world, "PATCH", &path, r#"{"name": "new one"}"#);
+    let fixture = Fixture::new();
+    let (_, created) = post(&fixture, "/v1/keys", r#"{"client": "acme", "name": "old"}"#);
+    let path = format!("/v1/keys/{}", created[0]["resource"].as_str().unwrap());
+    let (status, events) = call(&fixture, "PATCH", &path, r#"{"name": "new one"}"#);
     assert_eq!((status, events.len()), (StatusCode::OK, 1));
     assert_eq!(events[0]["before"], r#"active client=acme name="old""#);
     assert_eq!(events[0]["after"], r#"active client=acme name="new one""#);
@@ -53,51 +54,53 @@ fn renaming_a_key_logs_both_names() {
 
 #[test]
 fn an_import_logs_caller_and_clients() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let key = |number: u32, client: &str| {
         format!(r#"{{"key": "sk-from-elsewhere-{number}", "of": {{"client": "{client}"}}}}"#)
     };
     let keys = [key(1, "acme"), key(2, "beta"), key(3, "acme")].join(", ");
     let body = format!(r#"{{"keys": [{keys}]}}"#);
-    let (status, events) = post(&world, "/v1/keys/import", &body);
+    let (status, events) = post(&fixture, "/v1/keys/import", &body);
     assert_eq!((status, events.len()), (StatusCode::OK, 1));
     assert_eq!(events[0]["who"], "socket:7");
     assert_eq!(events[0]["after"], "3 keys: acme=2 beta=1");
-    // A client's name is no other client's number.
+    // A client's name cannot forge another client's count.
     let odd = format!(r#"{{"keys": [{}]}}"#, key(4, "acme=9 beta"));
-    let (_, events) = post(&world, "/v1/keys/import", &odd);
+    let (_, events) = post(&fixture, "/v1/keys/import", &odd);
     assert_eq!(events[0]["after"], r#"1 keys: "acme=9 beta"=1"#);
     // Nothing is new the second time.
-    assert_eq!(post(&world, "/v1/keys/import", &body), (StatusCode::OK, Vec::new()));
+    assert_eq!(post(&fixture, "/v1/keys/import", &body), (StatusCode::OK, Vec::new()));
 }
 
 #[test]
 fn refused_calls_are_logged_without_secrets() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let path = format!("/v1/counters/{}", "0".repeat(32));
     let calls = async {
         // A wrong token, a viewer, and a caller of the decision API; operators get in.
         for (column, expected) in [(1, 401), (4, 403), (7, 403), (7, 403), (5, 404)] {
-            let answered = world.ask(column, "DELETE", &path, "").await;
-            assert_eq!(answered.head.status.as_u16(), expected, "{answered:?}");
+            let response = fixture.call(column, "DELETE", &path, "").await;
+            assert_eq!(response.head.status.as_u16(), expected, "{response:?}");
         }
     };
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_all().build_local(LocalOptions::default()).unwrap();
-    let ((), mut lines) = logged(|| runtime.block_on(calls));
+    let ((), mut lines) = capture_logs(|| runtime.block_on(calls));
     for column in [1, 4, 7] {
-        let secret = world.column(column).1.and_then(|shown| shown.rsplit('_').next()).unwrap();
+        let secret =
+            fixture.credentials(column).1.and_then(|header| header.rsplit('_').next()).unwrap();
         assert!(!format!("{lines:?}").contains(secret), "a secret in {lines:?}");
     }
     lines.retain(|line| line["event"] == "auth_failed");
     let events = lines.iter().map(|line| (&line["reason"], &line["number"], &line["suppressed"]));
-    let events: Vec<_> =
-        events.map(|(reason, number, not)| format!("{reason} {number} {not}")).collect();
+    let events: Vec<_> = events
+        .map(|(reason, number, suppressed)| format!("{reason} {number} {suppressed}"))
+        .collect();
     // Of one address the first, the second, the fourth, …
     assert_eq!(events, [r#""unknown" 1 0"#, r#""forbidden" 2 0"#, r#""forbidden" 4 1"#]);
     assert!(lines.iter().all(|line| line["source"] == "192.0.2.7:5"), "{lines:?}");
-    let who = lines[1]["who"].as_str().unwrap();
-    assert!(who.starts_with("token:") && who.ends_with(":t"), "{who}");
-    let said = lines[1]["message"].as_str().unwrap();
-    assert!(said.contains("DELETE /v1/counters/KEY"), "{said}");
+    let actor = lines[1]["who"].as_str().unwrap();
+    assert!(actor.starts_with("token:") && actor.ends_with(":t"), "{actor}");
+    let message = lines[1]["message"].as_str().unwrap();
+    assert!(message.contains("DELETE /v1/counters/KEY"), "{message}");
 }

@@ -1,4 +1,4 @@
-//! The cluster over the admin API: how it is, and what operators change about it.
+//! Admin endpoints for cluster status and changes.
 
 use std::path::PathBuf;
 
@@ -6,36 +6,36 @@ use futures_util::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tollgate_api::view::{ClusterChanged, ClusterView};
-use tollgate_raft::node::{Change, NotChanged};
-use tollgate_registry::access::Who;
-use tollgate_registry::audit::{self, Action, Audit, NOTHING};
+use tollgate_raft::node::{ChangeError, ClusterChange};
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::http::v1::Object;
 
-use super::api::{Api, Refused};
+use super::api::{Api, ApiError};
 
-/// The cluster, as operators meet it.
-pub trait Operated: Send + Sync {
-    /// As the node sees it now; with a hash of each group's state, if that is wanted.
-    fn show(&self, is_hashed: bool) -> ClusterView;
+/// The cluster operations behind the admin API.
+pub trait ClusterAdmin: Send + Sync {
+    /// This node's current view, optionally with a hash of each group's state.
+    fn view(&self, with_hashes: bool) -> ClusterView;
 
-    /// Brings the cluster's figures in `/metrics` up to date.
-    fn refresh_figures(&self);
+    /// Updates the cluster's gauges in `/metrics`.
+    fn refresh_metrics(&self);
 
-    /// Whether a change makes sense, as far as this node knows.
-    fn check(&self, change: &Change) -> Result<(), String>;
+    /// Validates a change against this node's view.
+    fn check(&self, change: &ClusterChange) -> Result<(), String>;
 
-    /// Changes who belongs to it, or who leads.
-    fn change(&self, change: Change) -> BoxFuture<'static, Result<(), NotChanged>>;
+    /// Changes membership or leadership.
+    fn change(&self, change: ClusterChange) -> BoxFuture<'static, Result<(), ChangeError>>;
 
-    /// Writes all that it counts into a folder.
-    fn copy(&self, folder: PathBuf) -> BoxFuture<'static, Result<(), String>>;
+    /// Writes a backup of all counters to a directory.
+    fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>>;
 }
 
 /// The body of `POST /v1/cluster`: one of these.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ClusterChange")]
-pub(crate) enum Asked {
+pub(crate) enum ClusterRequest {
     /// A node of this name may join, as one more member.
     Add(String),
     /// The member of this name belongs to the cluster no more, or is no longer awaited.
@@ -53,88 +53,92 @@ pub(crate) enum Asked {
 }
 
 impl Api {
-    fn operated(&self) -> Result<&dyn Operated, Refused> {
+    fn require_cluster(&self) -> Result<&dyn ClusterAdmin, ApiError> {
         self.cluster.as_deref().ok_or_else(|| {
             let message = "this node is in no cluster: its configuration has no `cluster.members`";
-            Refused::not_found("no_cluster", message.to_owned())
+            ApiError::not_found("no_cluster", message.to_owned())
         })
     }
 
-    /// What is wrong between this node and its cluster; nothing on a node that counts alone.
-    pub(crate) fn troubles(&self) -> Vec<String> {
-        self.cluster.as_deref().map_or_else(Vec::new, |cluster| cluster.show(false).troubles)
+    /// Problems between this node and its cluster; none on a single node.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        self.cluster.as_deref().map_or_else(Vec::new, |cluster| cluster.view(false).troubles)
     }
 
-    /// The figures that an alert is made of must not be older than its question.
-    pub(crate) fn measure_cluster(&self) {
-        self.cluster.as_deref().into_iter().for_each(Operated::refresh_figures);
+    /// Refreshes at scrape time, so that alerts see current values.
+    pub(crate) fn refresh_cluster_metrics(&self) {
+        self.cluster.as_deref().into_iter().for_each(ClusterAdmin::refresh_metrics);
     }
 
-    pub(super) fn cluster(&self, is_hashed: bool) -> Result<ClusterView, Refused> {
-        Ok(self.operated()?.show(is_hashed))
+    pub(super) fn cluster(&self, with_hashes: bool) -> Result<ClusterView, ApiError> {
+        Ok(self.require_cluster()?.view(with_hashes))
     }
 
-    /// Makes the change that `body` asks for, or says whether it makes sense.
+    /// Applies the change in `body`, or only validates it.
     pub(super) async fn change_cluster(
         &self,
-        who: &Who,
+        actor: &Actor,
         body: &[u8],
         dry_run: bool,
-    ) -> Result<ClusterChanged, Refused> {
-        let cluster = self.operated()?;
-        let Object(asked): Object<Asked> = serde_json::from_slice(body).map_err(|error| {
-            Refused::bad_request(format!(
+    ) -> Result<ClusterChanged, ApiError> {
+        let cluster = self.require_cluster()?;
+        let Object(request): Object<ClusterRequest> = serde_json::from_slice(body).map_err(|error| {
+            ApiError::bad_request(format!(
                 "a change is {{add: NAME}}, {{remove: NAME}}, {{transfer: {{group, to}}}} or {{snapshot: \
                  FOLDER}}: {error}"
             ))
         })?;
-        let (change, resource, after) = match asked {
-            Asked::Add(name) => (Change::Invite(name.clone()), name, "may join".to_owned()),
-            Asked::Remove(name) => (Change::Remove(name.clone()), name, "no member".to_owned()),
-            Asked::Transfer { group, to } => {
-                let after = format!("leads group {group}");
-                (Change::Lead { group, name: to.clone() }, to, after)
+        let (change, resource, after) = match request {
+            ClusterRequest::Add(name) => {
+                (ClusterChange::Invite(name.clone()), name, "may join".to_owned())
             }
-            Asked::Snapshot(folder) => return snapshot(cluster, who, folder, dry_run).await,
+            ClusterRequest::Remove(name) => {
+                (ClusterChange::Remove(name.clone()), name, "no member".to_owned())
+            }
+            ClusterRequest::Transfer { group, to } => {
+                let after = format!("leads group {group}");
+                (ClusterChange::Lead { group, name: to.clone() }, to, after)
+            }
+            ClusterRequest::Snapshot(dir) => return snapshot(cluster, actor, dir, dry_run).await,
         };
-        cluster.check(&change).map_err(Refused::conflict)?;
+        cluster.check(&change).map_err(ApiError::conflict)?;
         if !dry_run {
-            let is_open = |error: &NotChanged| *error == NotChanged::Unheard;
-            let unknown = || tell(audit::write_unknown, who, &resource, &after);
-            let changed = audit::awaited(cluster.change(change), is_open, unknown).await;
+            let is_in_doubt = |error: &ChangeError| *error == ChangeError::NoResponse;
+            let unknown = || audit_change(audit::write_unknown, actor, &resource, &after);
+            let changed = audit::track(cluster.change(change), is_in_doubt, unknown).await;
             changed.map_err(|error| match error {
-                NotChanged::Refused(why) => Refused::conflict(why),
-                NotChanged::Unheard => Refused::unavailable("no_leader", error.to_string()),
+                ChangeError::Refused(reason) => ApiError::conflict(reason),
+                ChangeError::NoResponse => ApiError::unavailable("no_leader", error.to_string()),
             })?;
-            tell(audit::write, who, &resource, &after);
+            audit_change(audit::write, actor, &resource, &after);
         }
         Ok(ClusterChanged { name: resource, now: after, dry_run })
     }
 }
 
 async fn snapshot(
-    cluster: &dyn Operated,
-    who: &Who,
-    folder: PathBuf,
+    cluster: &dyn ClusterAdmin,
+    actor: &Actor,
+    dir: PathBuf,
     dry_run: bool,
-) -> Result<ClusterChanged, Refused> {
-    if !matches!(who, Who::Socket { .. }) {
+) -> Result<ClusterChanged, ApiError> {
+    if !matches!(actor, Actor::Socket { .. }) {
         let message = "a node writes files only for callers on its admin socket";
-        return Err(Refused::forbidden(message.to_owned()));
+        return Err(ApiError::forbidden(message.to_owned()));
     }
-    if !folder.is_absolute() {
-        let message = format!("{} is not an absolute path", folder.display());
-        return Err(Refused::bad_request(message));
+    if !dir.is_absolute() {
+        let message = format!("{} is not an absolute path", dir.display());
+        return Err(ApiError::bad_request(message));
     }
-    let resource = folder.display().to_string();
+    let resource = dir.display().to_string();
     let mut now = "has all counters".to_owned();
     if !dry_run {
-        let unknown = || tell(audit::write_unknown, who, &resource, &now);
-        let copied = audit::awaited(cluster.copy(folder), |_| false, unknown).await;
-        copied.map_err(Refused::conflict)?;
-        tell(audit::write, who, &resource, &now);
+        let unknown = || audit_change(audit::write_unknown, actor, &resource, &now);
+        let copied = audit::track(cluster.backup(dir), |_| false, unknown).await;
+        copied.map_err(ApiError::conflict)?;
+        audit_change(audit::write, actor, &resource, &now);
     }
-    let ClusterView { node, is_whole, .. } = cluster.show(false);
+    let ClusterView { node, is_whole, .. } = cluster.view(false);
     if !is_whole && !dry_run {
         now.push_str(&format!(
             ". If the others are lost for good, end this node and start it once with `tollgate serve --config \
@@ -144,9 +148,9 @@ async fn snapshot(
     Ok(ClusterChanged { name: resource, now, dry_run })
 }
 
-fn tell(write: fn(&Audit<'_>), who: &Who, resource: &str, after: &str) {
-    write(&Audit {
-        who,
+fn audit_change(write: fn(&AuditEvent<'_>), actor: &Actor, resource: &str, after: &str) {
+    write(&AuditEvent {
+        who: actor,
         action: Action::ClusterChanged,
         target: resource,
         label: resource,

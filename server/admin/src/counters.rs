@@ -1,4 +1,4 @@
-//! Finding, showing and forgetting live counters.
+//! Searches, shows and resets live counters.
 //!
 //! A scan looks at every slot of the ledger, a shard at a time and under that shard's lock, so what
 //! it does there is cheap: compare, and copy what may be shown. It keeps a bounded number of copies
@@ -15,20 +15,20 @@ use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, Slot};
 use tollgate_core::time::Now;
 use tollgate_registry::Registry;
-use tollgate_registry::access::Who;
-use tollgate_registry::audit::{self, Action, Audit, NOTHING};
-use tollgate_service::decide::{Decider, Terms, Unavailable};
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
+use tollgate_service::decide::{CallOptions, DecideError, Decider};
 
-use super::{meets, numbers};
+use super::{counter_row, quotas};
 
 /// Rows of one page or top list.
 pub(super) const ROWS_MAX: usize = 1_000;
 
-/// Reservations that a counter names of those that hold something of it: `reservations` lists all.
-const HOLDERS_SHOWN: usize = 10;
+/// The most reservations listed in a counter's row; `reservations` lists all.
+const HOLDERS_MAX: usize = 10;
 
-/// Scans that one page may take. What the scan takes for spent may have recovered since its last
-/// charge and is then left out; after this many scans a page is given out short.
+/// The most scans per page. A counter that looks exhausted may have recovered since its last charge
+/// and is then dropped; after this many scans the page is returned short.
 const SCANS_MAX: usize = 8;
 
 /// What to look for.
@@ -40,7 +40,7 @@ pub(super) struct Search {
     pub(super) contains: Option<String>,
     /// Only counters with nothing left.
     pub(super) over: bool,
-    /// Only counters behind this key.
+    /// Only counters after this key.
     pub(super) after: Option<Key>,
     /// Rows of the page.
     pub(super) limit: usize,
@@ -50,27 +50,27 @@ pub(super) struct Search {
 
 /// What a top list is ordered by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum By {
+pub(super) enum SortBy {
     /// Hits that count now.
     Hits,
     /// The part of the limit that was spent after the last charge.
     Fill,
 }
 
-/// One page of the counters that fit, in the order of their keys.
+/// One page of matching counters, in the order of their keys.
 pub(super) fn find(decider: &Decider, registry: &Registry, search: &Search) -> Counters {
     let now = decider.now();
     let mut page = Counters { counters: Vec::new(), next: None };
     let mut after = search.after;
     for _ in 0..SCANS_MAX {
-        let wanted = search.limit.saturating_sub(page.counters.len());
-        let mut found = first_keys(decider, search, after, wanted + 1, now);
-        let is_last = found.len() <= wanted;
-        found.truncate(wanted);
+        let needed = search.limit.saturating_sub(page.counters.len());
+        let mut found = first_keys(decider, search, after, needed + 1, now);
+        let is_last = found.len() <= needed;
+        found.truncate(needed);
         after = found.last().map(|copy| copy.key);
         let rows = rows(decider, registry, search.tier.as_deref(), &found);
-        page.counters.extend(rows.into_iter().filter(|row| fits(row, search)));
-        page.next = if is_last { None } else { after.map(meets::key_text) };
+        page.counters.extend(rows.into_iter().filter(|row| matches_search(row, search)));
+        page.next = if is_last { None } else { after.map(counter_row::format_key) };
         if is_last || page.counters.len() >= search.limit {
             break;
         }
@@ -79,20 +79,20 @@ pub(super) fn find(decider: &Decider, registry: &Registry, search: &Search) -> C
 }
 
 /// The `count` counters with the most of `by`, the greatest first.
-pub(super) fn top(decider: &Decider, registry: &Registry, by: By, count: usize) -> Counters {
+pub(super) fn top(decider: &Decider, registry: &Registry, by: SortBy, count: usize) -> Counters {
     let (active, now) = (decider.active(), decider.now());
-    let mut kept = Kept::new(count);
+    let mut best = TopK::new(count);
     decider.ledger().visit(now, |slot, now| {
         if slot.bucket.is_expired(now) {
             return;
         }
         let measure = match by {
-            By::Hits => meets::hits(&active, slot, now).unwrap_or(0),
-            By::Fill => u64::from(slot.fill),
+            SortBy::Hits => counter_row::hits(&active, slot, now).unwrap_or(0),
+            SortBy::Fill => u64::from(slot.fill),
         };
-        kept.offer((u64::MAX - measure, slot.key), slot, now);
+        best.offer((u64::MAX - measure, slot.key), slot, now);
     });
-    Counters { counters: rows(decider, registry, None, &kept.into_copies()), next: None }
+    Counters { counters: rows(decider, registry, None, &best.into_copies()), next: None }
 }
 
 /// One counter.
@@ -101,111 +101,111 @@ pub(super) fn show(decider: &Decider, registry: &Registry, key: Key) -> Option<C
     let mut found = None;
     decider.ledger().visit(decider.now(), |slot, now| {
         if slot.key == key {
-            found = Some(Copied::of(slot, now));
+            found = Some(SlotCopy::new(slot, now));
         }
     });
     rows(decider, registry, None, &[found?]).pop()
 }
 
-/// Forgets one counter and returns it as it was.
+/// Resets one counter and returns it as it was.
 pub(super) async fn reset(
     decider: &Decider,
     registry: &Registry,
     key: Key,
-    who: &Who,
-) -> Result<Option<CounterRow>, Unavailable> {
+    actor: &Actor,
+) -> Result<Option<CounterRow>, DecideError> {
     let Some(row) = show(decider, registry, key) else { return Ok(None) };
-    // Without a limit nobody knows how many hits there were.
+    // Without a limit, the hit count is unknown.
     let before = row.hits.map_or_else(|| NOTHING.to_owned(), |hits| hits.to_string());
-    let log = |write: fn(&Audit<'_>)| {
+    let log = |write: fn(&AuditEvent<'_>)| {
         let (action, target, label) = (Action::CounterReset, &row.key, &row.label);
-        write(&Audit { who, action, target, label, before: &before, after: &0 });
+        write(&AuditEvent { who: actor, action, target, label, before: &before, after: &0 });
     };
-    let is_open = |error: &Unavailable| error.may_be_executed();
-    let forgotten = decider.forget(key, Terms::default());
-    if audit::awaited(forgotten, is_open, || log(audit::write_unknown)).await?.is_none() {
+    let is_in_doubt = |error: &DecideError| error.may_be_executed();
+    let deletion = decider.reset_key(key, CallOptions::default());
+    if audit::track(deletion, is_in_doubt, || log(audit::write_unknown)).await?.is_none() {
         return Ok(None);
     }
     log(audit::write);
     Ok(Some(row))
 }
 
-/// The rows of copies, each with the numbers that decide it.
+/// Builds the rows of slot copies, each with its effective quota.
 fn rows(
     decider: &Decider,
     registry: &Registry,
     tier: Option<&str>,
-    copies: &[Copied],
+    copies: &[SlotCopy],
 ) -> Vec<CounterRow> {
     let (active, now) = (decider.active(), decider.clock().wall());
     let labels = copies.iter().map(|copy| &*copy.text);
-    let numbers = numbers::of_labels(&active, registry, now, tier, labels);
-    let row = |(copy, numbers): (&Copied, Vec<_>)| {
+    let numbers = quotas::candidates(&active, registry, now, tier, labels);
+    let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
         let (ledger, now) = (decider.ledger(), copy.now);
         let held = ledger.held(copy.key, now);
-        let row = meets::row(&active, &copy.slot(), held, numbers.as_slice(), now);
-        let most = if held > 0 { HOLDERS_SHOWN } else { 0 };
-        let holders = ledger.holders(copy.key, most, now);
+        let row = counter_row::row(&active, &copy.slot(), held, numbers.as_slice(), now);
+        let max = if held > 0 { HOLDERS_MAX } else { 0 };
+        let holders = ledger.holders(copy.key, max, now);
         CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row }
     };
     copies.iter().zip(numbers).map(row).collect()
 }
 
-/// The first `count` slots behind `after`, in the order of their keys, that a scan takes for fit.
+/// The first `count` candidate slots after `after`, in key order.
 fn first_keys(
     decider: &Decider,
     search: &Search,
     after: Option<Key>,
     count: usize,
     now: Now,
-) -> Vec<Copied> {
-    let mut kept = Kept::new(count);
+) -> Vec<SlotCopy> {
+    let mut best = TopK::new(count);
     decider.ledger().visit(now, |slot, now| {
         let rank = (0, slot.key);
-        let may_fit = after.is_none_or(|after| slot.key > after)
-            && kept.takes(rank)
-            && search.domain.as_ref().is_none_or(|domain| Label::is_in(slot.text, domain))
+        let is_candidate = after.is_none_or(|after| slot.key > after)
+            && best.admits(rank)
+            && search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
             && (!search.over || slot.fill == FULL)
             && !slot.bucket.is_expired(now)
             && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part));
-        if may_fit {
-            kept.offer(rank, slot, now);
+        if is_candidate {
+            best.offer(rank, slot, now);
         }
     });
-    kept.into_copies()
+    best.into_copies()
 }
 
-/// What the scan did not decide for good: two domains may begin alike where a label is cut, and a
-/// full counter may have something left by now.
-fn fits(row: &CounterRow, search: &Search) -> bool {
+/// The exact filter after the scan: truncated labels may share a domain prefix, and a full counter
+/// may have recovered.
+fn matches_search(row: &CounterRow, search: &Search) -> bool {
     let is_over = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
     let in_domain = search.domain.is_none() || row.domain.is_none() || row.domain == search.domain;
     in_domain && (is_over || !search.over)
 }
 
-/// Whether the label has `part` in it as people see it, without making that text.
+/// Whether the displayed label contains `part`, without rendering it.
 pub(super) fn label_contains(label: &str, part: &str) -> bool {
-    let same = |stored: &u8, wanted: &u8| SHOWN[usize::from(*stored)] == *wanted;
-    let fits_at = |window: &[u8]| window.iter().zip(part.bytes()).all(|(a, b)| same(a, &b));
-    part.is_empty() || label.as_bytes().windows(part.len()).any(fits_at)
+    let same = |stored: &u8, expected: &u8| DISPLAY_BYTES[usize::from(*stored)] == *expected;
+    let matches_at = |window: &[u8]| window.iter().zip(part.bytes()).all(|(a, b)| same(a, &b));
+    part.is_empty() || label.as_bytes().windows(part.len()).any(matches_at)
 }
 
 /// How each byte of a label is shown; those of longer characters, and those shown as a longer one,
 /// stand for themselves.
-static SHOWN: LazyLock<[u8; 256]> = LazyLock::new(|| {
+static DISPLAY_BYTES: LazyLock<[u8; 256]> = LazyLock::new(|| {
     std::array::from_fn(|byte| {
         let byte = u8::try_from(byte).unwrap_or(0);
-        let shown = byte.is_ascii().then(|| Label::printable(&char::from(byte).to_string()));
-        match shown.as_deref().map(str::as_bytes) {
-            Some(&[shown]) => shown,
+        let printable = byte.is_ascii().then(|| Label::printable(&char::from(byte).to_string()));
+        match printable.as_deref().map(str::as_bytes) {
+            Some(&[printable]) => printable,
             _ => byte,
         }
     })
 });
 
 /// Copies of the slots with the least ranks, at most a given number.
-struct Kept {
-    most: usize,
+struct TopK {
+    max: usize,
     heap: BinaryHeap<Ranked>,
 }
 
@@ -214,11 +214,11 @@ type Rank = (u64, Key);
 
 struct Ranked {
     rank: Rank,
-    copy: Copied,
+    copy: SlotCopy,
 }
 
 /// A slot outside its shard's lock.
-struct Copied {
+struct SlotCopy {
     key: Key,
     bucket: Bucket,
     text: Box<str>,
@@ -228,8 +228,8 @@ struct Copied {
     now: Now,
 }
 
-impl Copied {
-    fn of(slot: &Slot<'_>, now: Now) -> Self {
+impl SlotCopy {
+    fn new(slot: &Slot<'_>, now: Now) -> Self {
         let Slot { key, bucket, text, domain, fill } = *slot;
         Self { key, bucket: bucket.clone(), text: text.into(), domain, fill, now }
     }
@@ -240,26 +240,26 @@ impl Copied {
     }
 }
 
-impl Kept {
-    fn new(most: usize) -> Self {
-        Self { most, heap: BinaryHeap::new() }
+impl TopK {
+    fn new(max: usize) -> Self {
+        Self { max, heap: BinaryHeap::new() }
     }
 
-    fn takes(&self, rank: Rank) -> bool {
-        self.heap.len() < self.most || self.heap.peek().is_some_and(|worst| rank < worst.rank)
+    fn admits(&self, rank: Rank) -> bool {
+        self.heap.len() < self.max || self.heap.peek().is_some_and(|worst| rank < worst.rank)
     }
 
     fn offer(&mut self, rank: Rank, slot: &Slot<'_>, now: Now) {
-        if !self.takes(rank) {
+        if !self.admits(rank) {
             return;
         }
-        if self.heap.len() >= self.most {
+        if self.heap.len() >= self.max {
             self.heap.pop();
         }
-        self.heap.push(Ranked { rank, copy: Copied::of(slot, now) });
+        self.heap.push(Ranked { rank, copy: SlotCopy::new(slot, now) });
     }
 
-    fn into_copies(self) -> Vec<Copied> {
+    fn into_copies(self) -> Vec<SlotCopy> {
         self.heap.into_sorted_vec().into_iter().map(|ranked| ranked.copy).collect()
     }
 }

@@ -4,21 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_api::query::parse_key;
-use tollgate_config::Answers;
+use tollgate_config::ResponseOptions;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_service::decide::double::On;
-use tollgate_service::decide::{Active, Terms};
-use tollgate_testing::done::Done as _;
+use tollgate_service::decide::testing::LedgerKind;
+use tollgate_service::decide::{ActiveConfig, CallOptions};
+use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 
 const SECRET: KeySecret = KeySecret::new([5; 16]);
 
-fn active(domains: &[&str], number: u32) -> Active {
+fn active(domains: &[&str], number: u32) -> ActiveConfig {
     let domain = |name: &&str| {
         let bound = Bound::Limited(Quota::per_unit(number, Unit::Minute));
         let limit = Limit::new(bound, format!("{name}.user").into());
@@ -28,7 +28,7 @@ fn active(domains: &[&str], number: u32) -> Active {
             .unwrap();
         (Arc::from(*name), rules, Options::default())
     };
-    Active::new(domains.iter().map(domain).collect(), Answers::default(), &SECRET)
+    ActiveConfig::new(domains.iter().map(domain).collect(), ResponseOptions::default(), &SECRET)
 }
 
 fn decider() -> (Arc<ManualClock>, Decider) {
@@ -45,7 +45,7 @@ fn hit(decider: &Decider, domain: &str, user: &str, hits: u64) {
     let charge = Some(Charge::Hits(hits));
     let descriptors = [Descriptor { entries: &entries, limit_override: None, charge }];
     let request = Request { domain, descriptors: &descriptors, hits_addend: 0 };
-    decider.check(&decider.active(), &request, Terms::default()).done().unwrap();
+    decider.check(&decider.active(), &request, CallOptions::default()).block_on().unwrap();
 }
 
 /// Here nobody has an API key.
@@ -53,7 +53,7 @@ fn find(decider: &Decider, search: &Search) -> Counters {
     super::find(decider, &Registry::none(), search)
 }
 
-fn top(decider: &Decider, by: By, count: usize) -> Counters {
+fn top(decider: &Decider, by: SortBy, count: usize) -> Counters {
     super::top(decider, &Registry::none(), by, count)
 }
 
@@ -62,7 +62,7 @@ fn show(decider: &Decider, key: Key) -> Option<CounterRow> {
 }
 
 fn reset(decider: &Decider, key: Key) -> Option<CounterRow> {
-    super::reset(decider, &Registry::none(), key, &Who::Anybody).done().unwrap()
+    super::reset(decider, &Registry::none(), key, &Actor::Anonymous).block_on().unwrap()
 }
 
 fn all() -> Search {
@@ -76,7 +76,7 @@ fn labels(page: &Counters) -> Vec<&str> {
 }
 
 #[test]
-fn pages_show_each_counter_once_in_the_order_of_keys() {
+fn pages_list_counters_in_key_order() {
     let (_, decider) = decider();
     for user in 0..97 {
         hit(&decider, "d", &user.to_string(), 1);
@@ -94,7 +94,7 @@ fn pages_show_each_counter_once_in_the_order_of_keys() {
 }
 
 #[test]
-fn a_page_that_holds_all_says_that_it_is_the_last() {
+fn last_page_has_no_cursor() {
     let (_, decider) = decider();
     hit(&decider, "d", "a", 1);
     hit(&decider, "d", "b", 1);
@@ -103,23 +103,23 @@ fn a_page_that_holds_all_says_that_it_is_the_last() {
 }
 
 #[test]
-fn filters_go_by_domain_by_what_is_shown_and_by_what_is_left() {
+fn filters_by_domain_label_and_remaining() {
     let (clock, decider) = decider();
     hit(&decider, "d", "alice", 3);
     hit(&decider, "d", "bob", 1);
     hit(&decider, "e", "alice", 1);
-    let of = |search: &Search| labels(&find(&decider, search)).join(", ");
-    assert_eq!(of(&Search { domain: Some("e".into()), ..all() }), "e user=alice");
+    let search_labels = |search: &Search| labels(&find(&decider, search)).join(", ");
+    assert_eq!(search_labels(&Search { domain: Some("e".into()), ..all() }), "e user=alice");
     let text = Search { contains: Some("user=ali".into()), ..all() };
-    assert_eq!(of(&text), "d user=alice, e user=alice");
-    assert_eq!(of(&Search { contains: Some("d user=b".into()), ..all() }), "d user=bob");
-    assert_eq!(of(&Search { over: true, ..all() }), "d user=alice");
+    assert_eq!(search_labels(&text), "d user=alice, e user=alice");
+    assert_eq!(search_labels(&Search { contains: Some("d user=b".into()), ..all() }), "d user=bob");
+    assert_eq!(search_labels(&Search { over: true, ..all() }), "d user=alice");
     clock.advance(Duration::from_secs(60));
-    assert_eq!(of(&all()), "", "what has ended is not shown");
+    assert_eq!(search_labels(&all()), "", "what has ended is not shown");
 }
 
 #[test]
-fn a_raised_limit_is_no_longer_over_and_a_removed_one_leaves_none() {
+fn rows_follow_limit_changes() {
     let (_, decider) = decider();
     hit(&decider, "d", "alice", 3);
     let row = |decider: &Decider| find(decider, &all()).counters.remove(0);
@@ -137,26 +137,26 @@ fn a_raised_limit_is_no_longer_over_and_a_removed_one_leaves_none() {
 }
 
 #[test]
-fn a_replicated_counter_is_judged_by_the_time_of_its_own_part() {
+fn replicated_counter_uses_group_time() {
     let clock =
         Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND)));
     let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
     let shared = Arc::clone(&clock) as Arc<dyn Clock>;
-    let decider = On::Replicated.decider(active(&["d"], 3), SECRET, bounds, shared);
+    let decider = LedgerKind::Replicated.decider(active(&["d"], 3), SECRET, bounds, shared);
     hit(&decider, "d", "alice", 1);
-    // As when the first leader of another part had its clock years ahead.
+    // As when the first leader of another group had its clock years ahead.
     clock.advance(Duration::from_secs(2 * 366 * 86_400));
     assert_eq!(labels(&find(&decider, &all())), ["d user=alice"]);
-    assert_eq!(labels(&top(&decider, By::Hits, 1)), ["d user=alice"]);
+    assert_eq!(labels(&top(&decider, SortBy::Hits, 1)), ["d user=alice"]);
 }
 
 #[test]
-fn the_top_is_ordered_and_as_long_as_asked() {
+fn top_list_is_sorted_and_bounded() {
     let (_, decider) = decider();
     for (user, hits) in [("a", 1), ("b", 3), ("c", 2)] {
         hit(&decider, "d", user, hits);
     }
-    for by in [By::Hits, By::Fill] {
+    for by in [SortBy::Hits, SortBy::Fill] {
         let top = top(&decider, by, 2).counters;
         let labels: Vec<_> = top.iter().map(|row| row.label.as_str()).collect();
         assert_eq!(labels, ["d user=b", "d user=c"]);
@@ -164,7 +164,7 @@ fn the_top_is_ordered_and_as_long_as_asked() {
 }
 
 #[test]
-fn a_reset_shows_what_was_and_leaves_a_fresh_counter() {
+fn reset_returns_the_previous_counter() {
     let (_, decider) = decider();
     hit(&decider, "d", "alice", 2);
     hit(&decider, "d", "bob", 2);
@@ -177,7 +177,7 @@ fn a_reset_shows_what_was_and_leaves_a_fresh_counter() {
 }
 
 #[test]
-fn a_label_is_searched_as_it_is_shown() {
+fn search_matches_the_displayed_label() {
     let label = "d\u{1e}user\u{1f}a=b";
     for part in ["", "d user", "user=a=b", "a=b"] {
         assert!(label_contains(label, part), "{part}");
@@ -188,7 +188,7 @@ fn a_label_is_searched_as_it_is_shown() {
 }
 
 #[test]
-fn what_reservations_hold_is_shown_and_not_left() {
+fn held_hits_reduce_remaining() {
     let (clock, decider) = decider();
     hit(&decider, "d", "alice", 1);
     let entries = [Entry { key: "user", value: "alice" }];
@@ -196,16 +196,16 @@ fn what_reservations_hold_is_shown_and_not_left() {
     let request = Request { domain: "d", descriptors: &descriptors, hits_addend: 2 };
     let active = decider.active();
     let reserved = decider
-        .reserve(&active, &request, Duration::from_secs(30), Terms::default())
-        .done()
+        .reserve(&active, &request, Duration::from_secs(30), CallOptions::default())
+        .block_on()
         .unwrap();
     assert!(reserved.id.is_some());
     let row = || find(&decider, &all()).counters.remove(0);
     assert_eq!((row().hits, row().held, row().remaining), (Some(1), 2, Some(0)));
     let key = parse_key(&row().key).unwrap();
     assert_eq!(show(&decider, key), Some(row()));
-    assert_eq!(top(&decider, By::Hits, 1).counters, [row()]);
-    // At its end all comes back by itself.
+    assert_eq!(top(&decider, SortBy::Hits, 1).counters, [row()]);
+    // The hold is released on expiry.
     clock.advance(Duration::from_secs(30));
     assert_eq!((row().hits, row().held, row().remaining), (Some(1), 0, Some(2)));
 }

@@ -1,4 +1,4 @@
-//! What a request would be told and why: the rules on its way, the limits it meets, their counters.
+//! Explains a rate limit request: the rules it passes, the limits it matches, and their counters.
 //!
 //! It goes through the same plan and the same charges as a decision, on copies: nothing is spent.
 
@@ -10,20 +10,20 @@ use tollgate_core::limit::{Domain, Node};
 use tollgate_core::plan::{Item, Operation};
 use tollgate_proto::json;
 use tollgate_proto::ratelimit::{self, Bounds};
-use tollgate_service::decide::{Decider, Terms, Unavailable};
-use tollgate_telemetry::instant;
+use tollgate_service::decide::{CallOptions, DecideError, Decider};
+use tollgate_telemetry::time_format;
 
-use super::api::Refused;
-use super::{limits, meets};
+use super::api::ApiError;
+use super::{counter_row, limits};
 
 /// Explains the request in `body`, a `RateLimitRequest` in JSON.
 pub(super) async fn explain(
     decider: &Decider,
     bounds: &Bounds,
     body: &[u8],
-) -> Result<Explained, Refused> {
-    let refuse = |refusal: ratelimit::Refusal| Refused::bad_request(refusal.to_string());
-    let message = json::parse_request(body).map_err(Refused::bad_request)?;
+) -> Result<Explained, ApiError> {
+    let refuse = |refusal: ratelimit::RequestError| ApiError::bad_request(refusal.to_string());
+    let message = json::parse_request(body).map_err(ApiError::bad_request)?;
     let entries = ratelimit::entries(&message, bounds).map_err(refuse)?;
     let descriptors = ratelimit::descriptors(&message, &entries).map_err(refuse)?;
     let request = Request {
@@ -32,10 +32,10 @@ pub(super) async fn explain(
         hits_addend: message.hits_addend,
     };
     let active = decider.active();
-    if !active.decides(request.domain) {
-        return Err(Unavailable::NotLoaded.into());
+    if !active.can_decide(request.domain) {
+        return Err(DecideError::NotLoaded.into());
     }
-    let previewed = decider.preview(&active, &request, Terms::default()).await?;
+    let previewed = decider.preview(&active, &request, CallOptions::default()).await?;
     let plan = &previewed.plan;
     let items = plan.items.iter().zip(&previewed.decision.statuses);
     let explained = descriptors.iter().zip(items).map(|(descriptor, (item, status))| {
@@ -44,8 +44,8 @@ pub(super) async fn explain(
             Item::Unmatched | Item::Unlimited(_) | Item::Replaced => 0..0,
         };
         let operations = plan.operations.get(range.clone()).unwrap_or_default();
-        let found = previewed.found.get(range).unwrap_or_default();
-        let way = Way::of(plan.domain, &request, descriptor);
+        let found = previewed.current.get(range).unwrap_or_default();
+        let trace = RuleTrace::new(plan.domain, &request, descriptor);
         ExplainedDescriptor {
             hits: signed(request.charge_of(descriptor)),
             counters: operations
@@ -53,7 +53,7 @@ pub(super) async fn explain(
                 .zip(found)
                 .map(|(o, f)| counter(plan.domain, o, f))
                 .collect(),
-            ..answer(descriptor, item, status, way)
+            ..explain_descriptor(descriptor, item, status, trace)
         }
     });
     Ok(Explained {
@@ -66,12 +66,12 @@ pub(super) async fn explain(
     })
 }
 
-/// What one descriptor would be told; its hits and counters are for the caller to fill in.
-fn answer(
+/// Explains one descriptor; the caller fills in hits and counters.
+fn explain_descriptor(
     descriptor: &Descriptor<'_>,
     item: &Item<'_>,
     status: &Status<'_>,
-    way: Way,
+    trace: RuleTrace,
 ) -> ExplainedDescriptor {
     let counted = matches!(item, Item::Counted(_));
     let outcome = match item {
@@ -80,12 +80,12 @@ fn answer(
         Item::Replaced => "replaced",
         Item::Counted(_) => "counted",
     };
-    let reset_after = status.current.map(|current| instant::seconds(current.reset_after));
+    let reset_after = status.current.map(|current| time_format::seconds(current.reset_after));
     ExplainedDescriptor {
         entries: descriptor.entries.iter().copied().map(EntryView::from).collect(),
         hits: 0,
-        way: way.steps,
-        unmatched: way.failure.filter(|_| matches!(item, Item::Unmatched)),
+        way: trace.steps,
+        unmatched: trace.failure.filter(|_| matches!(item, Item::Unmatched)),
         outcome: outcome.to_owned(),
         code: code(status.code).to_owned(),
         remaining: counted.then_some(status.remaining),
@@ -96,18 +96,18 @@ fn answer(
 }
 
 /// The rules that a descriptor passes, and why it ends before a limit, if it does.
-struct Way {
+struct RuleTrace {
     steps: Vec<Step>,
     failure: Option<String>,
 }
 
-impl Way {
-    fn of(domain: Option<&Domain>, request: &Request<'_>, descriptor: &Descriptor<'_>) -> Self {
+impl RuleTrace {
+    fn new(domain: Option<&Domain>, request: &Request<'_>, descriptor: &Descriptor<'_>) -> Self {
         let Some(domain) = domain else {
             let failure = format!("no domain `{}` is configured", request.domain);
             return Self { steps: Vec::new(), failure: Some(failure) };
         };
-        // A limit that the caller brings replaces the rules: none is looked at.
+        // An inline limit bypasses the rules.
         if descriptor.limit_override.is_some() {
             return Self { steps: Vec::new(), failure: None };
         }
@@ -153,12 +153,12 @@ fn counter(
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
     ExplainedCounter {
-        key: meets::key_text(operation.key),
-        limit: operation.limit.map(|limit| limits::deciding(domain, limit, &operation.quota)),
+        key: counter_row::format_key(operation.key),
+        limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &operation.quota)),
         number: operation.quota.limit,
         hits: found.before,
         remaining: found.remaining,
-        reset_after_seconds: instant::seconds(found.reset_after),
+        reset_after_seconds: time_format::seconds(found.reset_after),
     }
 }
 

@@ -1,8 +1,8 @@
 //! `tollgate.v1.Admin`: counters, reservations and API keys over gRPC, by the same code as over
 //! JSON.
 //!
-//! It trusts its caller, who stands in the request's extensions: the role was judged before, by the
-//! row of the method in the table of verbs.
+//! It trusts the caller in the request's extensions: the role was checked beforehand against the
+//! endpoint table.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,93 +12,93 @@ use tollgate_api::view::{CounterRow, Counters};
 use tollgate_core::key::Key;
 use tollgate_proto::v1::admin_server::Admin;
 use tollgate_proto::v1::{
-    self, ApiKey, ApiKeyIssued, Counter, CreateApiKeyRequest, Fault, ForgetApiKeyRequest,
-    GetApiKeyRequest, GetCounterRequest, ListApiKeysRequest, ListApiKeysResponse,
-    ListCountersRequest, ListCountersResponse, ListReservationsRequest, ListReservationsResponse,
-    Malformed, ReleaseReservationsRequest, ReleaseReservationsResponse, ResetCounterRequest,
-    Revocation, RevokeTokensRequest, RotateApiKeyRequest, TopCountersRequest, UpdateApiKeyRequest,
-    top_counters_request,
+    self, ApiKey, ApiKeyIssued, Counter, CreateApiKeyRequest, FieldError, FieldErrorKind,
+    ForgetApiKeyRequest, GetApiKeyRequest, GetCounterRequest, ListApiKeysRequest,
+    ListApiKeysResponse, ListCountersRequest, ListCountersResponse, ListReservationsRequest,
+    ListReservationsResponse, ReleaseReservationsRequest, ReleaseReservationsResponse,
+    ResetCounterRequest, Revocation, RevokeTokensRequest, RotateApiKeyRequest, TopCountersRequest,
+    UpdateApiKeyRequest, top_counters_request,
 };
-use tollgate_registry::access::{Caller, Who};
-use tollgate_service::native::Failure;
-use tollgate_telemetry::guard::{guarded, guarded_future};
+use tollgate_registry::access::{Actor, Caller};
+use tollgate_service::native::NativeError;
+use tollgate_telemetry::catch_panic::{catch_panic, catch_panic_async};
 use tonic::{Request, Response, Status};
 
-use super::api::{Api, ROWS, Refused, TOP_ROWS};
-use super::counters::{self, By, ROWS_MAX, Search};
+use super::api::{Api, ApiError, ROWS_DEFAULT, TOP_ROWS_DEFAULT};
+use super::counters::{self, ROWS_MAX, Search, SortBy};
 use super::grpc_keys;
 
 /// The service.
 #[derive(Clone)]
-pub(crate) struct Service(Arc<Api>);
+pub(crate) struct GrpcService(Arc<Api>);
 
-impl Service {
-    /// A service that does what `api` does.
+impl GrpcService {
+    /// A service backed by `api`.
     pub(crate) const fn new(api: Arc<Api>) -> Self {
         Self(api)
     }
 
-    fn list(&self, message: ListCountersRequest) -> Result<ListCountersResponse, Failure> {
+    fn list(&self, message: ListCountersRequest) -> Result<ListCountersResponse, NativeError> {
         let ListCountersRequest { domain, contains, over, page_size, page_token } = message;
         let text = |text: String| Some(text).filter(|text| !text.is_empty());
         let after = text(page_token).map(|token| key(&token, "page_token")).transpose()?;
-        let limit = count(page_size, ROWS, "page_size")?;
+        let limit = count(page_size, ROWS_DEFAULT, "page_size")?;
         let (domain, contains) = (text(domain), text(contains));
         let search = Search { domain, contains, over, after, limit, tier: None };
         Ok(page(counters::find(&self.0.decider, &self.0.registry, &search)))
     }
 
-    fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, Failure> {
+    fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, NativeError> {
         use top_counters_request::By as Wire;
         let by = match Wire::try_from(message.by) {
-            Ok(Wire::Unspecified | Wire::Hits) => By::Hits,
-            Ok(Wire::Fill) => By::Fill,
-            Err(_) => return Err(Fault::UnknownOrder(message.by).at("by").into()),
+            Ok(Wire::Unspecified | Wire::Hits) => SortBy::Hits,
+            Ok(Wire::Fill) => SortBy::Fill,
+            Err(_) => return Err(FieldErrorKind::UnknownOrder(message.by).at("by").into()),
         };
-        let count = count(message.count, TOP_ROWS, "count")?;
+        let count = count(message.count, TOP_ROWS_DEFAULT, "count")?;
         Ok(page(counters::top(&self.0.decider, &self.0.registry, by, count)))
     }
 
-    fn show(&self, message: &GetCounterRequest) -> Result<Counter, Failure> {
+    fn show(&self, message: &GetCounterRequest) -> Result<Counter, NativeError> {
         let row = counters::show(&self.0.decider, &self.0.registry, key(&message.key, "key")?);
-        row.map(counter).ok_or_else(|| Failure::NoCounter(message.key.clone()))
+        row.map(counter).ok_or_else(|| NativeError::NoCounter(message.key.clone()))
     }
 
     async fn reset(
         &self,
         message: &ResetCounterRequest,
         caller: &Caller,
-    ) -> Result<Counter, Failure> {
+    ) -> Result<Counter, NativeError> {
         let key = key(&message.key, "key")?;
         let row = match message.dry_run {
             true => counters::show(&self.0.decider, &self.0.registry, key),
-            false => counters::reset(&self.0.decider, &self.0.registry, key, &caller.who).await?,
+            false => counters::reset(&self.0.decider, &self.0.registry, key, &caller.actor).await?,
         };
-        row.map(counter).ok_or_else(|| Failure::NoCounter(message.key.clone()))
+        row.map(counter).ok_or_else(|| NativeError::NoCounter(message.key.clone()))
     }
 }
 
 #[tonic::async_trait]
-impl Admin for Service {
+impl Admin for GrpcService {
     async fn list_counters(
         &self,
         request: Request<ListCountersRequest>,
     ) -> Result<Response<ListCountersResponse>, Status> {
-        answered(|| self.list(request.into_inner()))
+        handle(|| self.list(request.into_inner()))
     }
 
     async fn top_counters(
         &self,
         request: Request<TopCountersRequest>,
     ) -> Result<Response<ListCountersResponse>, Status> {
-        answered(|| self.top(request.get_ref()))
+        handle(|| self.top(request.get_ref()))
     }
 
     async fn get_counter(
         &self,
         request: Request<GetCounterRequest>,
     ) -> Result<Response<Counter>, Status> {
-        answered(|| self.show(request.get_ref()))
+        handle(|| self.show(request.get_ref()))
     }
 
     async fn reset_counter(
@@ -106,19 +106,19 @@ impl Admin for Service {
         request: Request<ResetCounterRequest>,
     ) -> Result<Response<Counter>, Status> {
         let (_, extensions, message) = request.into_parts();
-        let answer =
-            async { self.reset(&message, extensions.get().ok_or(Failure::Internal)?).await };
-        Ok(Response::new(guarded_future(answer, || Err(Failure::Internal)).await?))
+        let call =
+            async { self.reset(&message, extensions.get().ok_or(NativeError::Internal)?).await };
+        Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
     }
 
     async fn list_reservations(
         &self,
         request: Request<ListReservationsRequest>,
     ) -> Result<Response<ListReservationsResponse>, Status> {
-        answered(|| {
+        handle(|| {
             let message = request.into_inner();
-            let count = count(message.page_size, ROWS, "page_size")?;
-            Ok(self.0.reservations_message(message, count)?)
+            let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
+            Ok(self.0.grpc_list_reservations(message, count)?)
         })
     }
 
@@ -126,17 +126,18 @@ impl Admin for Service {
         &self,
         request: Request<ReleaseReservationsRequest>,
     ) -> Result<Response<ReleaseReservationsResponse>, Status> {
-        managed(request, async |message, who| self.0.release_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_release(actor, message).await)
+            .await
     }
 
     async fn list_api_keys(
         &self,
         request: Request<ListApiKeysRequest>,
     ) -> Result<Response<ListApiKeysResponse>, Status> {
-        answered(|| {
+        handle(|| {
             let message = request.into_inner();
-            let count = count(message.page_size, ROWS, "page_size")?;
-            Ok(self.0.list_messages(message, count)?)
+            let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
+            Ok(self.0.grpc_list_keys(message, count)?)
         })
     }
 
@@ -144,74 +145,83 @@ impl Admin for Service {
         &self,
         request: Request<GetApiKeyRequest>,
     ) -> Result<Response<ApiKey>, Status> {
-        answered(|| Ok(grpc_keys::key(self.0.show_key(&request.get_ref().id)?)))
+        handle(|| Ok(grpc_keys::key(self.0.show_key(&request.get_ref().id)?)))
     }
 
     async fn create_api_key(
         &self,
         request: Request<CreateApiKeyRequest>,
     ) -> Result<Response<ApiKeyIssued>, Status> {
-        managed(request, async |message, who| self.0.create_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_create_key(actor, message).await)
+            .await
     }
 
     async fn rotate_api_key(
         &self,
         request: Request<RotateApiKeyRequest>,
     ) -> Result<Response<ApiKeyIssued>, Status> {
-        managed(request, async |message, who| self.0.rotate_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_rotate_key(actor, message).await)
+            .await
     }
 
     async fn update_api_key(
         &self,
         request: Request<UpdateApiKeyRequest>,
     ) -> Result<Response<ApiKey>, Status> {
-        managed(request, async |message, who| self.0.update_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_update_key(actor, message).await)
+            .await
     }
 
     async fn forget_api_key(
         &self,
         request: Request<ForgetApiKeyRequest>,
     ) -> Result<Response<ApiKey>, Status> {
-        managed(request, async |message, who| self.0.forget_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_delete_key(actor, message).await)
+            .await
     }
 
     async fn revoke_tokens(
         &self,
         request: Request<RevokeTokensRequest>,
     ) -> Result<Response<Revocation>, Status> {
-        managed(request, async |message, who| self.0.revoke_message(who, message).await).await
+        handle_write(request, async |message, actor| self.0.grpc_revoke(actor, message).await).await
     }
 }
 
-/// Runs `answer` with the message and whoever sent it; a panic costs this call only.
-async fn managed<M, T>(
+/// Runs `handler` with the message and its caller; a panic fails this call only.
+async fn handle_write<M, T>(
     request: Request<M>,
-    answer: impl AsyncFnOnce(M, &Who) -> Result<T, Refused>,
+    handler: impl AsyncFnOnce(M, &Actor) -> Result<T, ApiError>,
 ) -> Result<Response<T>, Status> {
     let (_, extensions, message) = request.into_parts();
-    let answer = async {
-        let caller: &Caller = extensions.get().ok_or(Failure::Internal)?;
-        Ok(answer(message, &caller.who).await?)
+    let call = async {
+        let caller: &Caller = extensions.get().ok_or(NativeError::Internal)?;
+        Ok(handler(message, &caller.actor).await?)
     };
-    Ok(Response::new(guarded_future(answer, || Err(Failure::Internal)).await?))
+    Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
 }
 
-/// Runs `answer`; a panic costs this call only.
-fn answered<T>(answer: impl FnOnce() -> Result<T, Failure>) -> Result<Response<T>, Status> {
-    Ok(Response::new(guarded(answer, || Err(Failure::Internal))?))
+/// Runs `handler`; a panic fails this call only.
+fn handle<T>(handler: impl FnOnce() -> Result<T, NativeError>) -> Result<Response<T>, Status> {
+    Ok(Response::new(catch_panic(handler, || Err(NativeError::Internal))?))
 }
 
-fn key(text: &str, field: &str) -> Result<Key, Malformed> {
-    parse_key(text).ok_or_else(|| Fault::NotACounter.at(field))
+fn key(text: &str, field: &str) -> Result<Key, FieldError> {
+    parse_key(text).ok_or_else(|| FieldErrorKind::InvalidCounter.at(field))
 }
 
-/// A number of rows; 0 is what is absent on the wire.
-fn count(asked: u32, default: usize, field: &str) -> Result<usize, Malformed> {
-    match usize::try_from(asked) {
+/// A row count; 0 means absent on the wire.
+fn count(requested: u32, default: usize, field: &str) -> Result<usize, FieldError> {
+    match usize::try_from(requested) {
         Ok(0) => Ok(default),
         Ok(count) if count <= ROWS_MAX => Ok(count),
         // A thousand, well within u64.
-        _ => Err(Fault::OutOfRange { found: asked.into(), min: 1, max: ROWS_MAX as u64 }.at(field)),
+        _ => Err(FieldErrorKind::OutOfRange {
+            found: requested.into(),
+            min: 1,
+            max: ROWS_MAX as u64,
+        }
+        .at(field)),
     }
 }
 

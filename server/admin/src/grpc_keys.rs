@@ -1,4 +1,4 @@
-//! API keys and revocations over gRPC: messages to what the JSON API is asked, and its answers to messages.
+//! API keys and revocations over gRPC: converts messages to and from the JSON API's types.
 
 use std::collections::BTreeMap;
 
@@ -10,39 +10,41 @@ use tollgate_proto::v1::{
     ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest, RotateApiKeyRequest,
     UpdateApiKeyRequest,
 };
-use tollgate_registry::access::Who;
+use tollgate_registry::access::Actor;
 
-use super::api::{Api, Refused};
-use super::keys::{Asked, ChangeAsked, Listed, RotationAsked, StatusAsked};
+use super::api::{Api, ApiError};
+use super::keys::{
+    CreateKeyRequest, KeyFilter, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
+};
 use super::revocations;
 
 impl Api {
-    pub(super) fn list_messages(
+    pub(super) fn grpc_list_keys(
         &self,
         message: ListApiKeysRequest,
         count: usize,
-    ) -> Result<ListApiKeysResponse, Refused> {
+    ) -> Result<ListApiKeysResponse, ApiError> {
         let text = |text: String| Some(text).filter(|text| !text.is_empty());
-        let listed = Listed {
+        let filter = KeyFilter {
             client: text(message.client),
             contains: text(message.contains),
             status: status(message.status)?.map(KeyStatus::from),
             after: text(message.page_token),
             count,
         };
-        let page = self.list(&listed);
+        let page = self.list(&filter);
         Ok(ListApiKeysResponse {
             keys: page.keys.into_iter().map(key).collect(),
             next_page_token: page.next.unwrap_or_default(),
         })
     }
 
-    pub(super) async fn create_message(
+    pub(super) async fn grpc_create_key(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: CreateApiKeyRequest,
-    ) -> Result<ApiKeyIssued, Refused> {
-        let asked = Asked {
+    ) -> Result<ApiKeyIssued, ApiError> {
+        let request = CreateKeyRequest {
             client: message.client,
             name: message.name,
             user: message.user,
@@ -52,25 +54,25 @@ impl Api {
             limits: rates(message.limits)?,
             expires_seconds: message.expires_seconds,
         };
-        self.issue_key(who, asked, message.dry_run).await.map(issued)
+        self.issue_key(actor, request, message.dry_run).await.map(issued)
     }
 
-    pub(super) async fn rotate_message(
+    pub(super) async fn grpc_rotate_key(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: RotateApiKeyRequest,
-    ) -> Result<ApiKeyIssued, Refused> {
+    ) -> Result<ApiKeyIssued, ApiError> {
         let RotateApiKeyRequest { id, overlap_seconds, dry_run } = message;
-        let asked = RotationAsked { overlap_seconds };
-        self.rotate(who, &id, asked, dry_run).await.map(issued)
+        let request = RotateKeyRequest { overlap_seconds };
+        self.rotate(actor, &id, request, dry_run).await.map(issued)
     }
 
-    pub(super) async fn update_message(
+    pub(super) async fn grpc_update_key(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: UpdateApiKeyRequest,
-    ) -> Result<ApiKey, Refused> {
-        let asked = ChangeAsked {
+    ) -> Result<ApiKey, ApiError> {
+        let request = UpdateKeyRequest {
             name: message.name,
             tier: message.tier,
             roles: message.roles.map(|roles| roles.texts),
@@ -79,32 +81,32 @@ impl Api {
             expires_seconds: message.expires_seconds,
             status: status(message.status)?,
         };
-        let changed = self.update(who, &message.id, asked, message.dry_run).await?;
+        let changed = self.update(actor, &message.id, request, message.dry_run).await?;
         Ok(key(changed.after.unwrap_or(changed.before)))
     }
 
-    pub(super) async fn forget_message(
+    pub(super) async fn grpc_delete_key(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: ForgetApiKeyRequest,
-    ) -> Result<ApiKey, Refused> {
+    ) -> Result<ApiKey, ApiError> {
         let ForgetApiKeyRequest { id, dry_run } = message;
-        Ok(key(self.forget_key(who, &id, dry_run).await?.before))
+        Ok(key(self.delete_key(actor, &id, dry_run).await?.before))
     }
 
-    pub(super) async fn revoke_message(
+    pub(super) async fn grpc_revoke(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: RevokeTokensRequest,
-    ) -> Result<Revocation, Refused> {
-        let asked = revocations::Asked {
+    ) -> Result<Revocation, ApiError> {
+        let request = revocations::RevokeRequest {
             issuer: message.issuer,
             token: message.token,
             user: message.user,
             issued_before: message.issued_before,
             expires_seconds: message.expires_seconds,
         };
-        let row = self.take_back(who, asked, message.dry_run).await?.revocation;
+        let row = self.apply_revocation(actor, request, message.dry_run).await?.revocation;
         Ok(Revocation {
             issuer: row.issuer,
             token: row.token.unwrap_or_default(),
@@ -115,23 +117,23 @@ impl Api {
     }
 }
 
-fn rates(texts: BTreeMap<String, String>) -> Result<BTreeMap<String, Rate>, Refused> {
+fn rates(texts: BTreeMap<String, String>) -> Result<BTreeMap<String, Rate>, ApiError> {
     let rate = |(limit, text): (String, String)| {
         let rate = Rate::parse(&text).ok_or_else(|| {
-            Refused::bad_request(format!("`limits.{limit}` is a rate such as 600/m"))
+            ApiError::bad_request(format!("`limits.{limit}` is a rate such as 600/m"))
         });
         Ok((limit, rate?))
     };
     texts.into_iter().map(rate).collect()
 }
 
-fn status(number: i32) -> Result<Option<StatusAsked>, Refused> {
+fn status(number: i32) -> Result<Option<RequestedStatus>, ApiError> {
     match ApiKeyStatus::try_from(number) {
         Ok(ApiKeyStatus::Unspecified) => Ok(None),
-        Ok(ApiKeyStatus::Active) => Ok(Some(StatusAsked::Active)),
-        Ok(ApiKeyStatus::Suspended) => Ok(Some(StatusAsked::Suspended)),
-        Ok(ApiKeyStatus::Revoked) => Ok(Some(StatusAsked::Revoked)),
-        Err(_) => Err(Refused::bad_request(format!("`status`: there is no status {number}"))),
+        Ok(ApiKeyStatus::Active) => Ok(Some(RequestedStatus::Active)),
+        Ok(ApiKeyStatus::Suspended) => Ok(Some(RequestedStatus::Suspended)),
+        Ok(ApiKeyStatus::Revoked) => Ok(Some(RequestedStatus::Revoked)),
+        Err(_) => Err(ApiError::bad_request(format!("`status`: there is no status {number}"))),
     }
 }
 

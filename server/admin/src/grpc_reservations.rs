@@ -1,4 +1,4 @@
-//! Reservations over gRPC: converts messages to requests of the JSON API, and its answers back.
+//! Reservations over gRPC: converts messages to and from the JSON API's types.
 
 use std::time::Duration;
 
@@ -7,18 +7,19 @@ use tollgate_proto::v1::{
     self, Hold, ListReservationsRequest, ListReservationsResponse, ReleaseReservationsRequest,
     ReleaseReservationsResponse, Reservation, ReservationFilter,
 };
-use tollgate_registry::access::Who;
+use tollgate_registry::access::Actor;
 
-use super::api::{Api, Refused};
+use super::api::{Api, ApiError};
 use super::reservations::{self, ReleaseRequest, Search};
 
 impl Api {
-    pub(super) fn reservations_message(
+    pub(super) fn grpc_list_reservations(
         &self,
         message: ListReservationsRequest,
         count: usize,
-    ) -> Result<ListReservationsResponse, Refused> {
-        let after = reservations::given(&message.page_token).map(reservations::id).transpose()?;
+    ) -> Result<ListReservationsResponse, ApiError> {
+        let after =
+            reservations::non_empty(&message.page_token).map(reservations::parse_id).transpose()?;
         let filter = request(message.filter, Vec::new()).search()?;
         let search = Search { after, limit: count, ..filter };
         let Reservations { reservations, next } = reservations::find(&self.decider, &search);
@@ -28,14 +29,14 @@ impl Api {
         })
     }
 
-    pub(super) async fn release_message(
+    pub(super) async fn grpc_release(
         &self,
-        who: &Who,
+        actor: &Actor,
         message: ReleaseReservationsRequest,
-    ) -> Result<ReleaseReservationsResponse, Refused> {
+    ) -> Result<ReleaseReservationsResponse, ApiError> {
         let ReleaseReservationsRequest { ids, filter, dry_run } = message;
         let ReservationsReleased { released, more, .. } =
-            self.release(who, request(filter, ids), dry_run).await?;
+            self.release(actor, request(filter, ids), dry_run).await?;
         let released = released.into_iter().map(reservation).collect();
         Ok(ReleaseReservationsResponse { released, more })
     }

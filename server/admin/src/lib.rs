@@ -1,56 +1,57 @@
 //! The admin API: what operators see and do.
 //!
-//! `view` is what its answers look like, `verbs` which paths there are and who may, `api` what each
-//! does, the others how. `socket` and `serve` are the way in that needs no credentials: a Unix socket
-//! that only its owner may use. [`crate::listener::Admin`] is the way in over TCP, too.
+//! `view` has the response types, `endpoints` the paths and required roles, `api` the dispatch, and
+//! the others the handlers. `socket` and `socket_server` provide the owner-only Unix socket, which
+//! needs no credentials. [`crate::listener::Admin`] also serves TCP.
 
 mod api;
-mod authorization;
 mod cluster;
+mod counter_row;
 mod counters;
+mod endpoints;
 mod explain;
-mod figures;
+mod explain_request;
 mod grpc;
 mod grpc_keys;
 mod grpc_reservations;
 mod keys;
 mod limits;
 pub mod listener;
-mod meets;
-mod numbers;
 pub mod openapi;
 mod query;
+mod quotas;
 mod reservations;
 mod revocations;
 mod rollouts;
-mod serve;
 mod services;
+mod socket_server;
+mod status;
 mod tokens;
 mod usage;
-mod verbs;
 
-pub use api::{Api, Parts};
-pub(crate) use cluster::Asked as ClusterAsked;
-pub use cluster::Operated;
-pub use figures::Listener;
-pub(crate) use grpc::Service as GrpcService;
-pub(crate) use keys::{
-    Asked as KeyAsked, ChangeAsked as KeyChangeAsked, ImportAsked as KeyImportAsked,
-    RotationAsked as KeyRotationAsked,
+pub use api::{Api, ApiParts};
+pub use cluster::ClusterAdmin;
+pub(crate) use cluster::ClusterRequest;
+pub(crate) use endpoints::{
+    AdminOp, ENDPOINTS, Endpoint, EndpointMatch, MatchError, find, find_rpc,
 };
+pub(crate) use grpc::GrpcService;
+pub(crate) use keys::{CreateKeyRequest, ImportKeysRequest, RotateKeyRequest, UpdateKeyRequest};
 pub(crate) use reservations::ReleaseRequest;
-pub(crate) use revocations::Asked as RevocationAsked;
+pub(crate) use revocations::RevokeRequest;
 pub(crate) use rollouts::RolloutRequest;
-pub use serve::{CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, Served, SocketConnections};
-pub(crate) use tokens::Asked as TokenAsked;
-pub(crate) use verbs::{Does, Found, NotFound, VERBS, Verb, find, find_rpc};
+pub use socket_server::{
+    CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, SocketConnections, SocketServer,
+};
+pub use status::ListenerInfo;
+pub(crate) use tokens::CreateTokenRequest;
 
 #[cfg(test)]
 mod access_tests;
 #[cfg(test)]
-mod access_world;
-#[cfg(test)]
 mod audit_tests;
+#[cfg(test)]
+mod fixture;
 #[cfg(test)]
 mod grpc_tests;
 #[cfg(test)]

@@ -5,20 +5,20 @@ use tollgate_core::limit::{Algorithm, Bound, Domain, Limit, LimitSet, Quota, Uni
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_reload::{ServerState, StatusSnapshot};
-use tollgate_telemetry::instant;
+use tollgate_telemetry::time_format;
 
 /// All limits, or those of one domain, or the ones at one path.
 pub(super) fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> Limits {
-    let wanted = |in_domain: &Domain, limit: &Limit| {
+    let is_selected = |in_domain: &Domain, limit: &Limit| {
         domain.is_none_or(|name| name == &**in_domain.name())
             && path.is_none_or(|path| path == &*limit.path)
     };
-    let found = set.limits().filter(|(domain, limit)| wanted(domain, limit));
+    let found = set.limits().filter(|(domain, limit)| is_selected(domain, limit));
     Limits { limits: found.map(|(domain, limit)| row(domain.name(), limit)).collect() }
 }
 
-/// One limit in full, with the numbers that decide somebody's counter.
-pub(super) fn deciding(domain: &str, limit: &Limit, quota: &Quota) -> LimitRow {
+/// A limit's row with a counter's effective quota.
+pub(super) fn row_with_quota(domain: &str, limit: &Limit, quota: &Quota) -> LimitRow {
     let (number, burst) = (Some(quota.limit), Some(quota.burst()));
     LimitRow { limit: number, burst, ..row(domain, limit) }
 }
@@ -39,7 +39,7 @@ pub(super) fn row(domain: &str, limit: &Limit) -> LimitRow {
         window_seconds: quota.map(seconds),
         unit: quota.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
         burst: quota.map(|quota| quota.burst()),
-        penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(instant::seconds),
+        penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(time_format::seconds),
         shadow: limit.shadow,
         quota_mode: limit.quota_mode,
         unlimited: quota.is_none(),
@@ -49,32 +49,32 @@ pub(super) fn row(domain: &str, limit: &Limit) -> LimitRow {
     }
 }
 
-/// A line for each limit, exactly as the reference service prints it; before them comments: what is
-/// wrong with the newest configuration if it was refused, an issue a line, and the connection to the
-/// server that sends it where there is none, or nothing has come yet.
+/// One line per limit, exactly as the reference service prints it. Leading comments report each
+/// issue of a refused configuration, and the xDS connection if it is down or has delivered nothing
+/// yet.
 pub(super) fn rlconfig(set: &LimitSet, status: &StatusSnapshot) -> String {
     let mut text = String::new();
     if let Some(failed) = &status.error {
-        let at = instant::rfc3339(failed.at);
-        for why in failed.report.lines() {
-            text.push_str(&one_line(&format!("# the load of {at} was refused: {why}")));
+        let at = time_format::rfc3339(failed.at);
+        for reason in failed.report.lines() {
+            text.push_str(&one_line(&format!("# the load of {at} was refused: {reason}")));
             text.push('\n');
         }
     }
     if let Some(ServerState { is_connected, since, failure }) = &status.server {
         let connected = if *is_connected { "connected" } else { "not connected" };
-        let since = since.map(|at| format!(" since {}", instant::rfc3339(at)));
-        let why = failure.as_ref().map(|why| format!(": {why}"));
-        let (since, why) = (since.unwrap_or_default(), why.unwrap_or_default());
+        let since = since.map(|at| format!(" since {}", time_format::rfc3339(at)));
+        let reason = failure.as_ref().map(|reason| format!(": {reason}"));
+        let (since, reason) = (since.unwrap_or_default(), reason.unwrap_or_default());
         if !*is_connected || status.loaded_at.is_none() {
-            let line = format!("# {}: {connected}{since}{why}", status.source);
+            let line = format!("# {}: {connected}{since}{reason}", status.source);
             text.push_str(&one_line(&line));
             text.push('\n');
         }
     }
     for (_, limit) in set.limits() {
-        // An unlimited rule has neither unit nor number there; these are its zero values. A window that is
-        // no whole unit has none either.
+        // An unlimited rule has neither unit nor number there; these are its zero values. A window
+        // that is no whole unit has none either.
         let (unit, number) = match limit.bound {
             Bound::Limited(quota) => (quota.window.whole_unit(), quota.limit),
             Bound::Unlimited => (None, 0),
@@ -99,7 +99,7 @@ const fn algorithm(algorithm: Algorithm) -> &'static str {
     }
 }
 
-/// A key in a file may hold a line's end; the format has one line a limit.
+/// A configured key may contain a newline; the format has one line per limit.
 fn one_line(text: &str) -> String {
     text.replace(is_unprintable, "\u{fffd}")
 }
@@ -151,17 +151,17 @@ d.free: unit=UNKNOWN requests_per_unit=0, shadow_mode: false, quota_mode: false
     }
 
     #[test]
-    fn every_issue_of_a_refused_load_stands_before_the_limits() {
+    fn load_errors_precede_the_limits() {
         let failed = FailedLoad { at: Wall::default(), report: "f:1:2: a\nf:2:2: b".into() };
         let text = rlconfig(&set(), &status(Some(failed)));
-        let said: Vec<_> = text.lines().take_while(|line| line.starts_with('#')).collect();
+        let comments: Vec<_> = text.lines().take_while(|line| line.starts_with('#')).collect();
         let refused = "# the load of 1970-01-01T00:00:00Z was refused: ";
-        assert_eq!(said, [format!("{refused}f:1:2: a"), format!("{refused}f:2:2: b")]);
+        assert_eq!(comments, [format!("{refused}f:1:2: a"), format!("{refused}f:2:2: b")]);
         assert_eq!(text.lines().count(), 4);
     }
 
     #[test]
-    fn a_lost_server_is_told_before_the_limits_and_one_that_serves_is_not() {
+    fn xds_trouble_precedes_the_limits() {
         let source = "xds a:1".into();
         let with = |server| StatusSnapshot { source, server: Some(server), ..status(None) };
         let (since, failure) = (Some(Wall::default()), Some("no\nroute".to_owned()));
@@ -177,7 +177,7 @@ d.free: unit=UNKNOWN requests_per_unit=0, shadow_mode: false, quota_mode: false
     }
 
     #[test]
-    fn filters_select_a_domain_and_a_path() {
+    fn filters_select_domain_and_path() {
         let set = set();
         assert_eq!(list(&set, None, None).limits.len(), 2);
         assert_eq!(list(&set, Some("other"), None).limits.len(), 0);

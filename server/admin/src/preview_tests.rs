@@ -1,130 +1,135 @@
-//! What a preview says is what the decision right after it does, and a preview spends nothing:
-//! generated rules, generated requests, one clock that the test moves.
+//! A preview equals the following decision and spends nothing, for generated rules and requests on
+//! a manual clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_config::{Answers, Domains};
+use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::bucket::Bucket;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
-    Algorithm, Bound, ColdStart, Limit, NAMED_DOMAIN, NAMED_KEY, Named, Node, Options, Quota,
-    Rules, Unit, Window,
+    Algorithm, Bound, ColdStartMode, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, Options,
+    Quota, Rules, Unit, Window,
 };
 use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_service::decide::double::{On, on_both};
-use tollgate_service::decide::{Active, Decider, Terms};
-use tollgate_testing::done::Done as _;
+use tollgate_service::decide::testing::{LedgerKind, on_both};
+use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
+use tollgate_testing::block_on::BlockOn as _;
 
 const RULE_SETS: u64 = 50;
 const REQUESTS: usize = 200;
 const SECRET: KeySecret = KeySecret::new([9; 16]);
-const ROOMY: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const VALUES: [&str; 5] = ["x", "xy", "xz", "y", ""];
 
-fn a_preview_says_what_the_decision_does_and_spends_nothing(on: On) {
-    let mut met = Met::default();
+fn preview_matches_decision_without_spending(on: LedgerKind) {
+    let mut coverage = Coverage::default();
     for seed in 0..RULE_SETS {
-        let mut random = Random(seed);
+        let mut rng = Rng(seed);
         let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
         let clock = Arc::new(ManualClock::starting_at(wall));
-        let active = Active::new(domains(&mut random), Answers::default(), &SECRET);
-        let decider = on.decider(active, SECRET, ROOMY, Arc::clone(&clock) as Arc<dyn Clock>);
+        let active = ActiveConfig::new(domains(&mut rng), ResponseOptions::default(), &SECRET);
+        let decider = on.decider(active, SECRET, LARGE, Arc::clone(&clock) as Arc<dyn Clock>);
         let mut open = Vec::new();
         for number in 0..REQUESTS {
-            clock.advance(Duration::from_millis(random.below(150)));
-            let place = format!("seed {seed}, request {number}");
-            met.held += reserve_or_settle(&decider, &mut random, &mut open);
-            met.add(expect_agreement(&decider, &mut random, &place));
+            clock.advance(Duration::from_millis(rng.below(150)));
+            let case = format!("seed {seed}, request {number}");
+            coverage.held += reserve_or_settle(&decider, &mut rng, &mut open);
+            coverage.add(assert_agreement(&decider, &mut rng, &case));
         }
     }
-    // The rules and requests are worth something only if they meet.
-    let Met { counted, denied, denied_whole, shadowed, held } = met;
-    assert!(counted > 4_000 && denied > 1_500, "{met:?}");
-    assert!(denied_whole > 800 && shadowed > 300 && held > 300, "{met:?}");
+    // The test is only meaningful if requests match rules.
+    let Coverage { counted, denied, denied_atomic, shadowed, held } = coverage;
+    assert!(counted > 4_000 && denied > 1_500, "{coverage:?}");
+    assert!(denied_atomic > 800 && shadowed > 300 && held > 300, "{coverage:?}");
 }
 
 /// How many requests were of which kind.
 #[derive(Clone, Copy, Debug, Default)]
-struct Met {
+struct Coverage {
     /// Some limit counted.
     counted: u32,
     /// Over.
     denied: u32,
     /// Over in a domain that charges all or none, with several limits.
-    denied_whole: u32,
+    denied_atomic: u32,
     /// A shadowed limit had nothing left.
     shadowed: u32,
     /// Reservations held hits beside it.
     held: u32,
 }
 
-impl Met {
+impl Coverage {
     fn add(&mut self, other: Self) {
         self.counted += other.counted;
         self.denied += other.denied;
-        self.denied_whole += other.denied_whole;
+        self.denied_atomic += other.denied_atomic;
         self.shadowed += other.shadowed;
         self.held += other.held;
     }
 }
 
 /// Now and then makes a reservation, commits one, or lets one be; how many were made.
-fn reserve_or_settle(decider: &Decider, random: &mut Random, open: &mut Vec<ReservationId>) -> u32 {
-    match random.below(10) {
+fn reserve_or_settle(decider: &Decider, rng: &mut Rng, open: &mut Vec<ReservationId>) -> u32 {
+    match rng.below(10) {
         0 | 1 => {
-            let asked = Asked::new(random);
-            let entries: Vec<Vec<Entry<'_>>> = asked.entries();
-            let descriptors: Vec<_> = asked.descriptors(&entries);
-            let (domain, hits_addend) = (asked.domain, asked.hits_addend);
+            let owned = OwnedRequest::new(rng);
+            let entries: Vec<Vec<Entry<'_>>> = owned.entries();
+            let descriptors: Vec<_> = owned.descriptors(&entries);
+            let (domain, hits_addend) = (owned.domain, owned.hits_addend);
             let request = Request { domain, descriptors: &descriptors, hits_addend };
-            let hold_for = Duration::from_secs(1 + random.below(20));
+            let hold_for = Duration::from_secs(1 + rng.below(20));
             let active = decider.active();
-            let reserved =
-                decider.reserve(&active, &request, hold_for, Terms::default()).done().unwrap();
+            let reserved = decider
+                .reserve(&active, &request, hold_for, CallOptions::default())
+                .block_on()
+                .unwrap();
             let counts = !reserved.checked.plan.operations.is_empty();
             open.extend(reserved.id);
             u32::from(counts && reserved.id.is_some())
         }
         2 => {
-            // One that has ended is an error, and no matter here.
-            drop(open.pop().map(|id| decider.commit(id, random.below(4), Terms::default()).done()));
+            // Committing an expired one fails, which is fine here.
+            drop(
+                open.pop()
+                    .map(|id| decider.commit(id, rng.below(4), CallOptions::default()).block_on()),
+            );
             0
         }
         _ => 0,
     }
 }
 
-fn expect_agreement(decider: &Decider, random: &mut Random, place: &str) -> Met {
-    let asked = Asked::new(random);
-    let entries: Vec<Vec<Entry<'_>>> = asked.entries();
-    let descriptors: Vec<_> = asked.descriptors(&entries);
+fn assert_agreement(decider: &Decider, rng: &mut Rng, case: &str) -> Coverage {
+    let owned = OwnedRequest::new(rng);
+    let entries: Vec<Vec<Entry<'_>>> = owned.entries();
+    let descriptors: Vec<_> = owned.descriptors(&entries);
     let request =
-        Request { domain: asked.domain, descriptors: &descriptors, hits_addend: asked.hits_addend };
+        Request { domain: owned.domain, descriptors: &descriptors, hits_addend: owned.hits_addend };
     let active = decider.active();
     let before = (decider.totals(), buckets(decider));
-    let previewed = decider.preview(&active, &request, Terms::default()).done().unwrap();
-    assert_eq!((decider.totals(), buckets(decider)), before, "{place}: a preview left a trace");
-    let checked = decider.check(&active, &request, Terms::default()).done().unwrap();
-    // All of it: codes, what remains, when it resets, which limit is told.
-    assert_eq!(previewed.decision, checked.decision, "{place}: {request:?}");
+    let previewed = decider.preview(&active, &request, CallOptions::default()).block_on().unwrap();
+    assert_eq!((decider.totals(), buckets(decider)), before, "{case}: a preview left a trace");
+    let checked = decider.check(&active, &request, CallOptions::default()).block_on().unwrap();
+    // All of it: codes, what remains, when it resets, which limit is reported.
+    assert_eq!(previewed.decision, checked.decision, "{case}: {request:?}");
     let operations = &checked.plan.operations;
     let is_denied = checked.decision.overall == Code::OverLimit;
     let is_atomic = checked.plan.domain.is_some_and(|domain| domain.options.atomic);
     let is_shadow = |limit: &Limit| limit.shadow;
-    let spent = previewed.found.iter().map(|found| found.remaining == 0);
+    let spent = previewed.current.iter().map(|found| found.remaining == 0);
     let shadowed = operations.iter().zip(spent);
     let shadowed = shadowed.filter(|(o, spent)| *spent && o.limit.is_some_and(is_shadow)).count();
-    Met {
+    Coverage {
         counted: u32::from(!operations.is_empty()),
         denied: u32::from(is_denied),
-        denied_whole: u32::from(is_denied && is_atomic && operations.len() > 1),
+        denied_atomic: u32::from(is_denied && is_atomic && operations.len() > 1),
         shadowed: u32::from(shadowed > 0),
         held: 0,
     }
@@ -140,7 +145,7 @@ fn buckets(decider: &Decider) -> BTreeMap<Key, (Bucket, u8)> {
 }
 
 /// A request's owned parts.
-struct Asked {
+struct OwnedRequest {
     domain: &'static str,
     hits_addend: u32,
     descriptors: Vec<(Pairs, Option<Override>, Option<Charge>)>,
@@ -148,26 +153,26 @@ struct Asked {
 
 type Pairs = Vec<(&'static str, &'static str)>;
 
-impl Asked {
-    fn new(random: &mut Random) -> Self {
-        let descriptor = |random: &mut Random| {
-            let pair = |random: &mut Random| (random.of(KEYS), random.of(VALUES));
-            let length = 1 + random.below(3).min(random.below(3));
-            let entries = (0..length).map(|_| pair(random)).collect();
-            let brought = Override::PerUnit { requests_per_unit: 2, unit: Unit::Minute };
-            let charge = match random.below(8) {
+impl OwnedRequest {
+    fn new(rng: &mut Rng) -> Self {
+        let descriptor = |rng: &mut Rng| {
+            let pair = |rng: &mut Rng| (rng.pick(KEYS), rng.pick(VALUES));
+            let length = 1 + rng.below(3).min(rng.below(3));
+            let entries = (0..length).map(|_| pair(rng)).collect();
+            let inline = Override::PerUnit { requests_per_unit: 2, unit: Unit::Minute };
+            let charge = match rng.below(8) {
                 0 => Some(Charge::Hits(0)),
                 1 => Some(Charge::Refund(1)),
                 2 => Some(Charge::Hits(3)),
                 _ => None,
             };
-            (entries, (random.below(10) == 0).then_some(brought), charge)
+            (entries, (rng.below(10) == 0).then_some(inline), charge)
         };
-        let count = 1 + random.below(4);
+        let count = 1 + rng.below(4);
         Self {
-            domain: random.of(["each", "all", "all", NAMED_DOMAIN, "unknown"]),
-            hits_addend: u32::try_from(random.below(3)).unwrap(),
-            descriptors: (0..count).map(|_| descriptor(random)).collect(),
+            domain: rng.pick(["each", "all", "all", NAMED_DOMAIN, "unknown"]),
+            hits_addend: u32::try_from(rng.below(3)).unwrap(),
+            descriptors: (0..count).map(|_| descriptor(rng)).collect(),
         }
     }
 
@@ -194,32 +199,32 @@ impl Asked {
 
 /// Two domains of generated rules, one charging each limit by itself and one all or none, and the
 /// domain of a named limit that both count in.
-fn domains(random: &mut Random) -> Domains {
+fn domains(rng: &mut Rng) -> Domains {
     let atomic = Options { atomic: true, headers: None };
     let mut named = Rules::default();
     let mut leaf = node(NAMED_KEY, "shared", Vec::new());
-    let shared = vec![Limit::new(Bound::Limited(quota(random)), "tollgate.limit_shared.a".into())];
+    let shared = vec![Limit::new(Bound::Limited(quota(rng)), "tollgate.limit_shared.a".into())];
     leaf.rules.add(node("a", "", shared)).unwrap();
     named.add(leaf).unwrap();
     vec![
-        ("each".into(), rules(random, 3), Options::default()),
-        ("all".into(), rules(random, 3), atomic),
+        ("each".into(), rules(rng, 3), Options::default()),
+        ("all".into(), rules(rng, 3), atomic),
         (NAMED_DOMAIN.into(), named, atomic),
     ]
 }
 
-fn rules(random: &mut Random, depth: u64) -> Rules {
+fn rules(rng: &mut Rng, depth: u64) -> Rules {
     let mut rules = Rules::default();
-    for _ in 0..3 + random.below(4) {
-        let (key, value) = (random.of(KEYS), random.of(["", "x", "x*", "*", "y"]));
-        let count = random.below(4);
-        let limits = (0..count).map(|_| limit(random, key)).collect();
+    for _ in 0..3 + rng.below(4) {
+        let (key, value) = (rng.pick(KEYS), rng.pick(["", "x", "x*", "*", "y"]));
+        let count = rng.below(4);
+        let limits = (0..count).map(|_| limit(rng, key)).collect();
         let mut node = node(key, value, limits);
-        node.share_threshold = value.contains('*') && random.below(2) == 0;
+        node.share_threshold = value.contains('*') && rng.below(2) == 0;
         if depth > 1 {
-            node.rules = self::rules(random, depth - 1);
+            node.rules = self::rules(rng, depth - 1);
         }
-        // A twin is refused, and the level stays as it was.
+        // A duplicate is refused, and the level stays as it was.
         drop(rules.add(node));
     }
     rules
@@ -229,47 +234,47 @@ fn node(key: &str, value: &str, limits: Vec<Limit>) -> Node {
     Node { key: key.into(), value: value.into(), limits: limits.into(), ..Node::default() }
 }
 
-fn limit(random: &mut Random, key: &str) -> Limit {
-    let bound = match random.below(12) {
+fn limit(rng: &mut Rng, key: &str) -> Limit {
+    let bound = match rng.below(12) {
         0 => Bound::Unlimited,
-        _ => Bound::Limited(quota(random)),
+        _ => Bound::Limited(quota(rng)),
     };
     let names = ["one", "two", "three"];
-    let named = Named { name: "shared".into(), by: Box::new(["a".into()]) };
-    let is_named = key == "a" && random.below(4) == 0;
+    let named = NamedLimitRef { name: "shared".into(), by: Box::new(["a".into()]) };
+    let is_named = key == "a" && rng.below(4) == 0;
     Limit {
-        name: Some(random.of(names).into()),
-        shadow: random.below(5) == 0,
-        quota_mode: random.below(5) == 0,
-        replaces: (random.below(10) == 0).then(|| random.of(names).into()).into_iter().collect(),
+        name: Some(rng.pick(names).into()),
+        shadow: rng.below(5) == 0,
+        quota_mode: rng.below(5) == 0,
+        replaces: (rng.below(10) == 0).then(|| rng.pick(names).into()).into_iter().collect(),
         named: is_named.then_some(named),
         ..Limit::new(bound, "path".into())
     }
 }
 
-fn quota(random: &mut Random) -> Quota {
-    let algorithm = match random.below(4) {
+fn quota(rng: &mut Rng) -> Quota {
+    let algorithm = match rng.below(4) {
         0 => Algorithm::SlidingWindow,
         1 => Algorithm::TokenBucket { burst: 2 },
         _ => Algorithm::FixedWindow,
     };
-    let seconds = random.of([1, 2, 10, 60]);
-    let window = Window::of_length(Duration::from_secs(seconds)).unwrap();
+    let seconds = rng.pick([1, 2, 10, 60]);
+    let window = Window::from_duration(Duration::from_secs(seconds)).unwrap();
     Quota {
-        limit: u32::try_from(random.below(6)).unwrap(),
+        limit: u32::try_from(rng.below(6)).unwrap(),
         window,
         algorithm,
-        counts_refused: random.below(2) == 0,
-        penalty_max: (random.below(4) == 0).then_some(Duration::from_secs(30)),
-        cold_start: random.of([ColdStart::Fresh, ColdStart::Spent]),
-        notes_requests: true,
+        counts_refused: rng.below(2) == 0,
+        penalty_max: (rng.below(4) == 0).then_some(Duration::from_secs(30)),
+        cold_start: rng.pick([ColdStartMode::Fresh, ColdStartMode::Spent]),
+        tracks_last_request: true,
     }
 }
 
 /// SplitMix64: small, and the same everywhere.
-struct Random(u64);
+struct Rng(u64);
 
-impl Random {
+impl Rng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -278,9 +283,9 @@ impl Random {
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    fn of<T: Copy, const N: usize>(&mut self, all: [T; N]) -> T {
+    fn pick<T: Copy, const N: usize>(&mut self, all: [T; N]) -> T {
         all[usize::try_from(self.below(N as u64)).unwrap()]
     }
 }
 
-on_both!(a_preview_says_what_the_decision_does_and_spends_nothing);
+on_both!(preview_matches_decision_without_spending);

@@ -1,28 +1,29 @@
-//! The query of a request's target: names and values, percent-decoded, each known and given once.
+//! Parses query strings: percent-decoded, with unknown and repeated names refused.
 
-use super::api::Refused;
+use super::api::ApiError;
 
 /// The pairs of a query.
 #[derive(Debug)]
 pub(super) struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// Reads a query whose names are all in `known`.
-    pub(super) fn parse(text: &str, known: &[&str]) -> Result<Self, Refused> {
+    /// Parses a query whose names must all be in `allowed`.
+    pub(super) fn parse(text: &str, allowed: &[&str]) -> Result<Self, ApiError> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for part in text.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let both = decode(name).zip(decode(value));
             let (name, value) = both.ok_or_else(|| {
-                Refused::bad_request(format!("`{part}` is not percent-encoded UTF-8"))
+                ApiError::bad_request(format!("`{part}` is not percent-encoded UTF-8"))
             })?;
-            if !known.contains(&name.as_str()) {
-                let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-                let message = format!("no parameter `{name}` here; there are: {known}");
-                return Err(Refused::bad_request(message));
+            if !allowed.contains(&name.as_str()) {
+                let allowed =
+                    if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
+                let message = format!("no parameter `{name}` here; there are: {allowed}");
+                return Err(ApiError::bad_request(message));
             }
             if pairs.iter().any(|(other, _)| *other == name) {
-                return Err(Refused::bad_request(format!("`{name}` is given twice")));
+                return Err(ApiError::bad_request(format!("`{name}` is given twice")));
             }
             pairs.push((name, value));
         }
@@ -35,23 +36,23 @@ impl Query {
         found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 
-    /// A switch: absent is off.
-    pub(super) fn switch(&self, name: &str) -> Result<bool, Refused> {
+    /// A boolean; absent is false.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.text(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
             Some(other) => {
-                Err(Refused::bad_request(format!("`{name}` is true or false, not `{other}`")))
+                Err(ApiError::bad_request(format!("`{name}` is true or false, not `{other}`")))
             }
         }
     }
 
     /// A count from one to `max`.
-    pub(super) fn count(&self, name: &str, default: usize, max: usize) -> Result<usize, Refused> {
+    pub(super) fn count(&self, name: &str, default: usize, max: usize) -> Result<usize, ApiError> {
         let Some(text) = self.text(name) else { return Ok(default) };
         let count = text.parse().ok().filter(|count| (1..=max).contains(count));
         count.ok_or_else(|| {
-            Refused::bad_request(format!("`{name}` is a number from 1 to {max}, not `{text}`"))
+            ApiError::bad_request(format!("`{name}` is a number from 1 to {max}, not `{text}`"))
         })
     }
 }
@@ -83,24 +84,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_encoded_is_read_back() {
+    fn encoded_value_round_trips() {
         let value = "d user=a&b%+ä\n/…";
         let query =
             Query::parse(&format!("contains={}&over=true", encode(value)), &["contains", "over"]);
         let query = query.unwrap();
         assert_eq!(query.text("contains"), Some(value));
-        assert!(query.switch("over").unwrap());
+        assert!(query.flag("over").unwrap());
         assert_eq!(Query::parse("a=b+c", &["a"]).unwrap().text("a"), Some("b c"));
     }
 
     #[test]
-    fn what_is_unknown_twice_or_broken_is_refused() {
+    fn invalid_queries_are_refused() {
         for text in ["x=1", "a=1&a=2", "a=%", "a=%4", "a=%zz", "a=%ff"] {
             assert!(Query::parse(text, &["a"]).is_err(), "{text}");
         }
         let query = Query::parse("n=0&m=11&s=yes&e=", &["n", "m", "s", "e"]).unwrap();
         assert!(query.count("n", 5, 10).is_err() && query.count("m", 5, 10).is_err());
-        assert!(query.switch("s").is_err());
+        assert!(query.flag("s").is_err());
         assert_eq!(query.count("e", 5, 10).unwrap(), 5);
     }
 }

@@ -1,4 +1,4 @@
-//! Open reservations: who holds what of which counter, and releasing it.
+//! Lists and releases open reservations.
 //!
 //! A search keeps a bounded number of IDs, and copies only what it shows. In a cluster it sees what
 //! this node knows of all groups; a release goes to the groups that the reservation's ID names.
@@ -13,21 +13,23 @@ use serde::Deserialize;
 use tollgate_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
-use tollgate_registry::access::Who;
-use tollgate_registry::audit::{self, Action, Audit};
-use tollgate_service::decide::{Decider, OpenReservation, Origin, Terms, Unavailable, Unsettled};
-use tollgate_telemetry::instant;
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_service::decide::{
+    CallOptions, DecideError, Decider, OpenReservation, Origin, SettleError,
+};
+use tollgate_telemetry::time_format;
 
-use super::api::{Api, ROWS, Refused, key};
+use super::api::{Api, ApiError, ROWS_DEFAULT, parse_counter_key};
+use super::counter_row;
 use super::counters::{ROWS_MAX, label_contains};
-use super::meets;
 use super::query::Query;
 
-/// Reservations that are released at once: a cluster answers them together.
-const RELEASED_AT_ONCE: usize = 64;
+/// Reservations released concurrently, so that a cluster batches them.
+const RELEASE_BATCH: usize = 64;
 
 /// The greatest number of seconds that a reservation can last.
-const LASTS_MAX: usize = 3_600;
+const TTL_SECONDS_MAX: usize = 3_600;
 
 /// The body of `POST /v1/reservations/release`: `ids`, or what all of them have in common.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -53,37 +55,40 @@ pub(super) struct Search {
     pub(super) contains: Option<String>,
     /// Only those that hold something of this counter.
     pub(super) key: Option<Key>,
-    /// Only those that callers without credentials made from here, by way of this node.
+    /// Only those made by anonymous callers from this origin through this node.
     pub(super) origin: Option<Origin>,
-    /// Only those that last at least so much longer.
-    pub(super) lasts: Duration,
-    /// Only those behind this one.
+    /// Only those with at least this much time left.
+    pub(super) ttl_min: Duration,
+    /// Only those after this one.
     pub(super) after: Option<ReservationId>,
     /// Rows of the page.
     pub(super) limit: usize,
 }
 
 impl Search {
-    fn fits(&self, decider: &Decider, one: &OpenReservation<'_>) -> bool {
+    fn matches(&self, decider: &Decider, one: &OpenReservation<'_>) -> bool {
         let OpenReservation { reservation, now, .. } = one;
         let held = || reservation.parts.iter().filter(|part| part.is_held);
         let contains = |text: &String| held().any(|part| label_contains(&part.text, text));
-        reservation.end.since(now.log) >= self.lasts
+        reservation.expiry.since(now.log) >= self.ttl_min
             && self.key.is_none_or(|key| held().any(|part| part.key == key))
             && self.contains.as_ref().is_none_or(contains)
             && self.origin.is_none_or(|from| decider.origin_of(reservation.id) == Some(from))
     }
 }
 
-/// One page of the reservations that fit, by name.
+/// One page of matching reservations, by ID.
 pub(super) fn find(decider: &Decider, search: &Search) -> Reservations {
-    let (mut first, most) = (BTreeSet::new(), search.limit.saturating_add(1));
+    let (mut first, max) = (BTreeSet::new(), search.limit.saturating_add(1));
     decider.visit_reservations(|one| {
         let id = one.reservation.id;
-        let has_place = first.len() < most || first.last().is_some_and(|last| id < *last);
-        if has_place && search.after.is_none_or(|after| id > after) && search.fits(decider, one) {
+        let has_capacity = first.len() < max || first.last().is_some_and(|last| id < *last);
+        if has_capacity
+            && search.after.is_none_or(|after| id > after)
+            && search.matches(decider, one)
+        {
             first.insert(id);
-            if first.len() > most {
+            if first.len() > max {
                 first.pop_last();
             }
         }
@@ -100,12 +105,12 @@ pub(super) fn find(decider: &Decider, search: &Search) -> Reservations {
 pub(super) async fn release(
     decider: &Decider,
     rows: Vec<ReservationRow>,
-    who: &Who,
-) -> Result<Vec<ReservationRow>, Unavailable> {
+    actor: &Actor,
+) -> Result<Vec<ReservationRow>, DecideError> {
     let mut released = Vec::with_capacity(rows.len());
-    for rows in rows.chunks(RELEASED_AT_ONCE) {
-        let all = rows.iter().cloned().map(|row| release_one(decider, row, who));
-        // None is given up in the middle: each that was released is an audit event.
+    for rows in rows.chunks(RELEASE_BATCH) {
+        let all = rows.iter().cloned().map(|row| release_one(decider, row, actor));
+        // Await all of them, so that each release gets its audit event.
         for one in join_all(all).await {
             released.extend(one?);
         }
@@ -116,102 +121,102 @@ pub(super) async fn release(
 async fn release_one(
     decider: &Decider,
     row: ReservationRow,
-    who: &Who,
-) -> Result<Option<ReservationRow>, Unavailable> {
+    actor: &Actor,
+) -> Result<Option<ReservationRow>, DecideError> {
     let Ok(id) = row.id.parse() else { return Ok(None) };
-    let log = |write: fn(&Audit<'_>)| {
+    let log = |write: fn(&AuditEvent<'_>)| {
         let (action, target, label) = (Action::ReservationReleased, &row.id, &label(&row));
-        write(&Audit { who, action, target, label, before: &hits(&row), after: &0 });
+        write(&AuditEvent { who: actor, action, target, label, before: &hits(&row), after: &0 });
     };
-    let is_open = |error: &Unsettled| match error {
-        Unsettled::Unavailable(error) => error.may_be_executed(),
-        Unsettled::Unknown => false,
+    let is_in_doubt = |error: &SettleError| match error {
+        SettleError::Unavailable(error) => error.may_be_executed(),
+        SettleError::Unknown => false,
     };
-    let released = decider.cancel(id, Terms::default());
-    match audit::awaited(released, is_open, || log(audit::write_unknown)).await {
+    let released = decider.cancel(id, CallOptions::default());
+    match audit::track(released, is_in_doubt, || log(audit::write_unknown)).await {
         Ok(_) => log(audit::write),
-        Err(Unsettled::Unknown) => return Ok(None),
-        Err(Unsettled::Unavailable(error)) => return Err(error),
+        Err(SettleError::Unknown) => return Ok(None),
+        Err(SettleError::Unavailable(error)) => return Err(error),
     }
     Ok(Some(row))
 }
 
 impl Api {
     /// A page of open reservations.
-    pub(super) fn reservations(&self, query: &str) -> Result<Reservations, Refused> {
-        let known = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
-        let query = Query::parse(query, &known)?;
+    pub(super) fn reservations(&self, query: &str) -> Result<Reservations, ApiError> {
+        let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
+        let query = Query::parse(query, &allowed)?;
         let search = Search {
             contains: query.text("contains").map(str::to_owned),
-            key: query.text("key").map(key).transpose()?,
-            origin: query.text("address").map(origin).transpose()?,
+            key: query.text("key").map(parse_counter_key).transpose()?,
+            origin: query.text("address").map(parse_origin).transpose()?,
             // At most an hour, within both.
-            lasts: Duration::from_secs(query.count("lasts_seconds", 0, LASTS_MAX)? as u64),
-            after: query.text("after").map(id).transpose()?,
-            limit: query.count("limit", ROWS, ROWS_MAX)?,
+            ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
+            after: query.text("after").map(parse_id).transpose()?,
+            limit: query.count("limit", ROWS_DEFAULT, ROWS_MAX)?,
         };
         Ok(find(&self.decider, &search))
     }
 
-    /// Releases reservations, or says which that would be.
+    /// Releases reservations, or previews that.
     pub(super) async fn release(
         &self,
-        who: &Who,
+        actor: &Actor,
         request: ReleaseRequest,
         dry_run: bool,
-    ) -> Result<ReservationsReleased, Refused> {
+    ) -> Result<ReservationsReleased, ApiError> {
         let found = match (&request.ids[..], request.has_filter()) {
             ([], true) => find(&self.decider, &request.search()?),
-            // Whoever forgets to say which does not mean all.
+            // An empty filter must not release everything.
             ([], false) => {
                 let message = "which reservations? Name `ids`, `contains`, `key`, `address` or \
                                `lasts_seconds`";
-                return Err(Refused::bad_request(message.to_owned()));
+                return Err(ApiError::bad_request(message.to_owned()));
             }
-            (ids, false) => Reservations { reservations: self.named(ids)?, next: None },
+            (ids, false) => Reservations { reservations: self.open_reservations(ids)?, next: None },
             (_, true) => {
                 let message = "`ids` names reservations already: nothing else goes with it";
-                return Err(Refused::bad_request(message.to_owned()));
+                return Err(ApiError::bad_request(message.to_owned()));
             }
         };
         let released = match dry_run {
             true => found.reservations,
-            false => release(&self.decider, found.reservations, who).await?,
+            false => release(&self.decider, found.reservations, actor).await?,
         };
         Ok(ReservationsReleased { released, dry_run, more: found.next.is_some() })
     }
 
     /// All that are named; nothing is released if one of them is not open.
-    fn named(&self, ids: &[String]) -> Result<Vec<ReservationRow>, Refused> {
+    fn open_reservations(&self, ids: &[String]) -> Result<Vec<ReservationRow>, ApiError> {
         if ids.len() > ROWS_MAX {
             let message = format!("`ids` has at most {ROWS_MAX}, not {}", ids.len());
-            return Err(Refused::bad_request(message));
+            return Err(ApiError::bad_request(message));
         }
-        let ids = ids.iter().map(|text| id(text)).collect::<Result<BTreeSet<_>, _>>()?;
+        let ids = ids.iter().map(|text| parse_id(text)).collect::<Result<BTreeSet<_>, _>>()?;
         let rows = rows(&self.decider, &ids);
         let open: BTreeSet<_> = rows.iter().map(|row| row.id.as_str()).collect();
-        if let Some(gone) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
-            let message = format!("no reservation {gone} is open: it expired, or was settled");
-            return Err(Refused::not_found("unknown_reservation", message));
+        if let Some(missing) = ids.iter().find(|id| !open.contains(&*id.to_string())) {
+            let message = format!("no reservation {missing} is open: it expired, or was settled");
+            return Err(ApiError::not_found("unknown_reservation", message));
         }
         Ok(rows)
     }
 }
 
 impl ReleaseRequest {
-    /// Whether it says what reservations have in common.
+    /// Whether any filter field is set.
     fn has_filter(&self) -> bool {
         let Self { ids: _, contains, key, address, lasts_seconds } = self;
         [contains, key, address].iter().any(|text| !text.is_empty()) || *lasts_seconds > 0
     }
 
     /// The filter, for as many as one call releases.
-    pub(super) fn search(&self) -> Result<Search, Refused> {
+    pub(super) fn search(&self) -> Result<Search, ApiError> {
         Ok(Search {
-            contains: given(&self.contains).map(str::to_owned),
-            key: given(&self.key).map(key).transpose()?,
-            origin: given(&self.address).map(origin).transpose()?,
-            lasts: Duration::from_secs(self.lasts_seconds),
+            contains: non_empty(&self.contains).map(str::to_owned),
+            key: non_empty(&self.key).map(parse_counter_key).transpose()?,
+            origin: non_empty(&self.address).map(parse_origin).transpose()?,
+            ttl_min: Duration::from_secs(self.lasts_seconds),
             after: None,
             limit: ROWS_MAX,
         })
@@ -219,22 +224,22 @@ impl ReleaseRequest {
 }
 
 /// The text, unless it is empty and so counts as absent.
-pub(super) fn given(text: &str) -> Option<&str> {
+pub(super) fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-pub(super) fn id(text: &str) -> Result<ReservationId, Refused> {
-    text.parse().map_err(|error| Refused::bad_request(format!("{error}; `{text}` is none")))
+pub(super) fn parse_id(text: &str) -> Result<ReservationId, ApiError> {
+    text.parse().map_err(|error| ApiError::bad_request(format!("{error}; `{text}` is none")))
 }
 
-fn origin(text: &str) -> Result<Origin, Refused> {
+fn parse_origin(text: &str) -> Result<Origin, ApiError> {
     let address = text.strip_suffix("/64").unwrap_or(text).parse::<IpAddr>();
     address.map(Origin::from).map_err(|_| {
-        Refused::bad_request(format!("`address` is an IP address, and `{text}` is none"))
+        ApiError::bad_request(format!("`address` is an IP address, and `{text}` is none"))
     })
 }
 
-/// The rows of these, as far as they are open. What several groups hold for one is put together.
+/// The rows of those that are open, with the holds of all groups merged.
 fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow> {
     let mut rows: BTreeMap<ReservationId, ReservationRow> = BTreeMap::new();
     decider.visit_reservations(|one| {
@@ -244,13 +249,13 @@ fn rows(decider: &Decider, ids: &BTreeSet<ReservationId>) -> Vec<ReservationRow>
         }
         let row = rows.entry(reservation.id).or_insert_with(|| ReservationRow {
             id: reservation.id.to_string(),
-            ends_after_seconds: instant::seconds(reservation.end.since(now.log)),
+            ends_after_seconds: time_format::seconds(reservation.expiry.since(now.log)),
             address: decider.origin_of(reservation.id).map(|origin| origin.to_string()),
             holds: Vec::new(),
         });
         for part in reservation.parts.iter().filter(|part| part.is_held) {
-            let key = meets::key_text(part.key);
-            // Descriptors that meet in one counter hold of it together.
+            let key = counter_row::format_key(part.key);
+            // Descriptors that share a counter share its hold.
             if !row.holds.iter().any(|hold| hold.key == key) {
                 let (label, hits) = (Label::printable(&part.text), one.held(part.key));
                 row.holds.push(HoldRow { key, label, hits });

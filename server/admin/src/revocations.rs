@@ -1,4 +1,4 @@
-//! Tokens of others that were taken back, over the admin API.
+//! Admin endpoints for JWT revocations.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tollgate_api::view::{RevocationChanged, RevocationRow, Revocations};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
-use tollgate_raft::node::NotWritten;
-use tollgate_registry::access::Who;
-use tollgate_registry::audit::{self, Action, Audit, NOTHING};
-use tollgate_registry::{KeyError, Revoked, Subject};
-use tollgate_telemetry::instant::rfc3339;
+use tollgate_raft::node::WriteError;
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
+use tollgate_registry::{KeyError, RevocationRecord, Subject};
+use tollgate_telemetry::time_format::rfc3339;
 
-use super::api::{Api, ROWS, Refused};
+use super::api::{Api, ApiError, ROWS_DEFAULT};
 use super::counters::ROWS_MAX;
-use super::keys::read;
+use super::keys::parse_body;
 use super::query::Query;
 
 /// Bytes of an issuer, a `jti` or a `sub`.
@@ -24,7 +24,7 @@ const TEXT_BYTES_MAX: usize = 1_024;
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "RevocationRequest")]
-pub(crate) struct Asked {
+pub(crate) struct RevokeRequest {
     /// Whose tokens (`iss`). Required.
     pub(super) issuer: String,
     /// One token, by its `jti`.
@@ -38,12 +38,12 @@ pub(crate) struct Asked {
 }
 
 impl Api {
-    /// Revocations that fit.
-    pub(super) fn revocations(&self, query: &str) -> Result<Revocations, Refused> {
+    /// Lists matching revocations.
+    pub(super) fn revocations(&self, query: &str) -> Result<Revocations, ApiError> {
         let query = Query::parse(query, &["issuer", "token", "user", "limit"])?;
-        let count = query.count("limit", ROWS, ROWS_MAX)?;
+        let count = query.count("limit", ROWS_DEFAULT, ROWS_MAX)?;
         let (issuer, token, user) = (query.text("issuer"), query.text("token"), query.text("user"));
-        let fits = |revoked: &Revoked| {
+        let is_match = |revoked: &RevocationRecord| {
             let (its_token, its_user) = match &revoked.subject {
                 Subject::Token(token) => (Some(token.as_str()), None),
                 Subject::User { user, .. } => (None, Some(user.as_str())),
@@ -52,97 +52,110 @@ impl Api {
                 && token.is_none_or(|token| its_token == Some(token))
                 && user.is_none_or(|user| its_user == Some(user))
         };
-        let mut found = self.registry.revocations(count + 1, fits);
+        let mut found = self.registry.revocations(count + 1, is_match);
         let is_cut = found.len() > count;
         found.truncate(count);
         Ok(Revocations { revocations: found.iter().map(row).collect(), is_cut })
     }
 
-    /// Takes tokens back, or says which would be.
+    /// Revokes JWTs, or previews that.
     pub(super) async fn revoke(
         &self,
-        who: &Who,
+        actor: &Actor,
         body: &[u8],
         dry_run: bool,
-    ) -> Result<RevocationChanged, Refused> {
+    ) -> Result<RevocationChanged, ApiError> {
         let what =
             "a revocation is {issuer, token} or {issuer, user, issued_before}, and expires_seconds";
-        self.take_back(who, read(body, what)?, dry_run).await
+        self.apply_revocation(actor, parse_body(body, what)?, dry_run).await
     }
 
-    pub(super) async fn take_back(
+    pub(super) async fn apply_revocation(
         &self,
-        who: &Who,
-        asked: Asked,
+        actor: &Actor,
+        request: RevokeRequest,
         dry_run: bool,
-    ) -> Result<RevocationChanged, Refused> {
+    ) -> Result<RevocationChanged, ApiError> {
         let now = self.wall();
         let seconds = now.as_nanos() / NANOS_PER_SECOND;
-        // Tokens of this very second are among those that are known to be bad.
-        let before = asked.issued_before.unwrap_or(seconds.saturating_add(1));
+        // Tokens issued in the current second are revoked too.
+        let before = request.issued_before.unwrap_or(seconds.saturating_add(1));
         let issued_before = Wall::from_nanos(before.saturating_mul(NANOS_PER_SECOND));
-        if asked.issued_before.is_some() && asked.user.is_empty() {
-            return Err(Refused::bad_request("`issued_before` goes with `user`".to_owned()));
+        if request.issued_before.is_some() && request.user.is_empty() {
+            return Err(ApiError::bad_request("`issued_before` goes with `user`".to_owned()));
         }
-        let subject = subject(&asked.issuer, &asked.token, &asked.user, issued_before)?;
-        let expires = Duration::from_secs(asked.expires_seconds);
-        let until = (asked.expires_seconds > 0).then(|| now.plus(expires));
-        let mut revoked = Revoked::new(asked.issuer, subject, now, until);
+        let subject = subject(&request.issuer, &request.token, &request.user, issued_before)?;
+        let expires = Duration::from_secs(request.expires_seconds);
+        let until = (request.expires_seconds > 0).then(|| now.plus(expires));
+        let mut revoked = RevocationRecord::new(request.issuer, subject, now, until);
         if !dry_run {
-            let (request, action) = (revoked.clone(), Action::TokensRevoked);
+            let (pending, action) = (revoked.clone(), Action::TokensRevoked);
             let written = self.registry.revoke(revoked, now);
-            let unknown = || tell(audit::write_unknown, who, action, &request);
-            revoked = audit::awaited(written, KeyError::is_open, unknown).await?;
-            tell(audit::write, who, action, &revoked);
+            let unknown = || audit_revocation(audit::write_unknown, actor, action, &pending);
+            revoked = audit::track(written, KeyError::may_be_written, unknown).await?;
+            audit_revocation(audit::write, actor, action, &revoked);
         }
         Ok(RevocationChanged { revocation: row(&revoked), dry_run })
     }
 
-    /// Lets tokens count again, or says which would.
+    /// Deletes a revocation, or previews that.
     pub(super) async fn unrevoke(
         &self,
-        who: &Who,
+        actor: &Actor,
         id: &str,
         dry_run: bool,
-    ) -> Result<RevocationChanged, Refused> {
-        let (known, action) = (self.registry.find_revoked(id), Action::TokensRestored);
-        let unknown =
-            || known.iter().for_each(|known| tell(audit::write_unknown, who, action, known));
-        let is_open = |error: &NotWritten| *error == NotWritten::Unheard;
+    ) -> Result<RevocationChanged, ApiError> {
+        let (existing, action) = (self.registry.find_revocation(id), Action::TokensRestored);
+        let unknown = || {
+            existing.iter().for_each(|existing| {
+                audit_revocation(audit::write_unknown, actor, action, existing)
+            })
+        };
+        let is_in_doubt = |error: &WriteError| *error == WriteError::NoResponse;
         let revoked = match dry_run {
-            true => known.clone(),
-            false => audit::awaited(self.registry.unrevoke(id), is_open, unknown).await?,
+            true => existing.clone(),
+            false => audit::track(self.registry.unrevoke(id), is_in_doubt, unknown).await?,
         };
         let revoked = revoked.ok_or_else(|| {
             let message =
                 format!("no revocation {id}; those of `authorization.revoked` stand there");
-            Refused::not_found("no_revocation", message)
+            ApiError::not_found("no_revocation", message)
         })?;
         if !dry_run {
-            tell(audit::write, who, action, &revoked);
+            audit_revocation(audit::write, actor, action, &revoked);
         }
         Ok(RevocationChanged { revocation: row(&revoked), dry_run })
     }
 }
 
-fn subject(issuer: &str, token: &str, user: &str, issued_before: Wall) -> Result<Subject, Refused> {
+fn subject(
+    issuer: &str,
+    token: &str,
+    user: &str,
+    issued_before: Wall,
+) -> Result<Subject, ApiError> {
     if issuer.is_empty() {
-        return Err(Refused::bad_request("`issuer` is missing: whose tokens?".to_owned()));
+        return Err(ApiError::bad_request("`issuer` is missing: whose tokens?".to_owned()));
     }
     if [issuer, token, user].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
         let message = format!("no text here is longer than {TEXT_BYTES_MAX} bytes");
-        return Err(Refused::bad_request(message));
+        return Err(ApiError::bad_request(message));
     }
     match (token, user) {
         (token, "") if !token.is_empty() => Ok(Subject::Token(token.to_owned())),
         ("", user) if !user.is_empty() => {
             Ok(Subject::User { user: user.to_owned(), issued_before })
         }
-        _ => Err(Refused::bad_request("expected either `token` or `user`".to_owned())),
+        _ => Err(ApiError::bad_request("expected either `token` or `user`".to_owned())),
     }
 }
 
-fn tell(write: fn(&Audit<'_>), who: &Who, action: Action, revoked: &Revoked) {
+fn audit_revocation(
+    write: fn(&AuditEvent<'_>),
+    actor: &Actor,
+    action: Action,
+    revoked: &RevocationRecord,
+) {
     let (kind, name, before) = match &revoked.subject {
         Subject::Token(token) => ("token", token, NOTHING.to_owned()),
         Subject::User { user, issued_before } => {
@@ -154,11 +167,11 @@ fn tell(write: fn(&Audit<'_>), who: &Who, action: Action, revoked: &Revoked) {
         Action::TokensRestored => (&before, &NOTHING),
         _ => (&NOTHING, &before),
     };
-    write(&Audit { who, action, target: name, label: &label, before, after });
+    write(&AuditEvent { who: actor, action, target: name, label: &label, before, after });
 }
 
-fn row(revoked: &Revoked) -> RevocationRow {
-    let Revoked { id, issuer, subject, created, until } = revoked;
+fn row(revoked: &RevocationRecord) -> RevocationRow {
+    let RevocationRecord { id, issuer, subject, created, until } = revoked;
     let (token, user, issued_before) = match subject {
         Subject::Token(token) => (Some(token.clone()), None, None),
         Subject::User { user, issued_before } => {

@@ -6,13 +6,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
-use tollgate_registry::access::Who;
-use tollgate_registry::{Recorded, audit};
-use tollgate_service::rollouts::{ChangeError, Wanted, phase, tell};
-use tollgate_telemetry::instant::{self, rfc3339};
+use tollgate_registry::access::Actor;
+use tollgate_registry::{RolloutRecord, audit};
+use tollgate_service::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
+use tollgate_telemetry::time_format::{self, rfc3339};
 
-use super::api::{Api, Refused};
-use super::keys::read;
+use super::api::{Api, ApiError};
+use super::keys::parse_body;
 use super::query::Query;
 
 /// Bytes of a reason.
@@ -54,7 +54,7 @@ pub(crate) enum RolloutChange {
 }
 
 impl RolloutChange {
-    const fn in_words(self) -> &'static str {
+    const fn past_tense(self) -> &'static str {
         match self {
             Self::Start => "started",
             Self::Pause => "paused",
@@ -67,32 +67,32 @@ impl RolloutChange {
 }
 
 impl RolloutRequest {
-    fn wanted(&self) -> Result<Wanted, Refused> {
+    fn to_command(&self) -> Result<RolloutCommand, ApiError> {
         let weight = match (self.change, self.weight_percent) {
             (RolloutChange::SetWeight, Some(percent)) => Weight::from_percent(percent),
             (RolloutChange::SetWeight, None) | (_, Some(_)) => {
                 let message = "`weight_percent` goes with `set_weight`, and no other change";
-                return Err(Refused::bad_request(message.to_owned()));
+                return Err(ApiError::bad_request(message.to_owned()));
             }
             _ => Some(Weight::NONE),
         };
         let weight = weight.ok_or_else(|| {
             let message = "`weight_percent` is from 0 to 100, with two decimals at most";
-            Refused::bad_request(message.to_owned())
+            ApiError::bad_request(message.to_owned())
         })?;
         Ok(match self.change {
-            RolloutChange::Start => Wanted::Start,
-            RolloutChange::Pause => Wanted::Change(Change::Pause),
-            RolloutChange::Resume => Wanted::Change(Change::Resume),
-            RolloutChange::Promote => Wanted::Change(Change::Promote),
-            RolloutChange::PromoteFully => Wanted::Change(Change::PromoteFully),
-            RolloutChange::Abort => Wanted::Change(Change::Abort),
-            RolloutChange::SetWeight => Wanted::Change(Change::SetWeight(weight)),
+            RolloutChange::Start => RolloutCommand::Start,
+            RolloutChange::Pause => RolloutCommand::Change(Change::Pause),
+            RolloutChange::Resume => RolloutCommand::Change(Change::Resume),
+            RolloutChange::Promote => RolloutCommand::Change(Change::Promote),
+            RolloutChange::PromoteFully => RolloutCommand::Change(Change::PromoteFully),
+            RolloutChange::Abort => RolloutCommand::Change(Change::Abort),
+            RolloutChange::SetWeight => RolloutCommand::Change(Change::SetWeight(weight)),
         })
     }
 }
 
-impl From<ChangeError> for Refused {
+impl From<ChangeError> for ApiError {
     fn from(error: ChangeError) -> Self {
         let message = error.to_string();
         match error {
@@ -105,17 +105,17 @@ impl From<ChangeError> for Refused {
 
 impl Api {
     /// All rollouts, or one.
-    pub(super) fn rollouts(&self, query: &str) -> Result<Rollouts, Refused> {
+    pub(super) fn rollouts(&self, query: &str) -> Result<Rollouts, ApiError> {
         let query = Query::parse(query, &["name"])?;
         let active = self.decider.active();
         let configured = &active.authorization.rollouts;
-        self.has_rollouts()?;
-        let begun = self.registry.rollouts();
-        let is_begun =
-            |one: &&tollgate_config::Rollout| !begun.iter().any(|known| known.name == one.name);
-        let idle = configured.iter().filter(is_begun).map(idle);
+        self.require_rollouts()?;
+        let started = self.registry.rollouts();
+        let is_idle =
+            |one: &&tollgate_config::Rollout| !started.iter().any(|other| other.name == one.name);
+        let idle = configured.iter().filter(is_idle).map(idle);
         let mut rollouts: Vec<_> =
-            begun.iter().map(|one| self.rollout_row(one)).chain(idle).collect();
+            started.iter().map(|one| self.rollout_row(one)).chain(idle).collect();
         rollouts.sort_by(|one, other| one.name.cmp(&other.name));
         if let Some(name) = query.text("name") {
             rollouts.retain(|one| one.name == name);
@@ -126,57 +126,57 @@ impl Api {
         Ok(Rollouts { rollouts })
     }
 
-    /// Changes one, or says how it would be.
+    /// Changes a rollout, or previews the change.
     pub(super) async fn change_rollout(
         &self,
-        who: &Who,
+        actor: &Actor,
         name: &str,
         body: &[u8],
         dry_run: bool,
-    ) -> Result<RolloutChanged, Refused> {
+    ) -> Result<RolloutChanged, ApiError> {
         let what = "a change is {change}, weight_percent with `set_weight`, and maybe reason";
-        let request: RolloutRequest = read(body, what)?;
-        self.has_rollouts()?;
+        let request: RolloutRequest = parse_body(body, what)?;
+        self.require_rollouts()?;
         if request.reason.len() > REASON_BYTES_MAX {
             let message = format!("a reason has {REASON_BYTES_MAX} bytes at most");
-            return Err(Refused::bad_request(message));
+            return Err(ApiError::bad_request(message));
         }
-        let done = request.change.in_words();
+        let done = request.change.past_tense();
         let reason = match &*request.reason {
-            "" => format!("{done} by {who}"),
-            reason => format!("{done} by {who}: {reason}"),
+            "" => format!("{done} by {actor}"),
+            reason => format!("{done} by {actor}: {reason}"),
         };
-        let (wanted, now) = (request.wanted()?, self.wall());
+        let (command, now) = (request.to_command()?, self.wall());
         let registry = &self.registry;
         let active = self.decider.snapshot();
         let configured = &active.authorization.rollouts;
-        let planned = wanted.preview(registry, configured, name, &reason, now)?;
+        let planned = command.preview(registry, configured, name, &reason, now)?;
         if dry_run {
             return Ok(RolloutChanged { rollout: self.rollout_row(&planned.1), dry_run });
         }
-        let made = wanted.make(registry, configured, name, &reason, now);
-        let unknown = || tell(audit::write_unknown, who, planned.0.as_ref(), &planned.1);
-        let (before, after) = audit::awaited(made, ChangeError::is_open, unknown).await?;
+        let applied = command.apply(registry, configured, name, &reason, now);
+        let unknown = || audit_change(audit::write_unknown, actor, planned.0.as_ref(), &planned.1);
+        let (before, after) = audit::track(applied, ChangeError::is_in_doubt, unknown).await?;
         if before.as_ref() != Some(&after) {
-            tell(audit::write, who, before.as_ref(), &after);
+            audit_change(audit::write, actor, before.as_ref(), &after);
         }
         Ok(RolloutChanged { rollout: self.rollout_row(&after), dry_run })
     }
 
-    /// An edge apart knows only what its own traffic needs.
-    fn has_rollouts(&self) -> Result<(), Refused> {
-        if self.registry.is_kept() {
+    /// A standalone edge knows only what its own traffic needs.
+    fn require_rollouts(&self) -> Result<(), ApiError> {
+        if self.registry.has_store() {
             return Ok(());
         }
         let message =
             "this process keeps no records of rollouts: ask one of its nodes, with `--endpoint`";
-        Err(Refused::conflict(message.to_owned()))
+        Err(ApiError::conflict(message.to_owned()))
     }
 
-    fn rollout_row(&self, rollout: &Recorded) -> RolloutRow {
-        let Recorded { name, state, plan, from, to, reason, started, changed, .. } = rollout;
+    fn rollout_row(&self, rollout: &RolloutRecord) -> RolloutRow {
+        let RolloutRecord { name, state, plan, from, to, reason, started, changed, .. } = rollout;
         let active = self.decider.active();
-        let stats = self.registry.reported(name, state.epoch);
+        let stats = self.registry.reported_stats(name, state.epoch);
         RolloutRow {
             phase: phase(state.phase).to_owned(),
             weight_percent: percent(state.weight),
@@ -203,7 +203,7 @@ fn planned(name: &str, from: &str, to: &str, plan: &Plan, stats: &IntervalStats)
         phase: "idle".to_owned(),
         weight_percent: 0.0,
         steps: plan.steps.iter().copied().map(percent).collect(),
-        interval_seconds: instant::seconds(plan.interval),
+        interval_seconds: time_format::seconds(plan.interval),
         requests_min: plan.requests_min,
         dry_run: plan.is_dry_run,
         reason: None,

@@ -1,24 +1,26 @@
-//! Where the edge sends requests, and where it sends none.
+//! Views of the edge's upstreams: which are failing, and which a request would get.
 
 use tollgate_api::view::{ChosenView, LegView, ServerOutView, ServiceView};
-use tollgate_auth::{Asked, Verdict};
+use tollgate_auth::{AuthRequest, Verdict};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
-use tollgate_edge::{Action, Forward, Leg, Preview, Sender, Server, Service, Sticky, Table};
-use tollgate_service::authorize::identity_of;
+use tollgate_edge::{
+    Action, EndpointStatus, Forward, Leg, Preview, RouteTable, Sender, Service, Sticky,
+};
+use tollgate_service::authorize::identity_values;
 
-/// Services of which some servers get no requests, and routes whose breaker is open.
-pub(super) fn out(table: &Table, now: Monotonic) -> Vec<ServiceView> {
+/// Services with ejected endpoints, and routes whose breaker is open.
+pub(super) fn failing(table: &RouteTable, now: Monotonic) -> Vec<ServiceView> {
     let servers = table.services.iter().filter_map(|service| {
-        let servers = service.servers(now);
-        let out: Vec<_> =
-            servers.iter().filter(|server| !is_well(server)).map(server_out).collect();
-        (!out.is_empty()).then(|| ServiceView {
+        let servers = service.endpoint_statuses(now);
+        let ejected: Vec<_> =
+            servers.iter().filter(|server| !is_healthy(server)).map(ejected_view).collect();
+        (!ejected.is_empty()).then(|| ServiceView {
             name: service.name.to_string(),
             route: None,
             breaker: None,
             servers: servers.len(),
-            out,
+            out: ejected,
             panic: service.is_in_panic(now),
         })
     });
@@ -36,9 +38,9 @@ pub(super) fn out(table: &Table, now: Monotonic) -> Vec<ServiceView> {
 }
 
 /// The service that a request would get.
-pub(super) fn chosen(
-    table: &Table,
-    asked: &Asked<'_>,
+pub(super) fn selected(
+    table: &RouteTable,
+    request: &AuthRequest<'_>,
     verdict: &Verdict<'_>,
     now: Monotonic,
 ) -> Option<ChosenView> {
@@ -49,8 +51,8 @@ pub(super) fn chosen(
     let sender = Sender {
         user: identity.user.as_deref(),
         client: identity.client.as_deref(),
-        address: asked.source,
-        headers: &asked.headers,
+        address: request.source,
+        headers: &request.headers,
         first: allowed.first().map(|first| &**first),
     };
     let versions = forward.versions.as_ref();
@@ -69,10 +71,10 @@ pub(super) fn chosen(
     Some(view(service, by, rollout, forward, now))
 }
 
-/// The requests that the edge would make of a request, where several services answer it.
+/// The upstream requests of a composed route.
 pub(super) fn legs(
-    table: &Table,
-    asked: &Asked<'_>,
+    table: &RouteTable,
+    request: &AuthRequest<'_>,
     verdict: &Verdict<'_>,
     now: Monotonic,
 ) -> Vec<LegView> {
@@ -81,13 +83,13 @@ pub(super) fn legs(
     let found = routes.find(|(_, route)| Some(&route.id) == verdict.route);
     let Some((matches, route)) = found else { return Vec::new() };
     let Action::Compose(compose) = &route.action else { return Vec::new() };
-    let identity = identity_of(route.identity.iter().cloned(), allowed.identity());
+    let identity = identity_values(route.identity.iter().cloned(), allowed.identity());
     let identity: Vec<_> = identity.map(|(name, value)| (name, value.into_boxed_str())).collect();
     let preview = Preview {
-        method: asked.method,
-        host: asked.host,
-        target: asked.target,
-        client: asked.source,
+        method: request.method,
+        host: request.host,
+        target: request.target,
+        client: request.source,
         identity: &identity,
     };
     let leg = |(leg, path): (&Leg, String)| LegView {
@@ -110,22 +112,22 @@ fn view(
     forward: &Forward,
     now: Monotonic,
 ) -> ChosenView {
-    let servers = service.servers(now);
+    let servers = service.endpoint_statuses(now);
     ChosenView {
         service: service.name.to_string(),
         by: by.to_owned(),
         rollout,
         servers: servers.len(),
-        servers_well: servers.iter().filter(|server| is_well(server)).count(),
-        breaker: forward.breaker_of(service).map(|one| one.state(now).0.name().to_owned()),
+        servers_well: servers.iter().filter(|server| is_healthy(server)).count(),
+        breaker: forward.breaker_for(service).map(|one| one.state(now).0.name().to_owned()),
     }
 }
 
-fn is_well(server: &Server) -> bool {
+fn is_healthy(server: &EndpointStatus) -> bool {
     !server.is_down && server.breaker == State::Closed
 }
 
-fn server_out(server: &Server) -> ServerOutView {
+fn ejected_view(server: &EndpointStatus) -> ServerOutView {
     let state = if server.is_down { "down" } else { server.breaker.name() };
     ServerOutView {
         endpoint: server.address.to_string(),

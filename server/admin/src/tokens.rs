@@ -1,25 +1,27 @@
-//! Tokens over the admin API: listing, making and revoking them, and who the caller is.
+//! Admin endpoints to list, create and revoke tokens, and `whoami`.
 
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::LIFE_MAX;
+use tollgate_api::tokens::TTL_MAX;
 use tollgate_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
-use tollgate_registry::access::{Access, Caller, ChangeError, LIFE, Record, Wanted, Who};
-use tollgate_registry::audit::{self, Action, Audit, NOTHING};
+use tollgate_registry::access::{
+    AccessControl, Actor, Caller, TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec,
+};
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::http::v1::Object;
-use tollgate_telemetry::instant;
+use tollgate_telemetry::time_format;
 
-use super::api::Refused;
+use super::api::ApiError;
 
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "TokenRequest")]
-pub(crate) struct Asked {
+pub(crate) struct CreateTokenRequest {
     /// What it is called: 1 to 64 letters, digits and any of . _ - @ / :
     #[schemars(regex(pattern = "^[A-Za-z0-9._@/:-]{1,64}$"))]
     name: String,
@@ -31,98 +33,104 @@ pub(crate) struct Asked {
     permissions: Vec<Permission>,
     /// How long it lasts. Absent: 90 days; null: it never ends.
     #[serde(default, deserialize_with = "present")]
-    #[schemars(range(min = 1, max = LIFE_MAX.as_secs()))]
+    #[schemars(range(min = 1, max = TTL_MAX.as_secs()))]
     expires_seconds: Option<Option<u64>>,
 }
 
-/// Tells a value that is null from one that is absent.
+/// Distinguishes null from absent.
 fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Option<u64>>, D::Error> {
     Option::deserialize(from).map(Some)
 }
 
-impl Asked {
-    fn wanted(self) -> Wanted {
-        let life = self.expires_seconds.map(|seconds| seconds.map(Duration::from_secs));
-        Wanted {
+impl CreateTokenRequest {
+    fn into_spec(self) -> TokenSpec {
+        let ttl = self.expires_seconds.map(|seconds| seconds.map(Duration::from_secs));
+        TokenSpec {
             name: self.name,
             role: self.role,
             permissions: self.permissions.into_iter().collect(),
-            life: life.unwrap_or(Some(LIFE)),
+            ttl: ttl.unwrap_or(Some(TTL_DEFAULT)),
         }
     }
 }
 
-/// Who the caller is taken for.
+/// The caller's identity.
 pub(super) fn whoami(caller: &Caller) -> Whoami {
     Whoami {
-        who: caller.who.to_string(),
+        who: caller.actor.to_string(),
         role: caller.role.map(|role| role.name().to_owned()),
         permissions: caller.permissions.iter().map(|one| one.name().to_owned()).collect(),
     }
 }
 
 /// All tokens, without their secrets.
-pub(super) fn list(access: &Access) -> Tokens {
+pub(super) fn list(access: &AccessControl) -> Tokens {
     let now = access.now();
     let tokens = access.tokens().iter().map(|record| row(record, now)).collect();
-    Tokens { tokens, end_with_node: !access.keeps_tokens() }
+    Tokens { tokens, end_with_node: !access.persists_tokens() }
 }
 
-/// Makes the token that `body` asks for, or says what would be made.
+/// Creates the token in `body`, or previews it.
 pub(super) async fn create(
-    access: &Access,
-    who: &Who,
+    access: &AccessControl,
+    actor: &Actor,
     body: &[u8],
     dry_run: bool,
-) -> Result<TokenCreated, Refused> {
-    let Object(asked): Object<Asked> = serde_json::from_slice(body).map_err(|error| {
-        Refused::bad_request(format!(
-            "a token is {{name, role, permissions, expires_seconds}}: {error}"
-        ))
-    })?;
-    let (wanted, end_with_node) = (asked.wanted(), !access.keeps_tokens());
+) -> Result<TokenCreated, ApiError> {
+    let Object(request): Object<CreateTokenRequest> =
+        serde_json::from_slice(body).map_err(|error| {
+            ApiError::bad_request(format!(
+                "a token is {{name, role, permissions, expires_seconds}}: {error}"
+            ))
+        })?;
+    let (spec, end_with_node) = (request.into_spec(), !access.persists_tokens());
     if dry_run {
-        let record = access.plan_token(&wanted)?;
-        // The next one gets another.
-        let made = TokenRow { id: String::new(), ..row(&record, access.now()) };
-        return Ok(TokenCreated { made, token: None, end_with_node, dry_run });
+        let record = access.plan_token(&spec)?;
+        // The real token will get another ID.
+        let created = TokenRow { id: String::new(), ..row(&record, access.now()) };
+        return Ok(TokenCreated { made: created, token: None, end_with_node, dry_run });
     }
-    let (token, record) = access.create_token(&wanted)?;
-    audit::write(&Audit {
-        who,
+    let (token, record) = access.create_token(&spec)?;
+    audit::write(&AuditEvent {
+        who: actor,
         action: Action::TokenCreated,
         target: &record.id,
         label: &record.name,
         before: &NOTHING,
-        after: &words(&record),
+        after: &describe(&record),
     });
-    // It counts here already. Without a leader, other members get it later.
-    let _ = access.share_tokens().await;
-    let made = row(&record, access.now());
-    Ok(TokenCreated { made, token: Some(token.reveal().to_owned()), end_with_node, dry_run })
+    // It is valid here already. Without a leader, other members get it later.
+    let _ = access.publish_tokens().await;
+    let created = row(&record, access.now());
+    Ok(TokenCreated {
+        made: created,
+        token: Some(token.reveal().to_owned()),
+        end_with_node,
+        dry_run,
+    })
 }
 
-/// Revokes a token, or says which would be.
+/// Revokes a token, or previews that.
 pub(super) async fn revoke(
-    access: &Access,
-    who: &Who,
+    access: &AccessControl,
+    actor: &Actor,
     id: &str,
     dry_run: bool,
-) -> Result<Revoked, Refused> {
+) -> Result<Revoked, ApiError> {
     if dry_run {
         return Ok(Revoked { revoked: row(&access.token(id)?, access.now()), dry_run });
     }
     let record = access.revoke_token(id)?;
-    audit::write(&Audit {
-        who,
+    audit::write(&AuditEvent {
+        who: actor,
         action: Action::TokenRevoked,
         target: &record.id,
         label: &record.name,
-        before: &words(&record),
+        before: &describe(&record),
         after: &NOTHING,
     });
-    access.share_tokens().await.map_err(|error| {
-        Refused::unavailable(
+    access.publish_tokens().await.map_err(|error| {
+        ApiError::unavailable(
             "not_shared",
             format!(
                 "the token {id} is revoked on this node, which keeps notifying the other members; \
@@ -133,41 +141,43 @@ pub(super) async fn revoke(
     Ok(Revoked { revoked: row(&record, access.now()), dry_run })
 }
 
-fn row(record: &Record, now: u64) -> TokenRow {
+fn row(record: &TokenRecord, now: u64) -> TokenRow {
     TokenRow {
         id: record.id.to_string(),
         name: record.name.to_string(),
         role: record.role.map(|role| role.name().to_owned()),
         permissions: record.permissions.iter().map(|one| one.name().to_owned()).collect(),
-        created_at: instant(record.created),
-        expires_at: record.expires.map(instant),
-        is_expired: record.has_ended(now),
+        created_at: timestamp(record.created),
+        expires_at: record.expires.map(timestamp),
+        is_expired: record.is_expired(now),
     }
 }
 
 /// A token in an audit event: `role=operator permissions=refund expires=2026-11-24T11:13:05Z`.
-fn words(record: &Record) -> String {
+fn describe(record: &TokenRecord) -> String {
     let role = record.role.map_or("caller", Role::name);
     let permissions: Vec<_> = record.permissions.iter().map(Permission::name).collect();
     let permissions =
         if permissions.is_empty() { NOTHING.to_owned() } else { permissions.join(",") };
-    let expires = record.expires.map_or_else(|| "never".to_owned(), instant);
+    let expires = record.expires.map_or_else(|| "never".to_owned(), timestamp);
     format!("role={role} permissions={permissions} expires={expires}")
 }
 
-fn instant(seconds: u64) -> String {
-    instant::rfc3339(Wall::from_nanos(seconds.saturating_mul(NANOS_PER_SECOND)))
+fn timestamp(seconds: u64) -> String {
+    time_format::rfc3339(Wall::from_nanos(seconds.saturating_mul(NANOS_PER_SECOND)))
 }
 
-impl From<ChangeError> for Refused {
-    fn from(error: ChangeError) -> Self {
+impl From<TokenChangeError> for ApiError {
+    fn from(error: TokenChangeError) -> Self {
         let message = error.to_string();
         match error {
-            ChangeError::Name | ChangeError::Life => Self::bad_request(message),
-            ChangeError::Unknown(_) => Self::not_found("no_token", message),
-            ChangeError::Full | ChangeError::FullOfRevoked => Self::unavailable("no_room", message),
-            ChangeError::Removed => Self::unavailable("removed", message),
-            ChangeError::File(_) | ChangeError::Random(_) => {
+            TokenChangeError::Name | TokenChangeError::Ttl => Self::bad_request(message),
+            TokenChangeError::Unknown(_) => Self::not_found("no_token", message),
+            TokenChangeError::Full | TokenChangeError::TooManyTombstones => {
+                Self::unavailable("no_room", message)
+            }
+            TokenChangeError::Removed => Self::unavailable("removed", message),
+            TokenChangeError::File(_) | TokenChangeError::Random(_) => {
                 tracing::error!(event = "token_not_changed", error = message);
                 Self::internal(message)
             }

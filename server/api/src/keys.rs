@@ -1,4 +1,4 @@
-//! Texts of keys and of what is known of them, before they are kept.
+//! Validates API keys and their metadata before they are stored.
 
 use std::time::Duration;
 
@@ -6,26 +6,26 @@ use tollgate_core::plan::is_unprintable;
 
 use crate::placeholder::Placeholder;
 
-/// Keys that come with one call.
+/// The most keys per call.
 pub const IMPORTED_MAX: usize = 1_000;
 
-/// How long the secret before may count beside a new one.
+/// How long the previous secret may stay valid after a rotation.
 pub const ROTATION_OVERLAP_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Bytes of such a key.
-const BYTES: std::ops::RangeInclusive<usize> = 8..=tollgate_auth::TEXT_BYTES_MAX;
+/// Allowed length of an imported key.
+const KEY_BYTES: std::ops::RangeInclusive<usize> = 8..=tollgate_auth::TEXT_BYTES_MAX;
 
 /// Bytes of a name, a client, a tier, a role or a scope: they stand in headers and labels.
 const FIELD_BYTES_MAX: usize = 256;
 
 /// Roles, scopes and numbers of one key.
-const LISTED_MAX: usize = 32;
+const LIST_LEN_MAX: usize = 32;
 
-/// Whether a name, a client, a tier, a role or a scope can be kept.
+/// Whether a name, a client, a tier, a role or a scope can be stored.
 ///
 /// # Errors
 /// Why not.
-pub fn judge_field(field: &str, text: &str) -> Result<(), String> {
+pub fn validate_field(field: &str, text: &str) -> Result<(), String> {
     if text.len() > FIELD_BYTES_MAX || text.contains(is_unprintable) {
         return Err(format!("`{field}` has at most {FIELD_BYTES_MAX} printable bytes"));
     }
@@ -36,9 +36,9 @@ pub fn judge_field(field: &str, text: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// Why not.
-pub fn judge_count(field: &str, count: usize) -> Result<(), String> {
-    if count > LISTED_MAX {
-        return Err(format!("`{field}` has at most {LISTED_MAX} of them"));
+pub fn validate_count(field: &str, count: usize) -> Result<(), String> {
+    if count > LIST_LEN_MAX {
+        return Err(format!("`{field}` has at most {LIST_LEN_MAX} of them"));
     }
     Ok(())
 }
@@ -46,18 +46,18 @@ pub fn judge_count(field: &str, count: usize) -> Result<(), String> {
 /// Whether a text can be a key.
 ///
 /// # Errors
-/// Why not, without the text; `takes_placeholders` admits those that look as if somebody was to replace them.
-pub fn judge_text(text: &str, takes_placeholders: bool) -> Result<(), String> {
-    let is_short = text.len() <= *BYTES.end();
+/// The reason, never the text. The flag admits texts that look like placeholders.
+pub fn validate_key_text(text: &str, allow_placeholders: bool) -> Result<(), String> {
+    let is_short = text.len() <= *KEY_BYTES.end();
     let placeholder =
-        Some(text).filter(|_| is_short && !takes_placeholders).and_then(Placeholder::of_secret);
+        Some(text).filter(|_| is_short && !allow_placeholders).and_then(Placeholder::in_key);
     if let Some(placeholder) = placeholder {
         return Err(format!("`key` {placeholder}"));
     }
     let is_printable = text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',');
-    if BYTES.contains(&text.len()) && is_printable {
+    if KEY_BYTES.contains(&text.len()) && is_printable {
         return Ok(());
     }
-    let (least, most) = BYTES.into_inner();
-    Err(format!("`key` has {least} to {most} printable characters, and no space or comma"))
+    let (min, max) = KEY_BYTES.into_inner();
+    Err(format!("`key` has {min} to {max} printable characters, and no space or comma"))
 }

@@ -1,8 +1,9 @@
-//! Placeholders that a script or a person was to replace: whoever reads the file that they come from knows them.
+//! Detects placeholders that a script or person should have replaced. Anyone who reads the source
+//! file knows them.
 
 use std::borrow::Cow;
 
-/// What opens and closes a place that a template engine fills in.
+/// Opening and closing delimiters of template engines.
 const BRACES: [(&str, &str); 11] = [
     ("{{", "}}"),
     ("${", "}"),
@@ -17,12 +18,12 @@ const BRACES: [(&str, &str); 11] = [
     ("[[", "]]"),
 ];
 
-/// What encloses a text as a whole that is to be replaced.
-const WHOLE: [(&str, &str); 7] =
+/// Delimiters that mark a placeholder when they wrap the whole text.
+const WRAPPERS: [(&str, &str); 7] =
     [("<", ">"), ("{", "}"), ("[", "]"), ("__", "__"), ("%", "%"), ("@", "@"), ("#", "#")];
 
-/// How texts begin that say where a secret is, or hold it in cipher.
-const ELSEWHERE: [&str; 8] = [
+/// Prefixes of secret references and encrypted values.
+const REFERENCE_PREFIXES: [&str; 8] = [
     "process.env.",
     "vault:",
     "arn:aws:",
@@ -34,11 +35,11 @@ const ELSEWHERE: [&str; 8] = [
 ];
 
 /// What secrets are called.
-const SECRETS: [&str; 8] =
+const SECRET_WORDS: [&str; 8] =
     ["key", "keys", "apikey", "secret", "token", "password", "passwd", "value"];
 
-/// Words that mean nothing, or ask for another text, whatever stands beside them.
-const MARKS: [&str; 9] = [
+/// Words that mark a placeholder in any context.
+const MARKERS: [&str; 9] = [
     "changeit",
     "changeme",
     "replaceme",
@@ -50,78 +51,79 @@ const MARKS: [&str; 9] = [
     "notset",
 ];
 
-/// Words that do so among known ones.
+/// Words that mark one only among other listed words.
 const FILLERS: [&str; 17] = [
     "change", "replace", "paste", "your", "insert", "enter", "fill", "put", "todo", "example",
     "sample", "dummy", "hidden", "masked", "null", "none", "tbd",
 ];
 
-/// Words that stand beside those.
-const OTHERS: [&str; 27] = [
+/// Words that commonly accompany them.
+const NEUTRAL_WORDS: [&str; 27] = [
     "me", "it", "this", "here", "in", "with", "to", "be", "a", "an", "the", "my", "own", "real",
     "actual", "new", "api", "app", "key", "keys", "apikey", "secret", "token", "password", "value",
     "please", "before",
 ];
 
 /// Characters of a placeholder that are shown.
-const SHOWN_MAX: usize = 60;
+const EXCERPT_MAX: usize = 60;
 
-/// A part of a text that was to be replaced.
+/// A part of a text that should have been replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placeholder<'a> {
-    /// It, without a value that it may bring for the case that there is no other; nothing if it may be secret.
-    pub(crate) shown: Option<Cow<'a, str>>,
+    /// The placeholder without its default value; `None` if it may be secret.
+    pub(crate) excerpt: Option<Cow<'a, str>>,
 }
 
 impl<'a> Placeholder<'a> {
-    /// The first one of a template in a text.
-    pub fn of_template(text: &'a str) -> Option<Self> {
+    /// Finds the first template placeholder in a text.
+    pub fn in_template(text: &'a str) -> Option<Self> {
         let is_variable = |name: &str| name.len() >= 4 && is_in_capitals(name);
         Self::find(text.trim(), is_variable)
     }
 
-    /// The same in a secret, in which capitals may stand behind a `$` by chance.
+    /// Finds one in a secret, where capitals may follow a `$` by chance.
     pub fn in_secret(text: &'a str) -> Option<Self> {
         Self::find(text.trim(), is_variable)
     }
 
-    /// The same in a text that is to be a key: words that were to be replaced are none, either.
-    pub(crate) fn of_secret(text: &'a str) -> Option<Self> {
+    /// Finds one in an API key, where filler words count too.
+    pub(crate) fn in_key(text: &'a str) -> Option<Self> {
         let filler = || {
             let first = text.bytes().next();
             let is_repeated = text.len() > 2 && text.bytes().all(|byte| Some(byte) == first);
-            let shown = (!is_repeated).then_some(Cow::Borrowed(text));
-            (is_repeated || is_filler(text)).then_some(Self { shown })
+            let excerpt = (!is_repeated).then_some(Cow::Borrowed(text));
+            (is_repeated || is_filler(text)).then_some(Self { excerpt })
         };
-        let request = || {
-            let is_elsewhere = ELSEWHERE.iter().any(|begin| text.starts_with(begin));
-            (is_elsewhere || is_request(text)).then(|| Self { shown: shown(text) })
+        let prompt = || {
+            let is_elsewhere = REFERENCE_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
+            (is_elsewhere || is_prompt(text)).then(|| Self { excerpt: safe_excerpt(text) })
         };
-        Self::in_secret(text).or_else(filler).or_else(request)
+        Self::in_secret(text).or_else(filler).or_else(prompt)
     }
 
     fn find(text: &'a str, is_variable: impl Fn(&str) -> bool) -> Option<Self> {
         let part = BRACES.iter().find_map(|(open, close)| enclosed(text, open, close));
-        let part = part.or_else(|| WHOLE.iter().find_map(|(open, close)| whole(text, open, close)));
         let part =
-            part.or_else(|| WHOLE.iter().find_map(|(open, close)| between(text, open, close)));
+            part.or_else(|| WRAPPERS.iter().find_map(|(open, close)| whole(text, open, close)));
+        let part =
+            part.or_else(|| WRAPPERS.iter().find_map(|(open, close)| between(text, open, close)));
         let part = part.or_else(|| variable(text, is_variable)).or_else(|| reference(text))?;
-        Some(Self { shown: shown(part) })
+        Some(Self { excerpt: safe_excerpt(part) })
     }
 }
 
-/// What a field has: its name stands before it.
+/// A phrase to follow a field's name.
 impl std::fmt::Display for Placeholder<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.shown {
-            Some(shown) => write!(f, "has the placeholder `{shown}`, which was not replaced"),
+        match &self.excerpt {
+            Some(excerpt) => write!(f, "has the placeholder `{excerpt}`, which was not replaced"),
             None => f.write_str("has a placeholder that was not replaced"),
         }
     }
 }
 
-/// A part in braces that begins with a name. What is no expression has to be one: other braces stand in random
-/// texts by chance, with a letter or two between them.
+/// A delimited part that starts with a name. Unless it is a template expression it must be a name
+/// throughout: other delimiters occur in random text, a letter or two apart.
 fn enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     text.match_indices(open).find_map(|(start, _)| {
         let inner = &text[start + open.len()..];
@@ -131,28 +133,29 @@ fn enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
         let end = start + open.len() + inner.len() + close.len();
         let is_likely = ["{{", "${", "<%"].contains(&open)
             || (start, end) == (0, text.len())
-            || name.len() > 2 && name.chars().all(is_of_name);
+            || name.len() > 2 && name.chars().all(is_name_char);
         // decK writes `${{ … }}`.
         let start = text[..start].strip_suffix('$').map_or(start, str::len);
         (is_name && is_likely && name.len() > 1).then(|| &text[start..end])
     })
 }
 
-/// The text itself, if all of it is enclosed. A hexadecimal number is none of a name: GUIDs have braces, too.
+/// The text, if delimiters wrap all of it. A hexadecimal number is not a name: GUIDs have braces
+/// too.
 fn whole<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     let inner = text.strip_prefix(open)?.strip_suffix(close)?;
     let is_name = inner.starts_with(|first: char| first.is_ascii_alphabetic());
     let is_number = inner.contains(|letter: char| letter.is_ascii_digit())
         && inner.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
-    (is_name && !is_number && inner.chars().all(is_of_name)).then_some(text)
+    (is_name && !is_number && inner.chars().all(is_name_char)).then_some(text)
 }
 
 /// A part that encloses the name of a variable for a secret.
 fn between<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     text.match_indices(open).find_map(|(start, _)| {
-        let behind = &text[start + open.len()..];
-        let name = &behind[..behind.find(close)?];
-        is_of_secret(name).then(|| &text[start..start + open.len() + name.len() + close.len()])
+        let rest = &text[start + open.len()..];
+        let name = &rest[..rest.find(close)?];
+        is_secret_name(name).then(|| &text[start..start + open.len() + name.len() + close.len()])
     })
 }
 
@@ -162,32 +165,33 @@ fn variable(text: &str, is_variable: impl Fn(&str) -> bool) -> Option<&str> {
     const SCOPE: &str = "env:";
 
     let name = |text: &str| {
-        let is_of_it = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-        let end = text.find(|letter| !is_of_it(letter)).unwrap_or(text.len());
+        let is_ident = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+        let end = text.find(|letter| !is_ident(letter)).unwrap_or(text.len());
         if text.starts_with(|first: char| first.is_ascii_digit()) { 0 } else { end }
     };
     text.match_indices('$').find_map(|(start, _)| {
-        let behind = &text[start + 1..];
-        let scope = behind.get(..SCOPE.len()).filter(|scope| scope.eq_ignore_ascii_case(SCOPE));
+        let rest = &text[start + 1..];
+        let scope = rest.get(..SCOPE.len()).filter(|scope| scope.eq_ignore_ascii_case(SCOPE));
         let scope = scope.map_or(0, str::len);
-        let end = scope + name(&behind[scope..]);
-        let is_whole = start == 0 && end == behind.len();
-        let is_part = scope > 0 || is_variable(&behind[..end]);
+        let end = scope + name(&rest[scope..]);
+        let is_whole = start == 0 && end == rest.len();
+        let is_part = scope > 0 || is_variable(&rest[..end]);
         (end > scope && (is_whole || is_part)).then(|| &text[start..=start + end])
     })
 }
 
-/// Whether the name behind a `$` is one of a variable. In random texts, capitals stand there by chance.
+/// Whether the name behind a `$` is one of a variable. In random texts, capitals stand there by
+/// chance.
 fn is_variable(name: &str) -> bool {
     let is_plain = |part: &str| part.len() > 1 && part.bytes().all(|one| one.is_ascii_uppercase());
-    is_of_secret(name) || name.contains('_') && name.split('_').all(is_plain)
+    is_secret_name(name) || name.contains('_') && name.split('_').all(is_plain)
 }
 
 /// Whether a name is one of a variable for a secret: `API_KEY`, `TOKEN_2`.
-fn is_of_secret(name: &str) -> bool {
+fn is_secret_name(name: &str) -> bool {
     let name = name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '_');
     let last = name.rsplit('_').next().unwrap_or_default();
-    is_in_capitals(name) && SECRETS.iter().any(|secret| secret.eq_ignore_ascii_case(last))
+    is_in_capitals(name) && SECRET_WORDS.iter().any(|secret| secret.eq_ignore_ascii_case(last))
 }
 
 fn is_in_capitals(name: &str) -> bool {
@@ -195,7 +199,7 @@ fn is_in_capitals(name: &str) -> bool {
 }
 
 /// Whether a letter may stand in what braces enclose.
-fn is_of_name(letter: char) -> bool {
+fn is_name_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || " _-./:#|@'\"()[]".contains(letter)
 }
 
@@ -207,13 +211,13 @@ fn reference(text: &str) -> Option<&str> {
     is_scheme.then_some(text)
 }
 
-/// What may be shown of a part: its names, up to a value for the case that there is none.
-fn shown(part: &str) -> Option<Cow<'_, str>> {
+/// The part that is safe to display: its names, up to any default value.
+fn safe_excerpt(part: &str) -> Option<Cow<'_, str>> {
     let is_shell = part.starts_with("${") && !part.starts_with("${{");
     let ends = |letter: char| "|?=+,".contains(letter) || is_shell && "-:".contains(letter);
     let end = part.find(ends).unwrap_or(part.len());
     let names = &part[..end];
-    let is_plain = names.len() <= SHOWN_MAX
+    let is_plain = names.len() <= EXCERPT_MAX
         && names.is_ascii()
         && names.split(|letter: char| !letter.is_ascii_alphanumeric()).all(is_word);
     let text =
@@ -221,16 +225,16 @@ fn shown(part: &str) -> Option<Cow<'_, str>> {
     is_plain.then_some(text)
 }
 
-/// Whether letters and digits are a word. A value that somebody has made has digits among its letters, or no end.
+/// Whether this looks like a word. Generated values mix digits with letters, or are long.
 fn is_word(text: &str) -> bool {
     let letters = text.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let is_short = text.len() <= 24 && text.len() - letters.len() <= 4;
     is_short && !letters.contains(|letter: char| letter.is_ascii_digit())
 }
 
-/// Whether a text asks for another one, or is a variable's name, with words among it that nobody can list: those of a
-/// partner or a product. What somebody has made is in none.
-fn is_request(text: &str) -> bool {
+/// Whether a text asks to be replaced or names a variable, allowing unlisted words such as a
+/// partner or product, but no generated value.
+fn is_prompt(text: &str) -> bool {
     /// Names have some letters and digits in no order, too: `k8s`, `b2b`.
     const ODD_BYTES_MAX: usize = 6;
 
@@ -239,7 +243,7 @@ fn is_request(text: &str) -> bool {
     let words =
         spaced.split(' ').map(|word| word.trim_end_matches(|end: char| end.is_ascii_digit()));
     let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
-    let has = |known: &[&str]| words.iter().any(|word| known.contains(word));
+    let has = |vocabulary: &[&str]| words.iter().any(|word| vocabulary.contains(word));
     let is_phrase = words.windows(2).any(|two| {
         ["change", "replace"].contains(&two[0]) && ["me", "it", "this", "with"].contains(&two[1])
     });
@@ -248,10 +252,14 @@ fn is_request(text: &str) -> bool {
         words.first().is_some_and(|word| ["insert", "enter", "replace", "fill"].contains(word));
     let is_for_secret = first || has(&["your"]) || words.last() == Some(&"here");
     let mut names = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    let is_variable = names.any(|name| name.trim_matches('_').contains('_') && is_of_secret(name));
-    let asks =
-        has(&MARKS) || is_phrase || is_masked || is_variable || is_for_secret && has(&SECRETS);
-    asks && odd <= ODD_BYTES_MAX
+    let is_variable =
+        names.any(|name| name.trim_matches('_').contains('_') && is_secret_name(name));
+    let prompts = has(&MARKERS)
+        || is_phrase
+        || is_masked
+        || is_variable
+        || is_for_secret && has(&SECRET_WORDS);
+    prompts && odd <= ODD_BYTES_MAX
 }
 
 /// The words of a text in small letters, with spaces between them: `yourApiKey` has three.
@@ -268,7 +276,7 @@ fn spaced(text: &str) -> String {
     spaced
 }
 
-/// Whether a text consists of words that ask for another one, with digits behind them at most.
+/// Whether a text consists only of filler words, with trailing digits at most.
 fn is_filler(text: &str) -> bool {
     let text = text.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());
     let text = text.to_ascii_lowercase();
@@ -278,30 +286,31 @@ fn is_filler(text: &str) -> bool {
     let letters: usize = words.iter().map(|word| word.len()).sum();
     // Among many digits, words may stand by chance.
     let has_few_others = text.len() - letters <= letters;
-    let is_asking = words.iter().any(|word| is_made_of(word, true));
-    has_few_others && is_asking && words.iter().all(|word| is_made_of(word, false))
+    let has_filler = words.iter().any(|word| splits_into_words(word, true));
+    has_few_others && has_filler && words.iter().all(|word| splits_into_words(word, false))
 }
 
-/// Whether known words, one behind the other, make this one; with `is_asking`, one of them asks for another text.
-fn is_made_of(word: &str, is_asking: bool) -> bool {
-    // For each end, whether words lead there, and whether one of them asks.
+/// Whether `word` is a concatenation of listed words, optionally requiring a filler among them.
+fn splits_into_words(word: &str, needs_filler: bool) -> bool {
+    // For each offset: whether words reach it, and whether one is a filler.
     let mut ends = vec![(false, false); word.len() + 1];
     ends[0].0 = true;
     for start in 0..word.len() {
-        let (is_reached, has_asked) = ends[start];
-        let asking = MARKS.iter().chain(&FILLERS).map(|word| (word, true));
-        let known = asking.chain(OTHERS.iter().map(|word| (word, false)));
-        for (known, asks) in
-            known.filter(|(known, _)| is_reached && word[start..].starts_with(**known))
+        let (is_reached, has_filler) = ends[start];
+        let fillers = MARKERS.iter().chain(&FILLERS).map(|word| (word, true));
+        let vocabulary = fillers.chain(NEUTRAL_WORDS.iter().map(|word| (word, false)));
+        for (entry, prompts) in
+            vocabulary.filter(|(entry, _)| is_reached && word[start..].starts_with(**entry))
         {
-            let end = &mut ends[start + known.len()];
-            *end = (true, end.1 || has_asked || asks);
+            let end = &mut ends[start + entry.len()];
+            *end = (true, end.1 || has_filler || prompts);
         }
         if is_reached && word[start..].bytes().all(|byte| byte == b'x') && word.len() - start >= 3 {
             return true;
         }
     }
-    ends.last().is_some_and(|(is_reached, has_asked)| *is_reached && (*has_asked || !is_asking))
+    ends.last()
+        .is_some_and(|(is_reached, has_filler)| *is_reached && (*has_filler || !needs_filler))
 }
 
 #[cfg(test)]

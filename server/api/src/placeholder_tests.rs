@@ -1,16 +1,16 @@
-//! What is a placeholder, and what somebody has made.
+//! Tests that tell placeholders from real keys.
 
 use proptest::prelude::*;
 
 use super::*;
 
-fn found(text: &str) -> Option<String> {
-    Placeholder::of_secret(text).map(|found| found.shown.unwrap_or("?".into()).into_owned())
+fn detect(text: &str) -> Option<String> {
+    Placeholder::in_key(text).map(|found| found.excerpt.unwrap_or("?".into()).into_owned())
 }
 
 #[test]
-fn placeholders_are_known_in_every_usual_form() {
-    for (text, shown) in [
+fn common_template_forms_are_detected() {
+    for (text, excerpt) in [
         ("$BACKEND_API_KEY", "$BACKEND_API_KEY"),
         ("$backend_key", "$backend_key"),
         ("${KEY}", "${KEY}"),
@@ -38,12 +38,12 @@ fn placeholders_are_known_in_every_usual_form() {
         ("00000000", "?"),
         ("$a8f3kd93jd83kd", "?"),
     ] {
-        assert_eq!(found(text).as_deref(), Some(shown), "{text}");
+        assert_eq!(detect(text).as_deref(), Some(excerpt), "{text}");
     }
 }
 
 #[test]
-fn placeholders_are_known_by_their_signs_and_words() {
+fn filler_words_and_markers_are_detected() {
     let texts = "CHANGE_ME_PLEASE your-api-key-here YOUR_API_KEY replace-with-your-key \
         xxxxxxxx-xxxx placeholder undefined changeme-acme CHANGE_ME_ACME_KEY acme-ChangeMe your-acme-api-key yourStripeKey \
         YOUR_STRIPE_API_KEY YOUR_K8S_TOKEN_2 REPLACE_WITH_PARTNER_KEY insert-acme-key \
@@ -56,12 +56,12 @@ fn placeholders_are_known_by_their_signs_and_words() {
         {cipher}AQB3x7Kp2mL9 @Microsoft.KeyVault(SecretUri=https://acme.vault.azure.net/1) \
         /run/secrets/acme PASTE_HERE";
     for text in texts.split_whitespace() {
-        assert!(found(text).is_some(), "{text}");
+        assert!(detect(text).is_some(), "{text}");
     }
 }
 
 #[test]
-fn keys_that_only_look_a_little_like_one_are_keys() {
+fn lookalike_keys_are_accepted() {
     let texts = "k-0123456789abcdefghijklmnop $2b$12$KIXIDq0J0pTq3Xh9y2nJxe pa$$w0rd-a8Zf \
         cost$5-each-a8 a{b}c-82jd83jd 100%ab%20 <3-you-and-me-9 my-secret-key-1 \
         acme-production-key exchange-key-8f3a 2f1d6c1e-9b7a-4c43-8a0e-0d1a2b3c4d5e \
@@ -71,35 +71,35 @@ fn keys_that_only_look_a_little_like_one_are_keys() {
         ACME_KEY-9f8a7b6c5d4e LIVE_KEY_9F8A7B6C5D4E changeme-9f8a7b6c5d4e putty-key \
         exchange-metrics-key AKIAIOSFODNN7EXAMPLE";
     for text in texts.split_whitespace() {
-        assert_eq!(found(text), None, "{text}");
+        assert_eq!(detect(text), None, "{text}");
     }
 }
 
 proptest! {
     #[test]
     fn random_keys_are_keys(text in "[A-Za-z0-9_+/=.~-]{20,64}") {
-        prop_assert_eq!(found(&text), None);
+        prop_assert_eq!(detect(&text), None);
     }
 
     #[test]
-    fn random_keys_with_a_dollar_are_keys(
+    fn random_keys_with_dollar_are_accepted(
         text in "[A-Za-z0-9#!&*-]{1,12}[A-Za-z0-9]\\$[A-Z0-9]{1,12}[#!&*-]?[A-Za-z0-9]{6,12}",
     ) {
-        prop_assert_eq!(found(&text), None);
+        prop_assert_eq!(detect(&text), None);
     }
 
     #[test]
-    fn no_text_is_shown_that_somebody_has_made(
+    fn generated_secrets_are_never_displayed(
         secret in "[g-z][0-9][a-z0-9]{10,20}",
         form in prop::sample::select(vec!["$S", "${K:-S}", "${S}", "<S>", "{{ S }}", "%S%", "v://S"]),
     ) {
         let text = form.replace('S', &secret);
-        let shown = found(&text);
-        prop_assert!(shown.as_ref().is_some_and(|shown| !shown.contains(&secret)), "{:?}", shown);
+        let excerpt = detect(&text);
+        prop_assert!(excerpt.as_ref().is_some_and(|excerpt| !excerpt.contains(&secret)), "{:?}", excerpt);
     }
 
     #[test]
-    fn any_text_is_judged(text in ".{0,40}") {
-        found(&text);
+    fn arbitrary_text_never_panics(text in ".{0,40}") {
+        detect(&text);
     }
 }

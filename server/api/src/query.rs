@@ -15,7 +15,7 @@ pub fn encode(value: &str) -> String {
     text
 }
 
-/// The key that 32 hexadecimal digits spell.
+/// Parses 32 hexadecimal digits as a key.
 pub fn parse_key(text: &str) -> Option<Key> {
     if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

@@ -1,4 +1,4 @@
-//! What somebody may do: roles of operators, permissions of callers.
+//! Operator roles and caller permissions.
 
 use std::fmt;
 
@@ -32,7 +32,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Its word in configuration, APIs and logs.
+    /// Its name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -73,10 +73,10 @@ pub enum Permission {
 }
 
 impl Permission {
-    /// All there are.
+    /// All permissions.
     pub const ALL: [Self; 4] = [Self::InlineLimits, Self::Refund, Self::Reset, Self::Edge];
 
-    /// Its word in configuration, APIs and logs.
+    /// Its name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
         match self {
             Self::InlineLimits => "inline_limits",
@@ -102,7 +102,7 @@ impl fmt::Display for Permission {
     }
 }
 
-/// Some of the permissions.
+/// A set of permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PermissionSet(u8);
 
@@ -123,9 +123,9 @@ impl PermissionSet {
         self.0 & permission.bit() != 0
     }
 
-    /// Those of either.
+    /// The union of both sets.
     #[must_use]
-    pub const fn and(self, other: Self) -> Self {
+    pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
@@ -141,13 +141,13 @@ impl FromIterator<Permission> for PermissionSet {
     }
 }
 
-/// A listener of the decision API, and what everybody may do there.
+/// A listener of the decision API, and its public permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenerPermissions {
     /// The listener's name.
     pub listener: &'static str,
-    /// What everybody may do who reaches it.
-    pub everybody: PermissionSet,
+    /// Granted to everyone who can reach it.
+    pub public: PermissionSet,
 }
 
 #[cfg(test)]
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_are_ordered_and_bring_their_permissions() {
+    fn roles_are_ordered_with_permissions() {
         assert!(Role::Viewer < Role::Operator && Role::Operator < Role::Admin);
         assert_eq!(Role::Viewer.permissions(), PermissionSet::NONE);
         assert_eq!(Role::Operator.permissions(), PermissionSet::ALL);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_holds_what_was_put_into_it_and_nothing_else() {
+    fn set_holds_exactly_its_members() {
         for bits in 0_u8..16 {
             let chosen = Permission::ALL.into_iter().filter(|one| bits & one.bit() != 0);
             let set: PermissionSet = chosen.clone().collect();
@@ -171,11 +171,11 @@ mod tests {
         }
         assert!(Permission::ALL.into_iter().all(|one| PermissionSet::ALL.contains(one)));
         let refund: PermissionSet = [Permission::Refund].into_iter().collect();
-        assert_eq!(refund.and(PermissionSet::ALL), PermissionSet::ALL);
+        assert_eq!(refund.union(PermissionSet::ALL), PermissionSet::ALL);
     }
 
     #[test]
-    fn words_are_the_same_everywhere() {
+    fn serde_and_clap_names_agree() {
         for role in [Role::Viewer, Role::Operator, Role::Admin] {
             let written = serde_json::to_value(role).unwrap();
             assert_eq!(written, role.name());

@@ -1,4 +1,4 @@
-//! `tollgate admin`: who the node takes one for, and the tokens that it knows.
+//! `tollgate admin`: the caller's identity, and admin tokens.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::{InvalidName, LIFE_MAX, is_name};
+use tollgate_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
 use tollgate_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 
-use super::consent::{Consent, Step};
+use super::client::AdminClient;
+use super::confirm::{ConfirmArgs, RunMode};
+use super::duration;
+use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::failure::{Ended, Failure};
-use super::length;
-use super::output::{Cell, Style, Table, Tone, cell, clean};
-use super::reach::Reach;
+use super::output::{Cell, Style, Table, Tone, cell, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -57,7 +57,7 @@ pub(super) struct AdminArgs {
     #[command(subcommand)]
     command: AdminCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -88,8 +88,8 @@ enum TokenCommand {
         #[arg(long = "permission", value_name = "PERMISSION")]
         permissions: Vec<Permission>,
         /// How long it holds, such as 12h or 90d, or never to let it hold for ever
-        #[arg(long, value_name = "TIME", default_value = "90d", value_parser = life)]
-        expires: Life,
+        #[arg(long, value_name = "TIME", default_value = "90d", value_parser = parse_ttl)]
+        expires: Ttl,
         /// Only print what would be made
         #[arg(long)]
         dry_run: bool,
@@ -103,7 +103,7 @@ enum TokenCommand {
         /// Its ID: the ten characters behind `tollgate_`
         id: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmArgs,
     },
 }
 
@@ -131,63 +131,63 @@ impl TokenRole {
     }
 }
 
-/// How long a token holds; none: for ever.
+/// A token's lifetime; `None` for unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Life(Option<Duration>);
+struct Ttl(Option<Duration>);
 
-fn life(text: &str) -> Result<Life, String> {
+fn parse_ttl(text: &str) -> Result<Ttl, String> {
     if text == "never" {
-        return Ok(Life(None));
+        return Ok(Ttl(None));
     }
-    let life = length::within(text, Duration::from_secs(1)..=LIFE_MAX);
-    life.map(|life| Life(Some(life))).map_err(|error| format!("never, or {error}"))
+    let ttl = duration::parse_within(text, Duration::from_secs(1)..=TTL_MAX);
+    ttl.map(|ttl| Ttl(Some(ttl))).map_err(|error| format!("never, or {error}"))
 }
 
 fn token_name(text: &str) -> Result<String, String> {
-    is_name(text).then(|| text.to_owned()).ok_or_else(|| InvalidName.to_string())
+    is_valid_name(text).then(|| text.to_owned()).ok_or_else(|| InvalidName.to_string())
 }
 
 impl AdminArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        let reach = &self.reach;
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let client = &self.reach;
         match &self.command {
             AdminCommand::Whoami => {
                 let who = |whoami: &Whoami| vec![whoami.who.clone()];
-                reach.print(&reach.get("/v1/whoami")?, who, whoami_text)?;
+                client.print(&client.get("/v1/whoami")?, who, whoami_text)?;
             }
             AdminCommand::Token { command } => self.token(command)?,
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 
-    fn token(&self, command: &TokenCommand) -> Result<(), Failure> {
-        let reach = &self.reach;
+    fn token(&self, command: &TokenCommand) -> Result<(), CliError> {
+        let client = &self.reach;
         match command {
             TokenCommand::List => {
                 let ids = |all: &Tokens| all.tokens.iter().map(|row| row.id.clone()).collect();
-                reach.print(&reach.get("/v1/tokens")?, ids, list)
+                client.print(&client.get("/v1/tokens")?, ids, list)
             }
             TokenCommand::Create { name, role, permissions, expires, dry_run } => {
-                let asked = json!({
+                let request = json!({
                     "name": name,
                     "role": role.role(),
                     "permissions": permissions,
-                    "expires_seconds": expires.0.map(|life| life.as_secs()),
+                    "expires_seconds": expires.0.map(|ttl| ttl.as_secs()),
                 });
                 let target = format!("/v1/tokens?dry_run={dry_run}");
-                let body = reach.post(&target, &asked.to_string())?;
-                // The token, which nobody can ask for again, rather than its name.
+                let body = client.post(&target, &request.to_string())?;
+                // Print the token rather than its name: it cannot be retrieved later.
                 let token = |created: &TokenCreated| created.token.iter().cloned().collect();
-                reach.print(&body, token, created_text)
+                client.print(&body, token, created_text)
             }
             TokenCommand::Revoke { id, consent } => {
                 let change = format!("revokes the token {id}, which is refused from then on");
-                let again = format!("tollgate admin token revoke {}", clean(id));
-                let dry_run = consent.step(&change, id, &again)? == Step::Show;
+                let command_line = format!("tollgate admin token revoke {}", sanitize(id));
+                let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
                 let target = format!("/v1/tokens/{}?dry_run={dry_run}", encode(id));
                 let ids = |revoked: &Revoked| vec![revoked.revoked.id.clone()];
-                reach.print(&reach.delete(&target)?, ids, revoked_text)
+                client.print(&client.delete(&target)?, ids, revoked_text)
             }
         }
     }
@@ -195,44 +195,44 @@ impl AdminArgs {
 
 fn whoami_text(whoami: &Whoami, _: &Style) -> String {
     let Whoami { who, role, permissions } = whoami;
-    let (who, role) = (clean(who), clean(&cell(role.as_ref())));
+    let (who, role) = (sanitize(who), sanitize(&cell(role.as_ref())));
     let permissions = joined(permissions);
     format!("who          {who}\nrole         {role}\npermissions  {permissions}\n")
 }
 
 fn joined(permissions: &[String]) -> String {
-    if permissions.is_empty() { "-".to_owned() } else { clean(&permissions.join(", ")) }
+    if permissions.is_empty() { "-".to_owned() } else { sanitize(&permissions.join(", ")) }
 }
 
 fn list(tokens: &Tokens, style: &Style) -> String {
     let mut table = Table::new(&["=ID", "NAME", "ROLE", "PERMISSIONS", "EXPIRES", "+CREATED"]);
     for row in &tokens.tokens {
-        let ended = row.is_expired.then_some(Tone::Bad);
+        let expired = row.is_expired.then_some(Tone::Bad);
         table.row([
             Cell::from(row.id.clone()),
             row.name.clone().into(),
             role(row).into(),
             joined(&row.permissions).into(),
-            Cell::toned(expires(row), ended),
+            Cell::toned(expires(row), expired),
             row.created_at.clone().into(),
         ]);
     }
     let mut text = table.text(style, "no token has been made");
     if tokens.end_with_node && !tokens.tokens.is_empty() {
-        text.push_str(END_WITH_NODE);
+        text.push_str(EPHEMERAL_NOTE);
     }
     text
 }
 
-const END_WITH_NODE: &str =
+const EPHEMERAL_NOTE: &str =
     "tokens of this node end with it: `listeners.admin.tokens_file` would keep them\n";
 
 fn created_text(created: &TokenCreated, _: &Style) -> String {
-    let (made, what) = (&created.made, if created.dry_run { "would make" } else { "made" });
-    let mut text = format!("{what}  {}\n", line(made));
+    let (row, what) = (&created.made, if created.dry_run { "would make" } else { "made" });
+    let mut text = format!("{what}  {}\n", line(row));
     match &created.token {
         Some(token) => {
-            text.push_str(&format!("{}\n", clean(token)));
+            text.push_str(&format!("{}\n", sanitize(token)));
             text.push_str(
                 "keep it now: it is shown this once; send it as `Authorization: Bearer …`\n",
             );
@@ -240,7 +240,7 @@ fn created_text(created: &TokenCreated, _: &Style) -> String {
         None => text.push_str("nothing was made: do it without --dry-run\n"),
     }
     if created.end_with_node {
-        text.push_str(END_WITH_NODE);
+        text.push_str(EPHEMERAL_NOTE);
     }
     text
 }
@@ -258,7 +258,7 @@ fn line(row: &TokenRow) -> String {
     let (role, expires) = (role(row), expires(row));
     let id = if id.is_empty() { String::new() } else { format!("{id}  ") };
     let permissions = joined(permissions);
-    clean(&format!("{id}{name}  role {role}, permissions {permissions}, expires {expires}"))
+    sanitize(&format!("{id}{name}  role {role}, permissions {permissions}, expires {expires}"))
 }
 
 fn role(row: &TokenRow) -> String {
@@ -287,16 +287,16 @@ mod tests {
     }
 
     #[test]
-    fn times_are_lengths_or_never() {
-        assert_eq!(life("never"), Ok(Life(None)));
-        assert_eq!(life("90d"), Ok(Life(Some(Duration::from_secs(90 * 86_400)))));
-        for wrong in ["", "0s", "999ms", "90", "-1d", "Never", "soon"] {
-            assert!(life(wrong).is_err(), "{wrong}");
+    fn ttl_is_duration_or_never() {
+        assert_eq!(parse_ttl("never"), Ok(Ttl(None)));
+        assert_eq!(parse_ttl("90d"), Ok(Ttl(Some(Duration::from_secs(90 * 86_400)))));
+        for invalid in ["", "0s", "999ms", "90", "-1d", "Never", "soon"] {
+            assert!(parse_ttl(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn a_token_is_shown_once_with_what_becomes_of_it() {
+    fn created_token_is_printed_once() {
         let token = Some("tollgate_secret".to_owned());
         let created = TokenCreated { made: row(), token, end_with_node: true, dry_run: false };
         let text = created_text(&created, &Style::default());
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_tells_roles_and_ends() {
+    fn list_shows_roles_and_expiry() {
         let tokens = Tokens { tokens: vec![row()], end_with_node: false };
         let text = list(&tokens, &Style::default());
         assert!(text.contains("caller  refund") && text.contains("1971 ENDED"), "{text}");

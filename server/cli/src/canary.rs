@@ -1,14 +1,14 @@
-//! `tollgate canary`: new versions that take over step by step.
+//! `tollgate canary`: progressive rollouts.
 
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 
+use super::client::{AdminClient, Watch};
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
-use super::output::{Cell, Style, Table, clean, span};
-use super::reach::{Reach, Watch};
+use super::output::{Cell, Style, Table, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
 `rollouts` of the configuration says which routes take part, which service
@@ -59,14 +59,14 @@ pub(super) struct CanaryArgs {
     #[command(subcommand)]
     command: CanaryCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
 enum CanaryCommand {
     /// Begin a rollout of the configuration
     #[command(after_help = START_HELP)]
-    Start(Change),
+    Start(ChangeArgs),
     /// Show how far rollouts are, and how both versions do
     #[command(after_help = STATUS_HELP)]
     Status {
@@ -77,27 +77,27 @@ enum CanaryCommand {
     },
     /// Keep the weight as it is, whatever the figures
     #[command(after_help = PAUSE_HELP)]
-    Pause(Change),
+    Pause(ChangeArgs),
     /// Go on
     #[command(after_help = RESUME_HELP)]
-    Resume(Change),
+    Resume(ChangeArgs),
     /// Go one step on, whatever the figures
     #[command(after_help = PROMOTE_HELP)]
     Promote {
         #[command(flatten)]
-        change: Change,
+        change: ChangeArgs,
         /// Give the new version all requests
         #[arg(long)]
         full: bool,
     },
     /// Send all requests to the old version again
     #[command(after_help = ABORT_HELP)]
-    Abort(Change),
+    Abort(ChangeArgs),
     /// Give the new version this part of the requests, and pause
     #[command(after_help = SET_WEIGHT_HELP)]
     SetWeight {
         #[command(flatten)]
-        change: Change,
+        change: ChangeArgs,
         /// Percent, from 0 to 100
         #[arg(value_name = "PERCENT")]
         weight: f64,
@@ -106,7 +106,7 @@ enum CanaryCommand {
 
 /// What all changes have.
 #[derive(Debug, Args)]
-struct Change {
+struct ChangeArgs {
     /// The rollout, as the configuration names it
     name: String,
     /// Why, for the audit event
@@ -118,8 +118,8 @@ struct Change {
 }
 
 impl CanaryArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         match &self.command {
             CanaryCommand::Status { name, watch } => {
                 let query = name.as_ref().map(|name| format!("?name={}", encode(name)));
@@ -127,7 +127,7 @@ impl CanaryArgs {
                 let names =
                     |all: &Rollouts| all.rollouts.iter().map(|row| row.name.clone()).collect();
                 self.reach.show(*watch, &target, names, list)?;
-                Ok(Exit::Done)
+                Ok(Exit::Success)
             }
             CanaryCommand::Start(change) => self.change(change, "start", None),
             CanaryCommand::Pause(change) => self.change(change, "pause", None),
@@ -143,25 +143,25 @@ impl CanaryArgs {
         }
     }
 
-    fn change(&self, change: &Change, what: &str, weight: Option<f64>) -> Ended {
-        let Change { name, reason, dry_run } = change;
+    fn change(&self, change: &ChangeArgs, what: &str, weight: Option<f64>) -> CliResult {
+        let ChangeArgs { name, reason, dry_run } = change;
         let mut body = json!({"change": what, "reason": reason});
         if let Some(weight) = weight {
             body["weight_percent"] = weight.into();
         }
         let target = format!("/v1/rollouts/{}?dry_run={dry_run}", encode(name));
-        let answered = self.reach.post(&target, &body.to_string())?;
+        let response = self.reach.post(&target, &body.to_string())?;
         let names = |changed: &RolloutChanged| vec![changed.rollout.name.clone()];
-        self.reach.print(&answered, names, changed)?;
-        Ok(Exit::Done)
+        self.reach.print(&response, names, changed_text)?;
+        Ok(Exit::Success)
     }
 }
 
-fn changed(RolloutChanged { rollout, dry_run }: &RolloutChanged, _: &Style) -> String {
+fn changed_text(RolloutChanged { rollout, dry_run }: &RolloutChanged, _: &Style) -> String {
     let RolloutRow { name, to, phase, weight_percent, .. } = rollout;
     let phase = phase.replace('_', " ");
     let what = if *dry_run { "would be" } else { "is" };
-    clean(&format!("{name} {what} {phase}: {to} gets {weight_percent}% of the requests")) + "\n"
+    sanitize(&format!("{name} {what} {phase}: {to} gets {weight_percent}% of the requests")) + "\n"
 }
 
 fn list(all: &Rollouts, style: &Style) -> String {
@@ -194,7 +194,7 @@ fn list(all: &Rollouts, style: &Style) -> String {
             time(row.canary.p99_ms).into(),
             errors(&row.stable).into(),
             time(row.stable.p99_ms).into(),
-            why(row).into(),
+            remark(row).into(),
         ]);
     }
     table.text(style, "the configuration has no `rollouts`")
@@ -211,8 +211,8 @@ fn time(millis: Option<f64>) -> String {
     millis.map_or_else(|| "-".to_owned(), |millis| format!("{millis:.0}ms"))
 }
 
-/// What there is to know beside the figures.
-fn why(row: &RolloutRow) -> String {
+/// The explanation beside the statistics.
+fn remark(row: &RolloutRow) -> String {
     let Some(reason) = &row.reason else {
         return format!("start it: tollgate canary start {}", row.name);
     };
@@ -229,7 +229,9 @@ fn why(row: &RolloutRow) -> String {
         "progressing" if missing > 0 => {
             format!("{missing} more requests of the new version are needed; before: {reason}")
         }
-        "progressing" => format!("judged every {}; before: {reason}", span(row.interval_seconds)),
+        "progressing" => {
+            format!("judged every {}; before: {reason}", human_time(row.interval_seconds))
+        }
         _ => reason.clone(),
     }
 }
@@ -238,7 +240,7 @@ fn why(row: &RolloutRow) -> String {
 mod tests {
     use tollgate_api::view::{ChosenView, EdgeView, ServerOutView, ServiceView};
 
-    use super::super::shapes_tests::{fields, some, text};
+    use super::super::json_output_tests::{fields, some, text};
     use super::*;
 
     fn row() -> RolloutRow {
@@ -303,14 +305,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_says_what_it_waits_for() {
+    fn rollout_reports_what_it_awaits() {
         let list = list(&Rollouts { rollouts: vec![row()] }, &Style::default());
         assert!(list.contains("60 more requests of the new version are needed"), "{list}");
         assert!(list.contains("5%") && list.contains("5.0%"), "{list}");
         let idle = RolloutRow { reason: None, phase: "idle".to_owned(), ..row() };
-        assert_eq!(why(&idle), "start it: tollgate canary start orders-2");
+        assert_eq!(remark(&idle), "start it: tollgate canary start orders-2");
         assert_eq!(
-            changed(&RolloutChanged { rollout: row(), dry_run: false }, &Style::default()),
+            changed_text(&RolloutChanged { rollout: row(), dry_run: false }, &Style::default()),
             "orders-2 is progressing: shop-next gets 5% of the requests\n"
         );
     }

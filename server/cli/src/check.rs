@@ -1,27 +1,27 @@
-//! `tollgate check`: what is wrong with files, or what they hold.
+//! `tollgate check`: validates configuration files.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use tollgate_config::{FileKind, Issue, Report, Summary, check, ratelimit};
 
+use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure};
-use super::output::{self, Answered, Output, Style, Tone, clean};
+use super::output::{self, JsonOutput, Output, Style, Tone, sanitize};
 
-/// What was found in files.
+/// The results for all files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Checked {
+pub(super) struct CheckReport {
     /// In the order in which they were named.
     pub(super) files: Vec<FileView>,
 }
 
-/// What was found in one.
+/// The result for one file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileView {
     /// As it was named.
     pub(super) path: String,
-    /// Whether nothing is wrong.
+    /// Whether it is valid.
     pub(super) ok: bool,
     /// `tollgate`, `ratelimit` or `ratelimit_folder`; absent where something is wrong.
     pub(super) kind: Option<String>,
@@ -31,15 +31,15 @@ pub(super) struct FileView {
     pub(super) limits: Option<usize>,
     /// The same in a sentence.
     pub(super) summary: Option<String>,
-    /// What is no error but does nothing.
+    /// Settings that are valid but have no effect.
     pub(super) notes: Vec<IssueView>,
-    /// What is wrong.
+    /// The errors.
     pub(super) issues: Vec<IssueView>,
-    /// How many more are.
+    /// How many more errors were omitted.
     pub(super) omitted: usize,
 }
 
-/// One thing to say about a file.
+/// One diagnostic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IssueView {
     /// The file.
@@ -52,7 +52,7 @@ pub(super) struct IssueView {
     pub(super) path: String,
     /// What it is.
     pub(super) message: String,
-    /// What would be right.
+    /// A suggested fix.
     pub(super) help: Option<String>,
 }
 
@@ -69,49 +69,53 @@ impl From<&Issue> for IssueView {
     }
 }
 
-/// Says of each file what it holds or all that is wrong with it.
+/// Prints each file's summary or all its errors.
 ///
 /// # Errors
-/// If something is wrong with one, or standard output takes nothing more.
-pub(super) fn run(files: &[PathBuf], output: Output) -> Ended {
+/// If a file is invalid, or writing to standard output fails.
+pub(super) fn run(files: &[PathBuf], output: Output) -> CliResult {
     let results = check(files, ratelimit::Options::default());
-    if output.is_for_people() {
+    if output.is_human() {
         for (path, result) in &results {
-            told(&path.display().to_string(), result, &output.style())?;
+            print_result(&path.display().to_string(), result, &output.style())?;
         }
     } else {
         let files = results.iter().map(|(path, result)| view(path.display().to_string(), result));
-        let answered = Answered::of(&Checked { files: files.collect() })?;
-        output.print(&answered, names, |_: &Checked, _| String::new())?;
+        let result = JsonOutput::from_value(&CheckReport { files: files.collect() })?;
+        output.print(&result, names, |_: &CheckReport, _| String::new())?;
     }
-    let wrong = results.iter().filter(|(_, result)| result.is_err()).count();
-    if wrong == 0 {
-        return Ok(Exit::Done);
+    let invalid = results.iter().filter(|(_, result)| result.is_err()).count();
+    if invalid == 0 {
+        return Ok(Exit::Success);
     }
     let names: Vec<_> = files.iter().map(|path| path.display().to_string()).collect();
-    let what = format!("{wrong} of {} not right: edit, and check again", results.len());
-    let next = clean(&format!("tollgate check {}", names.join(" ")));
-    Err(Failure::new(Cause::Configuration, what, next))
+    let message = format!("{invalid} of {} not right: edit, and check again", results.len());
+    let next = sanitize(&format!("tollgate check {}", names.join(" ")));
+    Err(CliError::new(Cause::Configuration, message, next))
 }
 
-fn told(path: &str, result: &Result<Summary, Report>, style: &Style) -> Result<(), Failure> {
+fn print_result(
+    path: &str,
+    result: &Result<Summary, Report>,
+    style: &Style,
+) -> Result<(), CliError> {
     match result {
         Ok(summary) => {
             for note in &summary.notes {
-                output::words(&note.to_string());
+                output::print_err(&note.to_string());
             }
             let ok = style.tone(Tone::Good, "ok");
-            output::result(&format!("{}: {ok}, {summary}\n", clean(path)))
+            output::print_out(&format!("{}: {ok}, {summary}\n", sanitize(path)))
         }
         Err(report) => {
-            output::words(&report.to_string());
+            output::print_err(&report.to_string());
             Ok(())
         }
     }
 }
 
-/// The files that are not right.
-fn names(checked: &Checked) -> Vec<String> {
+/// The invalid files.
+fn names(checked: &CheckReport) -> Vec<String> {
     checked.files.iter().filter(|file| !file.ok).map(|file| file.path.clone()).collect()
 }
 

@@ -1,4 +1,4 @@
-//! `tollgate cluster`: the nodes that count as one, as one of them sees it.
+//! `tollgate cluster`: cluster status, membership and backups.
 
 use std::path::PathBuf;
 
@@ -6,11 +6,11 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use tollgate_api::view::{ClusterChanged, ClusterView, GroupView, MemberView};
 
-use super::consent::{Consent, Step};
+use super::client::{AdminClient, Watch};
+use super::confirm::{ConfirmArgs, RunMode};
+use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure};
-use super::output::{Style, Table, Tone, cell, clean};
-use super::reach::{Reach, Watch};
+use super::output::{Style, Table, Tone, cell, sanitize};
 
 const TARGET: &str = "/v1/cluster";
 const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
@@ -65,7 +65,7 @@ pub(super) struct ClusterArgs {
     #[command(subcommand)]
     command: ClusterCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -98,7 +98,7 @@ enum ClusterCommand {
         /// The member's name
         name: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmArgs,
     },
     /// Have a member lead a group
     #[command(after_help = TRANSFER_HELP)]
@@ -123,39 +123,43 @@ enum ClusterCommand {
 }
 
 impl ClusterArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         match &self.command {
             ClusterCommand::Status { exit_code, hashes, watch } => {
                 let target = if *hashes { TARGET_HASHED } else { TARGET };
                 let view = self.reach.show(*watch, target, names, text)?;
-                return Ok(if *exit_code && !view.is_whole { Exit::Unhealthy } else { Exit::Done });
+                return Ok(if *exit_code && !view.is_whole {
+                    Exit::Unhealthy
+                } else {
+                    Exit::Success
+                });
             }
             ClusterCommand::Add { name, dry_run } => {
                 self.change(&json!({ "add": name }), *dry_run)?;
             }
             ClusterCommand::Remove { name, consent } => {
                 let change = format!("takes {name} out of the cluster for good");
-                let again = format!("tollgate cluster remove {}", clean(name));
-                let dry_run = consent.step(&change, name, &again)? == Step::Show;
+                let command_line = format!("tollgate cluster remove {}", sanitize(name));
+                let dry_run = consent.confirm(&change, name, &command_line)? == RunMode::DryRun;
                 self.change(&json!({ "remove": name }), dry_run)?;
             }
             ClusterCommand::Transfer { group, name, dry_run } => {
                 self.change(&json!({ "transfer": { "group": group, "to": name } }), *dry_run)?;
             }
-            ClusterCommand::Snapshot { folder, dry_run } => {
-                let whole = std::path::absolute(folder);
-                let whole = whole.map_err(|error| {
+            ClusterCommand::Snapshot { folder: dir, dry_run } => {
+                let absolute = std::path::absolute(dir);
+                let absolute = absolute.map_err(|error| {
                     let next = "tollgate cluster snapshot --help";
-                    Failure::new(Cause::Usage, format!("{}: {error}", folder.display()), next)
+                    CliError::new(Cause::Usage, format!("{}: {error}", dir.display()), next)
                 })?;
-                self.change(&json!({ "snapshot": whole }), *dry_run)?;
+                self.change(&json!({ "snapshot": absolute }), *dry_run)?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 
-    fn change(&self, change: &Value, dry_run: bool) -> Result<(), Failure> {
+    fn change(&self, change: &Value, dry_run: bool) -> Result<(), CliError> {
         let target = format!("{TARGET}?dry_run={dry_run}");
         let changed = self.reach.post(&target, &change.to_string())?;
         self.reach.print(&changed, |one: &ClusterChanged| vec![one.name.clone()], changed_text)
@@ -164,7 +168,7 @@ impl ClusterArgs {
 
 fn changed_text(ClusterChanged { name, now, dry_run }: &ClusterChanged, _: &Style) -> String {
     let would = if *dry_run { "would be so: " } else { "" };
-    format!("{would}{} {}\n", clean(name), clean(now))
+    format!("{would}{} {}\n", sanitize(name), sanitize(now))
 }
 
 fn names(view: &ClusterView) -> Vec<String> {
@@ -172,8 +176,8 @@ fn names(view: &ClusterView) -> Vec<String> {
 }
 
 fn text(view: &ClusterView, style: &Style) -> String {
-    let ClusterView { node, id, cluster, is_whole, members, invited, groups, asked, .. } = view;
-    let troubles = view.troubles.iter().map(|trouble| format!("  {}\n", clean(trouble)));
+    let ClusterView { node, id, cluster, is_whole, members, invited, groups, gateway, .. } = view;
+    let problems = view.troubles.iter().map(|problem| format!("  {}\n", sanitize(problem)));
     let state = match (cluster, is_whole) {
         (None, _) => style.tone(Tone::Bad, "not born yet: it waits for its members"),
         (Some(_), false) => style.tone(Tone::Bad, "NOT WHOLE: some group has no leader"),
@@ -181,21 +185,25 @@ fn text(view: &ClusterView, style: &Style) -> String {
     };
     let mut text = format!(
         "cluster {} is {state}; this is {} ({})\n",
-        clean(cluster.as_deref().unwrap_or("-")),
-        clean(node),
-        clean(id)
+        sanitize(cluster.as_deref().unwrap_or("-")),
+        sanitize(node),
+        sanitize(id)
     );
-    text.extend(troubles);
+    text.extend(problems);
     text.push_str(&members_table(members, style));
     if !invited.is_empty() {
-        text.push_str(&format!("may join: {}\n", clean(&invited.join(", "))));
+        text.push_str(&format!("may join: {}\n", sanitize(&invited.join(", "))));
     }
     if !groups.is_empty() {
         text.push_str(&groups_table(groups, style));
     }
     text.push_str(&format!(
         "asked   {} calls in {} entries, {} sent again; {} denied from memory; {} unanswered\n",
-        asked.calls, asked.batches, asked.resent, asked.denied_from_memory, asked.unanswered
+        gateway.calls,
+        gateway.batches,
+        gateway.resent,
+        gateway.denied_from_memory,
+        gateway.unanswered
     ));
     text
 }
@@ -253,7 +261,7 @@ fn groups_table(groups: &[GroupView], style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_api::view::AskedView;
+    use tollgate_api::view::GatewayView;
 
     use super::*;
 
@@ -290,12 +298,12 @@ mod tests {
             feature_level: 2,
             invited: vec!["d".to_owned()],
             groups: vec![group(0), group(1)],
-            asked: AskedView::default(),
+            gateway: GatewayView::default(),
         }
     }
 
     #[test]
-    fn who_leads_and_how_far_this_node_is_stands_in_the_tables() {
+    fn tables_show_leaders_and_progress() {
         let text = text(&view(Some("b")), &Style::default());
         for part in
             ["cluster c0ffee is whole; this is a", "b       b:7600   0, 1", "join: d", "meta"]
@@ -308,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_without_a_leader_is_said_first() {
+    fn leaderless_group_is_reported_first() {
         let text = text(&view(None), &Style::default());
         assert!(text.starts_with("cluster c0ffee is NOT WHOLE"), "{text}");
         assert!(text.lines().nth(1) == Some("  a and b are gone"), "{text}");

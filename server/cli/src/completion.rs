@@ -1,10 +1,10 @@
-//! `tollgate completion`: what a shell completes a command line by.
+//! `tollgate completion`: shell completion scripts.
 
 use clap::{Args, CommandFactory as _};
 use clap_complete::aot::{Shell, generate};
 
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
 use super::{Cli, output};
 
 const AFTER_HELP: &str = "\
@@ -23,10 +23,10 @@ pub(super) struct CompletionArgs {
 }
 
 impl CompletionArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        output::result(&script(self.shell))?;
-        Ok(Exit::Done)
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        output::print_out(&script(self.shell))?;
+        Ok(Exit::Success)
     }
 }
 

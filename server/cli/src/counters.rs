@@ -1,14 +1,14 @@
-//! `tollgate counters`: what a running node counts, and forgetting one of it.
+//! `tollgate counters`: inspects and resets live counters.
 
 use clap::{Args, Subcommand, ValueEnum};
 use tollgate_api::query::{encode, parse_key};
 use tollgate_api::view::{CounterRow, Counters, Reset};
 
-use super::consent::{Consent, Step};
+use super::client::{AdminClient, Watch};
+use super::confirm::{ConfirmArgs, RunMode};
+use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::failure::{Ended, Failure};
-use super::output::{Cell, Style, Table, Tone, cell, clean, span};
-use super::reach::{Reach, Watch};
+use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
 use super::reservations;
 
 const AFTER_HELP: &str = "\
@@ -52,7 +52,7 @@ pub(super) struct CountersArgs {
     #[command(subcommand)]
     command: CountersCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -94,14 +94,14 @@ enum CountersCommand {
         #[arg(long)]
         release: bool,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmArgs,
     },
     /// List the counters with the most hits, or nearest to their limit
     #[command(after_help = TOP_HELP)]
     Top {
         /// What to order by
         #[arg(long, default_value = "hits")]
-        by: By,
+        by: SortBy,
         /// Rows at most
         #[arg(short, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: u32,
@@ -111,7 +111,7 @@ enum CountersCommand {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum By {
+enum SortBy {
     /// Hits that count now
     Hits,
     /// The part of the limit that is spent
@@ -119,9 +119,9 @@ enum By {
 }
 
 impl CountersArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        let reach = &self.reach;
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let client = &self.reach;
         match &self.command {
             CountersCommand::Find { text, domain, over, limit, after, watch } => {
                 let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
@@ -131,41 +131,41 @@ impl CountersArgs {
                     part(domain),
                     part(after)
                 );
-                reach.show(*watch, &target, names, list)?;
+                client.show(*watch, &target, names, list)?;
             }
             CountersCommand::Show { key } => {
-                let body = reach.get(&format!("/v1/counters/{key}"))?;
-                reach.print(&body, name, show)?;
+                let body = client.get(&format!("/v1/counters/{key}"))?;
+                client.print(&body, name, show)?;
             }
             CountersCommand::Reset { key, release, consent } => {
                 self.reset(key, *release, *consent)?;
             }
             CountersCommand::Top { by, n, watch } => {
                 let by = match by {
-                    By::Hits => "hits",
-                    By::Fill => "fill",
+                    SortBy::Hits => "hits",
+                    SortBy::Fill => "fill",
                 };
                 let target = format!("/v1/counters/top?by={by}&n={n}");
-                reach.show(*watch, &target, names, list)?;
+                client.show(*watch, &target, names, list)?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 
-    fn reset(&self, key: &str, release: bool, consent: Consent) -> Result<(), Failure> {
-        let (reach, target) = (&self.reach, format!("/v1/counters/{key}"));
+    fn reset(&self, key: &str, release: bool, consent: ConfirmArgs) -> Result<(), CliError> {
+        let (client, target) = (&self.reach, format!("/v1/counters/{key}"));
         let (and, flag) = match release {
             true => (", and frees what reservations hold of it", " --release"),
             false => ("", ""),
         };
         let change = format!("forgets what the counter {key} has counted{and}");
-        let again = format!("tollgate counters reset {key}{flag}");
-        let dry_run = consent.step(&change, key, &again)? == Step::Show;
-        // A node of an earlier version knows no such word.
+        let command_line = format!("tollgate counters reset {key}{flag}");
+        let dry_run = consent.confirm(&change, key, &command_line)? == RunMode::DryRun;
+        // Older nodes do not know this parameter.
         let release = if release { "&release=true" } else { "" };
         let target = format!("{target}?dry_run={dry_run}{release}");
         let names = |Reset { reset, .. }: &Reset| name(reset);
-        reach.print(&reach.delete(&target)?, names, reset_text)
+        client.print(&client.delete(&target)?, names, reset_text)
     }
 }
 
@@ -177,7 +177,7 @@ fn names(page: &Counters) -> Vec<String> {
     page.counters.iter().map(|row| row.key.clone()).collect()
 }
 
-/// What a reset changes, as the audit log has it: `-` where nobody knows the hits.
+/// What a reset changes, as the audit log has it: `-` if the hits are unknown.
 fn reset_text(Reset { reset, dry_run, released }: &Reset, style: &Style) -> String {
     let what = if *dry_run { "would forget (--yes does it):" } else { "forgotten:" };
     let mut text =
@@ -192,13 +192,13 @@ fn reset_text(Reset { reset, dry_run, released }: &Reset, style: &Style) -> Stri
         text.push_str(&format!(
             "reservations still hold {held} hits of it: `tollgate reservations release --key {}` \
              frees them\n",
-            clean(&reset.key)
+            sanitize(&reset.key)
         ));
     }
     text
 }
 
-/// Why a counter stands there without a limit.
+/// Why a counter may have no limit.
 const NO_LIMIT: &str = "no configured limit leads to this counter: removed, changed, the caller's \
                         own, or its label was cut";
 
@@ -223,11 +223,11 @@ fn list(page: &Counters, style: &Style) -> String {
             cell(row.domain.clone()).into(),
             cell(limit.map(|limit| limit.path.clone())).into(),
             cell(limit.and_then(|limit| limit.limit)).into(),
-            cell(limit.and_then(|limit| limit.window_seconds).map(span)).into(),
+            cell(limit.and_then(|limit| limit.window_seconds).map(human_time)).into(),
             cell(row.hits).into(),
             row.held.to_string().into(),
             Cell::toned(cell(row.remaining), over),
-            cell(row.reset_after_seconds.map(span)).into(),
+            cell(row.reset_after_seconds.map(human_time)).into(),
             Cell::toned(format!("{}%", row.fill_percent), over),
         ]);
     }
@@ -236,29 +236,29 @@ fn list(page: &Counters, style: &Style) -> String {
         text.push_str(&format!("a row without LEFT: {NO_LIMIT}\n"));
     }
     if let Some(next) = &page.next {
-        text.push_str(&format!("there are more: go on with --after {}\n", clean(next)));
+        text.push_str(&format!("there are more: go on with --after {}\n", sanitize(next)));
     }
     text
 }
 
 fn show(row: &CounterRow, style: &Style) -> String {
-    let mut text = format!("{}\n", style.tone(Tone::Heading, clean(&row.key)));
+    let mut text = format!("{}\n", style.tone(Tone::Heading, sanitize(&row.key)));
     let mut line = |name: &str, value: String| {
         text.push_str(&format!("  {name:<8}{value}\n"));
     };
-    line("label", clean(&row.label));
-    line("domain", clean(&cell(row.domain.clone())));
+    line("label", sanitize(&row.label));
+    line("domain", sanitize(&cell(row.domain.clone())));
     match &row.limit {
         Some(limit) => {
-            let window = limit.window_seconds.map(span).unwrap_or_default();
-            line("limit", format!("{}, {} per {window}", clean(&limit.path), cell(limit.limit)));
+            let window = limit.window_seconds.map(human_time).unwrap_or_default();
+            line("limit", format!("{}, {} per {window}", sanitize(&limit.path), cell(limit.limit)));
         }
         None => line("limit", NO_LIMIT.to_owned()),
     }
     line("hits", cell(row.hits));
     line("held", row.held.to_string());
     for id in &row.reservations {
-        line("", format!("by {}", clean(id)));
+        line("", format!("by {}", sanitize(id)));
     }
     line(
         "left",
@@ -269,7 +269,7 @@ fn show(row: &CounterRow, style: &Style) -> String {
     );
     line(
         "reset",
-        row.reset_after_seconds.map_or("-".to_owned(), |after| format!("in {}", span(after))),
+        row.reset_after_seconds.map_or("-".to_owned(), |after| format!("in {}", human_time(after))),
     );
     line("fill", format!("{}%", row.fill_percent));
     text
@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_counter_without_a_limit_says_what_may_be_the_reason() {
+    fn counter_without_limit_is_explained() {
         let row = CounterRow {
             key: "0".repeat(32),
             label: "d a=b".into(),

@@ -5,18 +5,18 @@ use tollgate_config::environment::{self, Effect, Settings, Variable};
 use tollgate_config::{Issue, Remedy};
 
 use super::check::IssueView;
+use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure, next};
-use super::output::{self, Answered, Output, Style, Table};
+use super::output::{self, JsonOutput, Output, Style, Table};
 
 /// The variables of the environment, and what is wrong with them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Checked {
+pub(super) struct EnvironmentReport {
     /// In the order of docs/environment.md.
     pub(super) variables: Vec<VariableView>,
     /// What is wrong.
     pub(super) issues: Vec<IssueView>,
-    /// What is right, and open to more than an operator may want.
+    /// Settings that are valid but more open than an operator may want.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) notes: Vec<IssueView>,
 }
@@ -37,38 +37,38 @@ pub(super) struct VariableView {
 /// Prints every variable and what is wrong with those that are set.
 ///
 /// # Errors
-/// If something is wrong with one, or standard output takes nothing more.
-pub(super) fn check(output: Output) -> Ended {
+/// If a variable is invalid, or writing to standard output fails.
+pub(super) fn check(output: Output) -> CliResult {
     let (notes, report) = match environment::read(value) {
         Ok(settings) => (warnings(&settings), None),
         Err(report) => (Vec::new(), Some(report)),
     };
     let issues = report.iter().flat_map(|report| report.issues()).map(IssueView::from).collect();
-    let checked = Checked {
+    let checked = EnvironmentReport {
         variables: views(value),
         issues,
         notes: notes.iter().map(IssueView::from).collect(),
     };
-    let answered = Answered::of(&checked)?;
-    output.print(&answered, names, text)?;
-    if output.is_for_people() {
-        notes.iter().for_each(|note| output::words(&note.to_string()));
+    let response = JsonOutput::from_value(&checked)?;
+    output.print(&response, names, text)?;
+    if output.is_human() {
+        notes.iter().for_each(|note| output::print_err(&note.to_string()));
     }
-    let Some(report) = report else { return Ok(Exit::Done) };
-    if output.is_for_people() {
-        output::words(&report.to_string());
+    let Some(report) = report else { return Ok(Exit::Success) };
+    if output.is_human() {
+        output::print_err(&report.to_string());
     }
-    let what = "a variable is wrong: set it anew or unset it, and check again";
-    Err(Failure::new(Cause::Configuration, what, next::CHECK_ENVIRONMENT))
+    let message = "a variable is wrong: set it anew or unset it, and check again";
+    Err(CliError::new(Cause::Configuration, message, next::CHECK_ENVIRONMENT))
 }
 
-/// What a start by these warns of.
+/// The warnings that a start with these settings would log.
 fn warnings(settings: &Settings) -> Vec<Issue> {
     let open = settings.config.listeners.open_to_all(Remedy::Environment).into_iter();
     open.map(|(_, warning)| Issue::with_file("TOLLGATE_ALLOW_FROM", warning)).collect()
 }
 
-fn views(strings: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {
+fn views(look_up: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {
     let views = environment::variables().map(|variable| {
         let (effect, how) = match variable.effect {
             Effect::Honoured(how) => ("honoured", how),
@@ -76,7 +76,7 @@ fn views(strings: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {
         };
         VariableView {
             name: variable.name.to_owned(),
-            value: strings(variable.name).map(|value| shown(variable, value)),
+            value: look_up(variable.name).map(|value| redact(variable, value)),
             effect: effect.to_owned(),
             how: how.to_owned(),
         }
@@ -84,20 +84,20 @@ fn views(strings: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {
     views.collect()
 }
 
-fn shown(variable: &Variable, value: String) -> String {
+fn redact(variable: &Variable, value: String) -> String {
     if variable.is_secret() && !value.is_empty() { "(set)".to_owned() } else { value }
 }
 
 /// The variables that are set.
-fn names(checked: &Checked) -> Vec<String> {
+fn names(checked: &EnvironmentReport) -> Vec<String> {
     let set = checked.variables.iter().filter(|variable| variable.value.is_some());
     set.map(|variable| variable.name.clone()).collect()
 }
 
-/// The heading of what explains a variable. Where a terminal has no room for it beside, it stands below.
+/// The heading of the explanation column; on a narrow terminal explanations go below their rows.
 const HOW: &str = "HOW, OR WHY NOT";
 
-fn text(checked: &Checked, style: &Style) -> String {
+fn text(checked: &EnvironmentReport, style: &Style) -> String {
     let mut table = Table::new(&["=NAME", "VALUE", "HERE", &format!("~{HOW}")]);
     for VariableView { name, value, effect, how } in &checked.variables {
         let value = match value.as_deref() {
@@ -117,7 +117,7 @@ fn text(checked: &Checked, style: &Style) -> String {
     format!("{headings}{}\n", rows.collect::<Vec<_>>().concat())
 }
 
-/// A variable of this process. What is no text is shown as well as it can be, and is wrong.
+/// Reads a variable. Invalid UTF-8 is converted lossily and fails validation.
 pub fn value(name: &str) -> Option<String> {
     std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
 }
@@ -127,14 +127,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_shown_and_secrets_are_not() {
+    fn only_secret_values_are_redacted() {
         let variables = views(|name| match name {
             "PORT" => Some("80".to_owned()),
             "HOST" => Some(String::new()),
             "REDIS_AUTH" | "REDIS_URL" => Some("hunter2".to_owned()),
             _ => None,
         });
-        let checked = Checked { variables, issues: Vec::new(), notes: Vec::new() };
+        let checked = EnvironmentReport { variables, issues: Vec::new(), notes: Vec::new() };
         assert_eq!(names(&checked), ["HOST", "PORT", "REDIS_URL", "REDIS_AUTH"].map(str::to_owned));
         let text = text(&checked, &Style::default());
         let line = |name: &str| {
@@ -150,9 +150,9 @@ mod tests {
     }
 
     #[test]
-    fn no_explanation_is_cut_on_a_terminal() {
+    fn explanations_are_never_truncated() {
         let variables = views(|_| None);
-        let checked = Checked { variables, issues: Vec::new(), notes: Vec::new() };
+        let checked = EnvironmentReport { variables, issues: Vec::new(), notes: Vec::new() };
         let text = text(&checked, &Style { width: Some(80), ..Style::default() });
         assert!(!text.contains('…') && !text.contains(HOW), "{text}");
         let mut lines = text.lines().skip(1);

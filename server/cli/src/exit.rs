@@ -1,6 +1,6 @@
-//! How a command ends: every exit code, and which cause leads to which.
+//! Exit codes, and the causes that map to them.
 //!
-//! The codes are API: scripts tell by them what to do next.
+//! The codes are API: scripts branch on them.
 
 use std::process::ExitCode;
 
@@ -9,13 +9,13 @@ use http::StatusCode;
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
-    Done,
+    /// Success.
+    Success,
     /// Failed, for a reason that no other code names.
     Failed,
-    /// The call itself is wrong.
+    /// Invalid arguments.
     Usage,
-    /// The configuration is wrong.
+    /// Invalid configuration.
     Configuration,
     /// Credentials are needed, or these do not suffice.
     Credentials,
@@ -29,31 +29,31 @@ pub enum Exit {
     Cancelled,
 }
 
-/// Why a command could not do what it was to do.
+/// Why a command failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The words of the call, or the variables that stand in for some.
+    /// The arguments, or the variables that replace them.
     Usage,
     /// A file of configuration, or the variables that stand in for it.
     Configuration,
-    /// The node's answer.
-    Answered(StatusCode),
+    /// The node's error response.
+    HttpStatus(StatusCode),
     /// The socket is another user's, or the node does not take the certificate.
     NotAdmitted,
     /// No connection, no answer in time, or one that broke off.
-    NoAnswer,
+    NoResponse,
     /// The node does not take traffic, and the time to wait for it is over.
     NotReady,
-    /// A signal, or no word where one was asked for.
+    /// A signal, or a declined confirmation.
     Cancelled,
     /// Anything else.
     Other,
 }
 
 impl Exit {
-    /// Every way to end.
+    /// Every exit status.
     pub(super) const ALL: [Self; 9] = [
-        Self::Done,
+        Self::Success,
         Self::Failed,
         Self::Usage,
         Self::Configuration,
@@ -68,7 +68,7 @@ impl Exit {
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
-            Self::Done => 0,
+            Self::Success => 0,
             Self::Failed => 1,
             Self::Usage => 2,
             Self::Configuration => 3,
@@ -83,7 +83,7 @@ impl Exit {
     /// What it means, in the words of the help and of docs/cli.md.
     pub(super) fn meaning(self) -> &'static str {
         match self {
-            Self::Done => "done",
+            Self::Success => "done",
             Self::Failed => "failed",
             Self::Usage => "wrong call",
             Self::Configuration => "configuration invalid",
@@ -101,12 +101,12 @@ impl From<Cause> for Exit {
         match cause {
             Cause::Usage => Self::Usage,
             Cause::Configuration => Self::Configuration,
-            Cause::Answered(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+            Cause::HttpStatus(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
             | Cause::NotAdmitted => Self::Credentials,
-            Cause::NoAnswer => Self::Unreachable,
+            Cause::NoResponse => Self::Unreachable,
             Cause::NotReady => Self::Unhealthy,
             Cause::Cancelled => Self::Cancelled,
-            Cause::Answered(_) | Cause::Other => Self::Failed,
+            Cause::HttpStatus(_) | Cause::Other => Self::Failed,
         }
     }
 }
@@ -125,16 +125,16 @@ mod tests {
     fn every_cause_has_its_code() {
         for (cause, code) in [
             (Cause::Other, 1),
-            (Cause::Answered(StatusCode::NOT_FOUND), 1),
-            (Cause::Answered(StatusCode::BAD_REQUEST), 1),
-            (Cause::Answered(StatusCode::SERVICE_UNAVAILABLE), 1),
-            (Cause::Answered(StatusCode::FOUND), 1),
+            (Cause::HttpStatus(StatusCode::NOT_FOUND), 1),
+            (Cause::HttpStatus(StatusCode::BAD_REQUEST), 1),
+            (Cause::HttpStatus(StatusCode::SERVICE_UNAVAILABLE), 1),
+            (Cause::HttpStatus(StatusCode::FOUND), 1),
             (Cause::Usage, 2),
             (Cause::Configuration, 3),
-            (Cause::Answered(StatusCode::UNAUTHORIZED), 4),
-            (Cause::Answered(StatusCode::FORBIDDEN), 4),
+            (Cause::HttpStatus(StatusCode::UNAUTHORIZED), 4),
+            (Cause::HttpStatus(StatusCode::FORBIDDEN), 4),
             (Cause::NotAdmitted, 4),
-            (Cause::NoAnswer, 5),
+            (Cause::NoResponse, 5),
             (Cause::NotReady, 10),
             (Cause::Cancelled, 130),
         ] {
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_ends_look_the_same() {
+    fn exit_codes_are_unique() {
         let codes = Exit::ALL.map(Exit::code);
         assert!(codes.is_sorted_by(|one, next| one < next), "{codes:?}");
     }

@@ -1,12 +1,12 @@
-//! `tollgate import`: what another software's configuration is here.
+//! `tollgate import`: converts another product's configuration.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
+use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure};
-use super::output::{self, clean};
+use super::output::{self, sanitize};
 use crate::importers;
 
 const AFTER_HELP: &str = "\
@@ -26,11 +26,11 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ImportArgs {
     #[command(subcommand)]
-    what: What,
+    what: ImportCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum ImportCommand {
     /// Envoy's filter jwt_authn: who vouches for clients, and what routes require
     #[command(after_help = JWT_AUTHN_HELP)]
     JwtAuthn {
@@ -41,26 +41,26 @@ enum What {
 }
 
 impl ImportArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        let What::JwtAuthn { file } = &self.what;
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let ImportCommand::JwtAuthn { file } = &self.what;
         jwt_authn(file)
     }
 }
 
-fn jwt_authn(file: &Path) -> Ended {
+fn jwt_authn(file: &Path) -> CliResult {
     match importers::jwt_authn(file) {
         Ok(imported) => {
-            output::result(&imported.yaml)?;
+            output::print_out(&imported.yaml)?;
             for note in &imported.notes {
-                output::words(&format!("note: {}", clean(note)));
+                output::print_err(&format!("note: {}", sanitize(note)));
             }
-            Ok(Exit::Done)
+            Ok(Exit::Success)
         }
         Err(report) => {
-            output::words(&report.to_string());
+            output::print_err(&report.to_string());
             let what = "nothing was imported";
-            Err(Failure::new(Cause::Configuration, what, "tollgate import --help"))
+            Err(CliError::new(Cause::Configuration, what, "tollgate import --help"))
         }
     }
 }

@@ -1,33 +1,33 @@
-//! The command line: words to actions. Results go to standard output, words about them to standard
-//! error; `called.rs` says what a call is for, `exit.rs` has every exit code, `failure.rs` what is said with a bad one, `output/` every
-//! form of a result, `reach/` the way to a node, `consent.rs` what a change needs.
+//! The command line. Results go to standard output, diagnostics to standard error. `invocation.rs`
+//! identifies the invoked command, `exit.rs` has the exit codes, `error.rs` the errors, `output/`
+//! the formats, `client/` the admin API client, `confirm.rs` the confirmation of changes.
 
 mod admin;
-mod called;
 mod canary;
 mod check;
+mod client;
 mod cluster;
 mod completion;
-mod consent;
+mod confirm;
 mod counters;
+mod duration;
+pub mod env_flags;
 pub mod environment;
+pub mod error;
 pub mod exit;
 mod explain;
-pub mod failure;
 mod import;
 mod importers;
+mod invocation;
 mod keys;
 mod launch;
-mod length;
 mod limits;
 mod man;
 pub mod output;
-mod reach;
 mod reservations;
 mod revocations;
 mod status;
 mod usage;
-pub mod variables;
 mod version;
 
 use std::ffi::OsString;
@@ -36,10 +36,10 @@ use std::path::{Path, PathBuf};
 use clap::{Parser, Subcommand};
 use tollgate_config::schema;
 
-use self::called::Called;
+pub use self::error::CliError;
+use self::error::CliResult;
 pub use self::exit::Exit;
-use self::failure::Ended;
-pub use self::failure::Failure;
+use self::invocation::Invocation;
 pub use self::launch::{AddressArgs, Launch};
 use self::output::Output;
 
@@ -89,7 +89,7 @@ const OPENAPI_HELP: &str = "\
 Examples:
   tollgate openapi > openapi.yaml";
 
-/// What stands under the help of `tollgate` itself.
+/// The footer of the top-level help.
 fn after_help() -> String {
     let mut text = format!("{ABOUT_EXAMPLES}\n\nExit codes:");
     for exit in Exit::ALL {
@@ -191,64 +191,66 @@ enum Command {
 }
 
 impl Cli {
-    /// What the command line says; ends the process where it is wrong or asks for help.
+    /// Parses the arguments; exits on a usage error or a help request.
     pub fn from_process() -> Self {
-        let words: Vec<_> = std::env::args_os().collect();
-        if words.len() < 2 && is_reference(&own_name()) {
+        let args: Vec<_> = std::env::args_os().collect();
+        if args.len() < 2 && is_ratelimit_alias(&program_name()) {
             let command = Some(Command::Serve { config: None, node: None, recover_from: None });
             return Self { command, addresses: AddressArgs::default() };
         }
-        let words = called::completed(words);
-        Self::try_parse_from(&words).unwrap_or_else(|error| wrong_call(&error, &words))
+        let args = invocation::with_default_subcommand(args);
+        Self::try_parse_from(&args).unwrap_or_else(|error| exit_with_usage(&error, &args))
     }
 }
 
-/// Ends the process of a call that is not understood, or asks for help.
-fn wrong_call(error: &clap::Error, words: &[OsString]) -> ! {
-    output::clap_says(error);
+/// Prints clap's error or help, and exits.
+fn exit_with_usage(error: &clap::Error, args: &[OsString]) -> ! {
+    output::print_clap(error);
     if error.use_stderr() {
-        let called = Called::by(words.iter().skip(1));
-        output::words(&format!("next: {} --help", called.command));
+        let invocation = Invocation::parse(args.iter().skip(1));
+        output::print_err(&format!("next: {} --help", invocation.command));
     }
     std::process::exit(error.exit_code())
 }
 
 /// What this process was started as.
-fn own_name() -> PathBuf {
+fn program_name() -> PathBuf {
     std::env::args_os().next().unwrap_or_default().into()
 }
 
 /// Whether this process was started as envoyproxy/ratelimit is, whose deployments call a binary of
 /// that name without arguments: a link to this one serves by the environment.
-fn is_reference(own: &Path) -> bool {
+fn is_ratelimit_alias(own: &Path) -> bool {
     own.file_name().is_some_and(|name| name == "ratelimit")
 }
 
-/// Tells on standard error what went wrong, and what to try.
-pub fn tell(failure: &Failure) {
-    let called = Called::by(called::completed(std::env::args_os().collect()).into_iter().skip(1));
-    output::words(&failure.told_to(&called));
+/// Prints an error and a suggested command to standard error.
+pub fn print_error(failure: &CliError) {
+    let invocation = Invocation::parse(
+        invocation::with_default_subcommand(std::env::args_os().collect()).into_iter().skip(1),
+    );
+    output::print_err(&failure.render_for(&invocation));
 }
 
-/// Does what the command line says.
+/// Runs the command.
 ///
 /// # Errors
-/// What went wrong, for a person.
-pub fn run(cli: Cli, launch: fn(Launch) -> Ended) -> Result<Exit, Failure> {
+/// An error for the user.
+pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> {
     match cli.command {
         None => launch(Launch::Demo(cli.addresses)),
         Some(Command::Serve { config: Some(config), node, recover_from }) => {
             launch(Launch::Serve { config, node, recover_from })
         }
         Some(Command::Serve { config: None, .. }) => {
-            launch(Launch::ServeWithoutFile { is_ratelimit: is_reference(&own_name()) })
+            launch(Launch::ServeWithoutFile { is_ratelimit: is_ratelimit_alias(&program_name()) })
         }
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
         Some(Command::Check { env: true, output, .. }) => environment::check(output),
         Some(Command::Check { files, output, .. }) => check::run(&files, output),
         Some(Command::Schema) => {
-            output::result(&schema())?;
-            Ok(Exit::Done)
+            output::print_out(&schema())?;
+            Ok(Exit::Success)
         }
         Some(Command::Openapi) => launch(Launch::Openapi),
         Some(Command::Limits(limits)) => limits.run(),
@@ -270,9 +272,9 @@ pub fn run(cli: Cli, launch: fn(Launch) -> Ended) -> Result<Exit, Failure> {
 }
 
 #[cfg(test)]
-mod shapes_tests;
+mod help_tests;
 #[cfg(test)]
-mod tree_tests;
+mod json_output_tests;
 
 #[cfg(test)]
 mod tests {
@@ -281,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_of_the_bare_start_are_refused_with_a_command() {
+    fn demo_flags_conflict_with_subcommands() {
         let flags = ["tollgate", "--decide-address", "127.0.0.1:0"];
         assert!(Cli::try_parse_from(flags).is_ok());
         for command in [&["schema"][..], &["serve", "-c", "a.yaml"], &["limits", "list"]] {
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_references_name_is_known_in_any_folder_and_no_other_is() {
+    fn ratelimit_alias_matches_file_name() {
         for (own, expected) in [
             ("/bin/ratelimit", true),
             ("ratelimit", true),
@@ -300,12 +302,12 @@ mod tests {
             ("ratelimit2", false),
             ("", false),
         ] {
-            assert_eq!(is_reference(Path::new(own)), expected, "{own}");
+            assert_eq!(is_ratelimit_alias(Path::new(own)), expected, "{own}");
         }
     }
 
     #[test]
-    fn no_variable_is_read_while_the_command_line_is() {
+    fn argument_parsing_reads_no_variables() {
         fn variables(command: &clap::Command) -> Vec<String> {
             let own = command.get_arguments().filter(|argument| argument.get_env().is_some());
             let own = own.map(ToString::to_string);
@@ -315,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_help_begins_with_what_tollgate_does() {
+    fn help_starts_with_the_purpose() {
         let help = Cli::command().render_help().to_string();
         assert!(help.starts_with("Decides, for every request"), "{help}");
     }

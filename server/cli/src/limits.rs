@@ -1,13 +1,13 @@
-//! `tollgate limits`: what a running node is configured with.
+//! `tollgate limits`: a running node's configured limits.
 
 use clap::{Args, Subcommand};
 use tollgate_api::query::encode;
 use tollgate_api::view::{LimitRow, Limits};
 
+use super::client::AdminClient;
+use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure, next};
-use super::output::{Style, Table, Tone, cell, clean, span};
-use super::reach::Reach;
+use super::output::{Style, Table, Tone, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -35,7 +35,7 @@ pub(super) struct LimitsArgs {
     #[command(subcommand)]
     command: LimitsCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -56,8 +56,8 @@ enum LimitsCommand {
 }
 
 impl LimitsArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         match &self.command {
             LimitsCommand::List { domain } => {
                 let target =
@@ -70,16 +70,16 @@ impl LimitsArgs {
                 let target = format!("/v1/limits?path={}", encode(path));
                 let body = self.reach.get(&target)?;
                 if body.read::<Limits>()?.limits.is_empty() {
-                    let what = format!("no limit at {}", clean(path));
-                    return Err(Failure::new(Cause::Other, what, next::LIMITS));
+                    let message = format!("no limit at {}", sanitize(path));
+                    return Err(CliError::new(Cause::Other, message, next::LIMITS));
                 }
                 self.reach.print(&body, names, |limits: &Limits, style| {
-                    let shown = limits.limits.iter().map(|limit| show(limit, style));
-                    shown.collect::<Vec<_>>().join("\n")
+                    let rendered = limits.limits.iter().map(|limit| show(limit, style));
+                    rendered.collect::<Vec<_>>().join("\n")
                 })?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 }
 
@@ -106,14 +106,14 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
         table.row([
             limit.path.clone(),
             limit.limit.map_or_else(|| "unlimited".to_owned(), |number| number.to_string()),
-            cell(limit.window_seconds.map(span)),
+            cell(limit.window_seconds.map(human_time)),
             cell(limit.algorithm.clone()),
             cell(limit.name.clone()),
             mode(limit),
             cell(limit.on_unavailable.clone()),
             cell(limit.unit.clone()),
             cell(limit.burst),
-            cell(limit.penalty_max_seconds.map(span)),
+            cell(limit.penalty_max_seconds.map(human_time)),
             cell(limit.cold_start.clone()),
             cell(limit.named.clone()),
         ]);
@@ -121,7 +121,7 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
     let empty = match domain.filter(|domain| !domain.is_empty()) {
         Some(domain) => format!(
             "no limits in domain `{}`; `tollgate limits list` shows those of all",
-            clean(domain)
+            sanitize(domain)
         ),
         None => {
             "no limits: every request passes; `tollgate serve --config FILE` brings some".into()
@@ -131,32 +131,32 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
 }
 
 fn show(limit: &LimitRow, style: &Style) -> String {
-    let mut text = format!("{}\n", style.tone(Tone::Heading, clean(&limit.path)));
+    let mut text = format!("{}\n", style.tone(Tone::Heading, sanitize(&limit.path)));
     let mut line = |name: &str, value: String| {
-        text.push_str(&format!("  {name:<12}{}\n", clean(&value)));
+        text.push_str(&format!("  {name:<12}{}\n", sanitize(&value)));
     };
     line("domain", limit.domain.clone());
     line("name", cell(limit.name.clone()));
     match limit.limit {
         None => line("limit", "unlimited: everything passes, uncounted".to_owned()),
         Some(number) => {
-            let window = limit.window_seconds.map(span).unwrap_or_default();
+            let window = limit.window_seconds.map(human_time).unwrap_or_default();
             line("limit", format!("{number} per {window}"));
             line("on the wire", format!("a {}", limit.unit.as_deref().unwrap_or("-")));
             line("algorithm", cell(limit.algorithm.clone()));
-            // Only there is it a number of its own.
+            // Only token buckets have a separate burst.
             if limit.algorithm.as_deref() == Some("token_bucket") {
                 line("burst", cell(limit.burst));
             }
-            line("penalty", limit.penalty_max_seconds.map_or("none".to_owned(), span));
+            line("penalty", limit.penalty_max_seconds.map_or("none".to_owned(), human_time));
         }
     }
     line("mode", mode(limit));
-    if let Some(answer) = &limit.on_unavailable {
-        line("unavailable", format!("{answer}, while the nodes of a cluster cannot agree"));
+    if let Some(policy) = &limit.on_unavailable {
+        line("unavailable", format!("{policy}, while the nodes of a cluster cannot agree"));
     }
-    if let Some(begins) = &limit.cold_start {
-        line("cold start", format!("{begins}, after a start with empty counters"));
+    if let Some(state) = &limit.cold_start {
+        line("cold start", format!("{state}, after a start with empty counters"));
     }
     if let Some(named) = &limit.named {
         line("counts in", format!("the named limit `{named}`"));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_says_what_happens_when_no_node_can() {
+    fn limit_shows_on_unavailable_policy() {
         let limits = Limits { limits: vec![row("fixed_window")] };
         let lines = list(&limits, None, &Style::default());
         let cells: Vec<_> =
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_list_says_where_nothing_is() {
+    fn empty_list_names_the_domain() {
         let none = Limits { limits: Vec::new() };
         assert!(
             list(&none, None, &Style::default()).starts_with("no limits: every request passes")
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_token_bucket_has_a_burst_of_its_own() {
+    fn only_token_bucket_shows_burst() {
         assert!(show(&row("token_bucket"), &Style::default()).contains("burst"));
         for algorithm in ["fixed_window", "sliding_window"] {
             assert!(!show(&row(algorithm), &Style::default()).contains("burst"));

@@ -1,4 +1,4 @@
-//! `tollgate man`: pages of the manual, one for each command.
+//! `tollgate man`: one man page per command.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,9 +7,9 @@ use clap::{Args, Command, CommandFactory as _};
 use clap_mangen::Man;
 
 use super::Cli;
+use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure};
-use super::output::{self, clean};
+use super::output::{self, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -37,39 +37,39 @@ struct Page {
 }
 
 impl ManArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         let pages = pages(Cli::command())?;
         match &self.out {
-            Some(folder) => written(&pages, folder)?,
+            Some(dir) => write_pages(&pages, dir)?,
             None => {
                 let Some(page) = pages.iter().find(|page| page.words == self.command) else {
-                    let words = clean(&self.command.join(" "));
-                    let what = format!("there is no command `tollgate {words}`");
-                    return Err(Failure::new(Cause::Usage, what, "tollgate --help"));
+                    let words = sanitize(&self.command.join(" "));
+                    let message = format!("there is no command `tollgate {words}`");
+                    return Err(CliError::new(Cause::Usage, message, "tollgate --help"));
                 };
-                output::result(&String::from_utf8_lossy(&page.roff))?;
+                output::print_out(&String::from_utf8_lossy(&page.roff))?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 }
 
-fn written(pages: &[Page], folder: &Path) -> Result<(), Failure> {
-    let wrong = |path: &Path, error: std::io::Error| {
-        let what = format!("{}: {error}", path.display());
-        Failure::new(Cause::Other, what, "tollgate man --out DIR")
+fn write_pages(pages: &[Page], dir: &Path) -> Result<(), CliError> {
+    let io_error = |path: &Path, error: std::io::Error| {
+        let message = format!("{}: {error}", path.display());
+        CliError::new(Cause::Other, message, "tollgate man --out DIR")
     };
-    fs::create_dir_all(folder).map_err(|error| wrong(folder, error))?;
+    fs::create_dir_all(dir).map_err(|error| io_error(dir, error))?;
     for page in pages {
-        let path = folder.join(&page.file);
-        fs::write(&path, &page.roff).map_err(|error| wrong(&path, error))?;
+        let path = dir.join(&page.file);
+        fs::write(&path, &page.roff).map_err(|error| io_error(&path, error))?;
     }
-    output::words(&format!("{} pages in {}", pages.len(), folder.display()));
+    output::print_err(&format!("{} pages in {}", pages.len(), dir.display()));
     Ok(())
 }
 
-fn pages(root: Command) -> Result<Vec<Page>, Failure> {
+fn pages(root: Command) -> Result<Vec<Page>, CliError> {
     let mut root = root.disable_help_subcommand(true);
     // Gives every command its whole name, and the flags of those above it.
     root.build();
@@ -78,11 +78,11 @@ fn pages(root: Command) -> Result<Vec<Page>, Failure> {
     Ok(pages)
 }
 
-fn add(command: &Command, words: &[String], pages: &mut Vec<Page>) -> Result<(), Failure> {
+fn add(command: &Command, words: &[String], pages: &mut Vec<Page>) -> Result<(), CliError> {
     let title = [&["tollgate".to_owned()], words].concat().join("-");
     let mut roff = Vec::new();
     let page = Man::new(command.clone()).title(title.clone()).section("1").render(&mut roff);
-    page.map_err(|error| Failure::new(Cause::Other, error, "tollgate --help"))?;
+    page.map_err(|error| CliError::new(Cause::Other, error, "tollgate --help"))?;
     pages.push(Page { file: format!("{title}.1"), words: words.to_vec(), roff });
     for command in command.get_subcommands() {
         let words = [words, &[command.get_name().to_owned()]].concat();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_has_a_page_that_teaches() {
+    fn every_command_has_complete_page() {
         let pages = pages(Cli::command()).unwrap();
         let mut expected = Vec::new();
         names(&Cli::command(), "", &mut expected);
@@ -121,12 +121,12 @@ mod tests {
 
     #[test]
     fn pages_are_written_to_a_folder() {
-        let folder = tempfile::tempdir().unwrap();
-        let out = folder.path().join("man/man1");
+        let dir = tempfile::tempdir().unwrap();
+        let out = dir.path().join("man/man1");
         let pages = pages(Cli::command()).unwrap();
-        written(&pages, &out).unwrap();
+        write_pages(&pages, &out).unwrap();
         assert_eq!(fs::read_dir(&out).unwrap().count(), pages.len());
         let file = out.join("tollgate.1");
-        assert!(written(&pages, &file).is_err());
+        assert!(write_pages(&pages, &file).is_err());
     }
 }

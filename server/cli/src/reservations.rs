@@ -1,4 +1,4 @@
-//! `tollgate reservations`: who holds hits that are not spent yet, and freeing them.
+//! `tollgate reservations`: lists and releases reservations.
 
 use std::net::{AddrParseError, IpAddr};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::view::{ReservationRow, Reservations, ReservationsReleased};
 
-use super::consent::{Consent, Step};
+use super::client::{AdminClient, Watch};
+use super::confirm::{ConfirmArgs, RunMode};
+use super::duration;
+use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::failure::{Ended, Failure};
-use super::length;
-use super::output::{Answered, Cell, Style, Table, cell, clean, span};
-use super::reach::{Reach, Watch};
+use super::output::{Cell, JsonOutput, Style, Table, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -36,8 +36,8 @@ Examples:
   tollgate reservations release --address 192.0.2.7 --yes
         all that were made from there without credentials, by way of this node";
 
-/// Calls of one release: as many as free a million reservations. It ends even if somebody goes on
-/// making them.
+/// The most calls per release: enough for a million reservations, and finite even if new ones keep
+/// coming.
 const CALLS_MAX: usize = 1_000;
 
 /// Arguments of `tollgate reservations`.
@@ -47,7 +47,7 @@ pub(super) struct ReservationsArgs {
     #[command(subcommand)]
     command: ReservationsCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ enum ReservationsCommand {
         /// Only those that hold of a counter whose label has this: `alice`, or `user=alice`
         text: Option<String>,
         #[command(flatten)]
-        which: Which,
+        which: FilterArgs,
         /// Rows at most
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
@@ -79,15 +79,15 @@ enum ReservationsCommand {
         #[arg(long, value_name = "TEXT")]
         contains: Option<String>,
         #[command(flatten)]
-        which: Which,
+        which: FilterArgs,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmArgs,
     },
 }
 
 /// What reservations have in common.
 #[derive(Debug, Args)]
-struct Which {
+struct FilterArgs {
     /// Only those that hold hits of this counter
     #[arg(long, value_name = "KEY", value_parser = super::counters::key)]
     key: Option<String>,
@@ -95,7 +95,7 @@ struct Which {
     #[arg(long, value_name = "IP", value_parser = address)]
     address: Option<IpAddr>,
     /// Only those that last at least so much longer, such as 10m
-    #[arg(long, value_name = "TIME", value_parser = lasts)]
+    #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
     lasts: Option<Duration>,
 }
 
@@ -104,11 +104,11 @@ fn address(text: &str) -> Result<IpAddr, AddrParseError> {
     text.strip_suffix("/64").unwrap_or(text).parse()
 }
 
-fn lasts(text: &str) -> Result<Duration, String> {
-    length::within(text, Duration::from_secs(1)..=Duration::from_secs(3_600))
+fn parse_ttl(text: &str) -> Result<Duration, String> {
+    duration::parse_within(text, Duration::from_secs(1)..=Duration::from_secs(3_600))
 }
 
-impl Which {
+impl FilterArgs {
     fn key(&self) -> &str {
         self.key.as_deref().unwrap_or_default()
     }
@@ -117,76 +117,77 @@ impl Which {
         self.address.map(|address| address.to_string()).unwrap_or_default()
     }
 
-    fn lasts(&self) -> u64 {
+    fn ttl_seconds(&self) -> u64 {
         self.lasts.map_or(0, |lasts| lasts.as_secs())
     }
 }
 
 impl ReservationsArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         match &self.command {
-            ReservationsCommand::List { text, which, limit, after, watch } => {
+            ReservationsCommand::List { text, which: filter, limit, after, watch } => {
                 let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
-                let lasts = which.lasts.map(|_| which.lasts().to_string()).unwrap_or_default();
+                let lasts =
+                    filter.lasts.map(|_| filter.ttl_seconds().to_string()).unwrap_or_default();
                 let target = format!(
                     "/v1/reservations?contains={}&key={}&address={}&lasts_seconds={lasts}\
                      &limit={limit}&after={}",
                     part(text),
-                    which.key(),
-                    encode(&which.address()),
+                    filter.key(),
+                    encode(&filter.address()),
                     part(after)
                 );
                 let names = |page: &Reservations| ids(&page.reservations);
                 self.reach.show(*watch, &target, names, list)?;
             }
-            ReservationsCommand::Release { ids, contains, which, consent } => {
-                self.release(ids, contains.as_deref().unwrap_or_default(), which, *consent)?;
+            ReservationsCommand::Release { ids, contains, which: filter, consent } => {
+                self.release(ids, contains.as_deref().unwrap_or_default(), filter, *consent)?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 
     fn release(
         &self,
         named: &[String],
         contains: &str,
-        which: &Which,
-        consent: Consent,
-    ) -> Result<(), Failure> {
+        filter: &FilterArgs,
+        consent: ConfirmArgs,
+    ) -> Result<(), CliError> {
         let (change, word) = match named {
             [] => ("frees what all these reservations hold".to_owned(), "release"),
             [id] => (format!("frees what the reservation {id} holds"), id.as_str()),
             ids => (format!("frees what {} reservations hold", ids.len()), "release"),
         };
-        let again = match named {
-            [] => format!("tollgate reservations release{}", flags(contains, which)),
-            ids => format!("tollgate reservations release {}", clean(&ids.join(" "))),
+        let command_line = match named {
+            [] => format!("tollgate reservations release{}", flags(contains, filter)),
+            ids => format!("tollgate reservations release {}", sanitize(&ids.join(" "))),
         };
-        let dry_run = consent.step(&change, word, &again)? == Step::Show;
+        let dry_run = consent.confirm(&change, word, &command_line)? == RunMode::DryRun;
         let body = json!({
             "ids": named,
             "contains": contains,
-            "key": which.key(),
-            "address": which.address(),
-            "lasts_seconds": which.lasts(),
+            "key": filter.key(),
+            "address": filter.address(),
+            "lasts_seconds": filter.ttl_seconds(),
         });
         let target = format!("/v1/reservations/release?dry_run={dry_run}");
         let names = |all: &ReservationsReleased| ids(&all.released);
         self.reach.print(&self.release_all(&target, &body.to_string())?, names, released)
     }
 
-    /// Asks until nothing is left that fits: in one call, a node releases a part.
-    fn release_all(&self, target: &str, body: &str) -> Result<Answered, Failure> {
-        let mut node = self.reach.node()?;
-        let first = node.ask(Method::POST, target, body)?;
+    /// Repeats the call until nothing matches, since each releases only a part.
+    fn release_all(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
+        let mut node = self.reach.session()?;
+        let first = node.send(Method::POST, target, body)?;
         let mut all = match first.read::<ReservationsReleased>() {
             Ok(all) if all.more && !all.dry_run => all,
-            // Whether this version can read it is for the output to say.
+            // Leave parse errors to the output step.
             _ => return Ok(first),
         };
         for _ in 1..CALLS_MAX {
-            let part: ReservationsReleased = node.ask(Method::POST, target, body)?.read()?;
+            let part: ReservationsReleased = node.send(Method::POST, target, body)?.read()?;
             all.more = part.more;
             let is_last = !part.more || part.released.is_empty();
             all.released.extend(part.released);
@@ -194,24 +195,24 @@ impl ReservationsArgs {
                 break;
             }
         }
-        Answered::of(&all)
+        JsonOutput::from_value(&all)
     }
 }
 
-/// The flags that say the same again.
-fn flags(contains: &str, which: &Which) -> String {
-    let lasts = which.lasts.map(|_| format!("{}s", which.lasts())).unwrap_or_default();
+/// The flags that reproduce the filter.
+fn flags(contains: &str, filter: &FilterArgs) -> String {
+    let lasts = filter.lasts.map(|_| format!("{}s", filter.ttl_seconds())).unwrap_or_default();
     let all = [
         ("contains", contains.to_owned()),
-        ("key", which.key().to_owned()),
-        ("address", which.address()),
+        ("key", filter.key().to_owned()),
+        ("address", filter.address()),
         ("lasts", lasts),
     ];
     let given = all.iter().filter(|(_, value)| !value.is_empty());
-    given.map(|(name, value)| format!(" --{name} {}", clean(&quoted(value)))).collect()
+    given.map(|(name, value)| format!(" --{name} {}", sanitize(&quoted(value)))).collect()
 }
 
-/// A value as a shell takes it: labels have spaces.
+/// Shell-quotes a value, since labels have spaces.
 fn quoted(value: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.:/=@".contains(letter);
     match value.chars().all(is_plain) {
@@ -227,7 +228,7 @@ fn ids(rows: &[ReservationRow]) -> Vec<String> {
 fn list(page: &Reservations, style: &Style) -> String {
     let mut text = table(&page.reservations).text(style, "no open reservation fits");
     if let Some(next) = &page.next {
-        text.push_str(&format!("there are more: go on with --after {}\n", clean(next)));
+        text.push_str(&format!("there are more: go on with --after {}\n", sanitize(next)));
     }
     text
 }
@@ -237,7 +238,7 @@ pub(super) fn table(rows: &[ReservationRow]) -> Table {
     let mut table = Table::new(&["=ID", "HOLDS OF", "+KEY", ">HITS", ">ENDS", "ADDRESS"]);
     for row in rows {
         let of = row.holds.iter().map(|hold| (Some(&hold.label), Some(&hold.key), hold.hits));
-        // One whose request met no limit holds nothing, and is there.
+        // A reservation that matched no limit holds nothing but is still listed.
         let nothing = row.holds.is_empty().then_some((None, None, 0));
         for (label, key, hits) in of.chain(nothing) {
             table.row([
@@ -245,7 +246,7 @@ pub(super) fn table(rows: &[ReservationRow]) -> Table {
                 cell(label).into(),
                 cell(key).into(),
                 hits.to_string().into(),
-                format!("in {}", span(row.ends_after_seconds)).into(),
+                format!("in {}", human_time(row.ends_after_seconds)).into(),
                 cell(row.address.clone()).into(),
             ]);
         }
@@ -285,15 +286,15 @@ mod tests {
     #[test]
     fn a_suggested_command_repeats_the_filter() {
         let lasts = Some(Duration::from_secs(90));
-        let which = Which { key: None, address: Some([192, 0, 2, 7].into()), lasts };
-        assert_eq!(flags("alice", &which), " --contains alice --address 192.0.2.7 --lasts 90s");
-        let which = Which { key: None, address: None, lasts: None };
-        assert_eq!(flags("d user=ann", &which), " --contains 'd user=ann'");
-        assert_eq!(flags("o'neil", &which), r" --contains 'o'\''neil'");
+        let filter = FilterArgs { key: None, address: Some([192, 0, 2, 7].into()), lasts };
+        assert_eq!(flags("alice", &filter), " --contains alice --address 192.0.2.7 --lasts 90s");
+        let filter = FilterArgs { key: None, address: None, lasts: None };
+        assert_eq!(flags("d user=ann", &filter), " --contains 'd user=ann'");
+        assert_eq!(flags("o'neil", &filter), r" --contains 'o'\''neil'");
     }
 
     #[test]
-    fn a_listed_address_can_be_a_filter() {
+    fn listed_address_parses_as_filter() {
         assert_eq!(address("192.0.2.7"), "192.0.2.7".parse::<IpAddr>());
         assert_eq!(address("2001:db8::/64"), "2001:db8::".parse::<IpAddr>());
         assert!(address("2001:db8::/48").is_err());

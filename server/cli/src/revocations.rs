@@ -1,4 +1,4 @@
-//! `tollgate revocations`: tokens of others that do not count any more.
+//! `tollgate revocations`: JWT revocations.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::view::{RevocationChanged, Revocations};
 
-use super::consent::{Consent, Step};
+use super::client::AdminClient;
+use super::confirm::{ConfirmArgs, RunMode};
+use super::duration;
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
-use super::length;
-use super::output::{Cell, Style, Table, cell, clean};
-use super::reach::Reach;
+use super::output::{Cell, Style, Table, cell, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub(super) struct RevocationsArgs {
     #[command(subcommand)]
     command: RevocationsCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -52,12 +52,12 @@ enum RevocationsCommand {
     #[command(after_help = CREATE_HELP)]
     Create {
         #[command(flatten)]
-        tokens: Tokens,
+        tokens: TokenSelector,
         /// Only those that were issued before this moment, in seconds since 1970; without it, until now
         #[arg(long, value_name = "SECONDS", requires = "user")]
         issued_before: Option<u64>,
         /// When there is no such token left, such as 1d: then it is forgotten
-        #[arg(long, value_name = "TIME", value_parser = life)]
+        #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
         expires: Option<Duration>,
         /// Only print what would be taken back
         #[arg(long)]
@@ -82,13 +82,13 @@ enum RevocationsCommand {
         /// Its ID, as `tollgate revocations list` prints it
         id: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmArgs,
     },
 }
 
 /// Which tokens.
 #[derive(Debug, Args)]
-struct Tokens {
+struct TokenSelector {
     /// Whose they are: their `iss`
     #[arg(long)]
     issuer: String,
@@ -100,14 +100,17 @@ struct Tokens {
     user: Option<String>,
 }
 
-fn life(text: &str) -> Result<Duration, String> {
-    length::within(text, Duration::from_secs(1)..=Duration::from_secs(10 * 365 * 24 * 60 * 60))
+fn parse_ttl(text: &str) -> Result<Duration, String> {
+    duration::parse_within(
+        text,
+        Duration::from_secs(1)..=Duration::from_secs(10 * 365 * 24 * 60 * 60),
+    )
 }
 
 impl RevocationsArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        let reach = &self.reach;
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let client = &self.reach;
         match &self.command {
             RevocationsCommand::Create { tokens, issued_before, expires, dry_run } => {
                 let body = json!({
@@ -115,33 +118,33 @@ impl RevocationsArgs {
                     "token": tokens.token.as_deref().unwrap_or_default(),
                     "user": tokens.user.as_deref().unwrap_or_default(),
                     "issued_before": issued_before,
-                    "expires_seconds": expires.map_or(0, |life| life.as_secs()),
+                    "expires_seconds": expires.map_or(0, |ttl| ttl.as_secs()),
                 });
                 let target = format!("/v1/revocations?dry_run={dry_run}");
                 let text = |changed: &RevocationChanged, _: &Style| {
-                    told(changed, "taken back", "would be taken back")
+                    changed_text(changed, "taken back", "would be taken back")
                 };
-                reach.print(&reach.post(&target, &body.to_string())?, names, text)?;
+                client.print(&client.post(&target, &body.to_string())?, names, text)?;
             }
             RevocationsCommand::List { issuer, user, n } => {
                 let (issuer, user) = (encode(issuer), encode(user));
                 let target = format!("/v1/revocations?issuer={issuer}&user={user}&limit={n}");
                 let names =
                     |all: &Revocations| all.revocations.iter().map(|row| row.id.clone()).collect();
-                reach.print(&reach.get(&target)?, names, list)?;
+                client.print(&client.get(&target)?, names, list)?;
             }
             RevocationsCommand::Remove { id, consent } => {
                 let change = format!("lets the tokens of {id} count again");
-                let again = format!("tollgate revocations remove {}", clean(id));
-                let dry_run = consent.step(&change, id, &again)? == Step::Show;
+                let command_line = format!("tollgate revocations remove {}", sanitize(id));
+                let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
                 let target = format!("/v1/revocations/{}?dry_run={dry_run}", encode(id));
                 let text = |changed: &RevocationChanged, _: &Style| {
-                    told(changed, "counts again", "would count again")
+                    changed_text(changed, "counts again", "would count again")
                 };
-                reach.print(&reach.delete(&target)?, names, text)?;
+                client.print(&client.delete(&target)?, names, text)?;
             }
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 }
 
@@ -149,7 +152,7 @@ fn names(changed: &RevocationChanged) -> Vec<String> {
     vec![changed.revocation.id.clone()]
 }
 
-fn told(changed: &RevocationChanged, done: &str, would: &str) -> String {
+fn changed_text(changed: &RevocationChanged, done: &str, would: &str) -> String {
     let RevocationChanged { revocation: row, dry_run } = changed;
     let what = if *dry_run { would } else { done };
     let which = match (&row.token, &row.user) {
@@ -159,7 +162,7 @@ fn told(changed: &RevocationChanged, done: &str, would: &str) -> String {
             format!("tokens of {} issued before {before}", cell(user.clone()))
         }
     };
-    format!("{what}: {}\n", clean(&format!("{which}, {} ({})", row.issuer, row.id)))
+    format!("{what}: {}\n", sanitize(&format!("{which}, {} ({})", row.issuer, row.id)))
 }
 
 fn list(all: &Revocations, style: &Style) -> String {

@@ -1,4 +1,4 @@
-//! `tollgate status`: what a running node says of itself.
+//! `tollgate status`: a running node's status.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use tollgate_api::view::{
     ConfigView, EdgeView, ListenerView, RouteMismatchView, ServerView, ServiceView, Status, TlsView,
 };
 
+use super::client::{AdminClient, Watch};
+use super::duration;
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
-use super::length;
-use super::output::{Style, Tone, clean, span};
-use super::reach::{Reach, Watch};
+use super::output::{Style, Tone, human_time, sanitize};
 
 const TARGET: &str = "/v1/status";
 
@@ -36,30 +36,30 @@ pub(super) struct StatusArgs {
     #[arg(long, conflicts_with = "watch")]
     wait: bool,
     /// How long to wait; then the exit code is 10, or 5 if no node answered
-    #[arg(long, value_name = "LENGTH", default_value = "1m", requires = "wait", value_parser = bound)]
+    #[arg(long, value_name = "LENGTH", default_value = "1m", requires = "wait", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
-fn bound(text: &str) -> Result<Duration, String> {
-    length::within(text, Duration::from_millis(1)..=Duration::from_secs(86_400))
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    duration::parse_within(text, Duration::from_millis(1)..=Duration::from_secs(86_400))
 }
 
 impl StatusArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         let status = if self.wait {
-            let fits = |status: &Status| status.ready;
-            let answered = self.reach.node()?.wait_for(TARGET, self.timeout, fits)?;
-            self.reach.print(&answered, names, text)?;
-            answered.read()?
+            let is_ready = |status: &Status| status.ready;
+            let response = self.reach.session()?.wait_for(TARGET, self.timeout, is_ready)?;
+            self.reach.print(&response, names, text)?;
+            response.read()?
         } else {
             self.reach.show(self.watch, TARGET, names, text)?
         };
-        Ok(if self.exit_code && !status.ready { Exit::Unhealthy } else { Exit::Done })
+        Ok(if self.exit_code && !status.ready { Exit::Unhealthy } else { Exit::Success })
     }
 }
 
@@ -69,14 +69,14 @@ fn names(status: &Status) -> Vec<String> {
 
 fn listener_text(listener: &ListenerView, width: usize, style: &Style) -> String {
     let ListenerView { name, address, connections, connections_max, tls } = listener;
-    let (name, address) = (clean(name), clean(address));
-    let most = connections_max.map(|most| format!(" of {most}")).unwrap_or_default();
-    let mut text = format!("  {name:<width$}  {address}  {connections}{most} connections");
+    let (name, address) = (sanitize(name), sanitize(address));
+    let max = connections_max.map(|max| format!(" of {max}")).unwrap_or_default();
+    let mut text = format!("  {name:<width$}  {address}  {connections}{max} connections");
     let Some(TlsView { not_after, is_expired, refused }) = tls else { return text + "\n" };
-    let ends = if *is_expired { style.tone(Tone::Bad, "EXPIRED at") } else { "ends".to_owned() };
-    text.push_str(&format!(", TLS, certificate {ends} {}\n", clean(not_after)));
+    let expiry = if *is_expired { style.tone(Tone::Bad, "EXPIRED at") } else { "ends".to_owned() };
+    text.push_str(&format!(", TLS, certificate {expiry} {}\n", sanitize(not_after)));
     if let Some(why) = refused {
-        let (word, why) = (style.tone(Tone::Bad, "REFUSED"), clean(why));
+        let (word, why) = (style.tone(Tone::Bad, "REFUSED"), sanitize(why));
         let name = format!("{:width$}", "");
         text.push_str(&format!("  {name}  {word}, the older certificate goes on: {why}\n"));
     }
@@ -91,7 +91,7 @@ fn server_text(server: &ServerView, is_loaded: bool, style: &Style) -> String {
     };
     let since = server.since.as_ref().map(|since| format!(" since {since}")).unwrap_or_default();
     let why = server.failure.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let mut text = format!("  server {state}{}\n", clean(&format!("{since}{why}")));
+    let mut text = format!("  server {state}{}\n", sanitize(&format!("{since}{why}")));
     if !is_loaded {
         text.push_str("  no limits have come yet: no call is answered\n");
     }
@@ -101,8 +101,8 @@ fn server_text(server: &ServerView, is_loaded: bool, style: &Style) -> String {
 fn mismatch_text(one: &RouteMismatchView, style: &Style) -> String {
     let RouteMismatchView { edge, route, requests, last_at } = one;
     let (word, requests) =
-        (style.tone(Tone::Bad, "DIFFERS"), counted(*requests as usize, "request"));
-    let (edge, route, last_at) = (clean(edge), clean(route), clean(last_at));
+        (style.tone(Tone::Bad, "DIFFERS"), pluralize(*requests as usize, "request"));
+    let (edge, route, last_at) = (sanitize(edge), sanitize(route), sanitize(last_at));
     format!(
         "  route {route} {word} in the file of edge {edge}: {requests}, the last at {last_at}\n"
     )
@@ -110,24 +110,25 @@ fn mismatch_text(one: &RouteMismatchView, style: &Style) -> String {
 
 fn failing_text(service: &ServiceView, style: &Style) -> String {
     let ServiceView { name, route, breaker, servers, out, panic } = service;
-    let name = clean(name);
+    let name = sanitize(name);
     if let Some(route) = route {
         let state = breaker.as_deref().unwrap_or("open").replace('_', " ").to_uppercase();
-        let (route, open) = (clean(route), style.tone(Tone::Bad, clean(&state)));
+        let (route, open) = (sanitize(route), style.tone(Tone::Bad, sanitize(&state)));
         return format!("  the breaker of route {route} to service {name} is {open}\n");
     }
     let list = out.iter().map(|one| format!("{} {}", one.endpoint, one.state.replace('_', " ")));
-    let (list, word) = (clean(&list.collect::<Vec<_>>().join(", ")), style.tone(Tone::Bad, "OUT"));
+    let (list, word) =
+        (sanitize(&list.collect::<Vec<_>>().join(", ")), style.tone(Tone::Bad, "OUT"));
     let after = if *panic { "; as most are, all get requests" } else { "" };
     format!("  service {name}: {} of {servers} servers {word}: {list}{after}\n", out.len())
 }
 
-fn counted(number: usize, what: &str) -> String {
+fn pluralize(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {what}{plural}")
 }
 
-/// What decides after the newest configuration was refused. Of a server's, only what is wrong is refused.
+/// What applies after a refused configuration. With xDS, only the invalid parts are refused.
 fn after_refusal(config: &ConfigView) -> &'static str {
     match (&config.loaded_at, &config.server) {
         (None, _) => "no call is answered until it is right",
@@ -145,14 +146,14 @@ fn text(status: &Status, style: &Style) -> String {
     };
     let mut text = format!(
         "tollgate {} is {state}, for {} (process {})\n",
-        clean(&status.version),
-        span(status.uptime_seconds),
+        sanitize(&status.version),
+        human_time(status.uptime_seconds),
         status.pid
     );
-    for trouble in &status.troubles {
-        text.push_str(&format!("  {}\n", clean(trouble)));
+    for problem in &status.troubles {
+        text.push_str(&format!("  {}\n", sanitize(problem)));
     }
-    let names = status.listeners.iter().map(|listener| clean(&listener.name).chars().count());
+    let names = status.listeners.iter().map(|listener| sanitize(&listener.name).chars().count());
     let width = names.max().unwrap_or(0);
     for listener in &status.listeners {
         text.push_str(&listener_text(listener, width, style));
@@ -163,27 +164,27 @@ fn text(status: &Status, style: &Style) -> String {
     }
     text.push_str(&format!(
         "config  {}: {}, {}, hash {}, since {}\n",
-        clean(&config.source),
-        counted(config.domains, "domain"),
-        counted(config.limits, "limit"),
-        clean(config.loaded_at.as_ref().map_or("-", |_| &config.hash)),
-        clean(config.loaded_at.as_deref().unwrap_or("never"))
+        sanitize(&config.source),
+        pluralize(config.domains, "domain"),
+        pluralize(config.limits, "limit"),
+        sanitize(config.loaded_at.as_ref().map_or("-", |_| &config.hash)),
+        sanitize(config.loaded_at.as_deref().unwrap_or("never"))
     ));
     if let Some(server) = &config.server {
         text.push_str(&server_text(server, config.loaded_at.is_some(), style));
     }
     if let Some(failure) = &config.failure {
-        let at = clean(config.failed_at.as_deref().unwrap_or("-"));
+        let at = sanitize(config.failed_at.as_deref().unwrap_or("-"));
         let then = after_refusal(config);
         let word = style.tone(Tone::Bad, "REFUSED");
         text.push_str(&format!("  {word} at {at}, {then}:\n"));
-        failure.lines().for_each(|line| text.push_str(&format!("  {}\n", clean(line))));
+        failure.lines().for_each(|line| text.push_str(&format!("  {}\n", sanitize(line))));
     }
     status.route_mismatches.iter().for_each(|one| text.push_str(&mismatch_text(one, style)));
     status.failing_services.iter().for_each(|one| text.push_str(&failing_text(one, style)));
     for EdgeView { name, version, since } in &status.edges {
         let line = format!("edge    {name}, version {version}, attached since {since}");
-        text.push_str(&(clean(&line) + "\n"));
+        text.push_str(&(sanitize(&line) + "\n"));
     }
     text.push_str(&format!(
         "ledger  {} of {} keys, {} of {} bytes; evicted {} live, {} over limit; refused {}\n",
@@ -205,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listener_tells_its_bound_and_what_is_wrong_with_its_certificate() {
+    fn listener_shows_bound_and_certificate_errors() {
         let mut listener = ListenerView {
             name: "http".to_owned(),
             address: "[::]:1".to_owned(),
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_that_an_edge_has_otherwise_is_told_with_both_names() {
+    fn route_mismatch_names_route_and_edge() {
         let (edge, route) = ("pod-1".to_owned(), "orders".to_owned());
         let one = RouteMismatchView { edge, route, requests: 2, last_at: "2026".to_owned() };
         assert_eq!(
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_server_is_told_with_its_reason_and_what_follows() {
+    fn xds_disconnect_shows_reason_and_effect() {
         let (since, failure) = (Some("1970".to_owned()), Some("no route".to_owned()));
         let lost = ServerView { connected: false, since, failure };
         assert_eq!(
@@ -282,7 +283,7 @@ mod tests {
         config.server = None;
         assert_eq!(after_refusal(&config), "the older configuration goes on");
         assert_eq!(
-            (counted(1, "limit"), counted(0, "limit")),
+            (pluralize(1, "limit"), pluralize(0, "limit")),
             ("1 limit".into(), "0 limits".into())
         );
     }

@@ -1,13 +1,13 @@
-//! `tollgate usage`: what somebody has spent, and what is left.
+//! `tollgate usage`: a client's or user's spent and remaining quota.
 
 use clap::Args;
 use tollgate_api::query::encode;
 use tollgate_api::view::Usage;
 
+use super::client::{AdminClient, Watch};
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
-use super::output::{Cell, Style, Table, Tone, cell, clean, span};
-use super::reach::{Reach, Watch};
+use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -32,12 +32,12 @@ pub(super) struct UsageArgs {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 impl UsageArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
         let target = format!(
             "/v1/usage?client={}&user={}&tier={}",
@@ -47,7 +47,7 @@ impl UsageArgs {
         );
         let names = |usage: &Usage| usage.limits.iter().map(|row| row.limit.clone()).collect();
         self.reach.show(self.watch, &target, names, text)?;
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 }
 
@@ -62,13 +62,13 @@ fn text(usage: &Usage, style: &Style) -> String {
             Cell::from(row.limit.clone()),
             row.of.clone().into(),
             row.number.to_string().into(),
-            span(row.window_seconds).into(),
+            human_time(row.window_seconds).into(),
             row.hits.to_string().into(),
             Cell::toned(cell(Some(row.remaining)), over),
-            span(row.reset_after_seconds).into(),
+            human_time(row.reset_after_seconds).into(),
         ]);
     }
     let table =
         table.text(style, "no limit counts it: one that has `client` or `user` in its `by`");
-    format!("{}\n{table}", clean(&format!("{who}{tier}")))
+    format!("{}\n{table}", sanitize(&format!("{who}{tier}")))
 }

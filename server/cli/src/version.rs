@@ -1,11 +1,11 @@
-//! `tollgate version`: what this binary is.
+//! `tollgate version`: build information.
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use super::error::CliResult;
 use super::exit::Exit;
-use super::failure::Ended;
-use super::output::{Answered, Output, Style, clean};
+use super::output::{JsonOutput, Output, Style, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -20,7 +20,7 @@ pub(super) struct VersionArgs {
     output: Output,
 }
 
-/// What a binary is.
+/// Build information.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Version {
     /// `tollgate`.
@@ -34,8 +34,8 @@ pub(super) struct Version {
 }
 
 impl VersionArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         let version = Version {
             name: "tollgate".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -43,12 +43,12 @@ impl VersionArgs {
             system: std::env::consts::OS.to_owned(),
         };
         let names = |version: &Version| vec![version.version.clone()];
-        self.output.print(&Answered::of(&version)?, names, text)?;
-        Ok(Exit::Done)
+        self.output.print(&JsonOutput::from_value(&version)?, names, text)?;
+        Ok(Exit::Success)
     }
 }
 
 fn text(version: &Version, _: &Style) -> String {
     let Version { name, version, architecture, system } = version;
-    clean(&format!("{name} {version} ({architecture}, {system})"))
+    sanitize(&format!("{name} {version} ({architecture}, {system})"))
 }

@@ -1,16 +1,17 @@
-//! This node's part in its cluster: joined before anything listens for callers, left after the last
-//! of them was answered.
+//! This node's cluster membership: joined before any listener opens, left after the last call
+//! completes.
 //!
-//! All of it runs on one thread with a runtime of its own; callers meet it in the gateway's queues.
+//! All of it runs on one thread with a runtime of its own; callers reach it through the gateway's
+//! queues.
 
-mod dialing;
-mod entering;
-mod figures;
+mod diagnostics;
+mod dialer;
+mod lazy_accept;
 mod ledger;
 mod peers;
-mod progress;
-mod show;
+mod telemetry;
 mod thread;
+mod view;
 
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -21,59 +22,64 @@ use tollgate_config::{Cluster, Config, cluster};
 use tollgate_core::command::Bounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
-use tollgate_raft::network::Secret;
-use tollgate_raft::node::{Data, Options, Timers};
+use tollgate_raft::network::ClusterSecret;
+use tollgate_raft::node::{DataOptions, NodeOptions, Timers};
 use tollgate_registry::Registry;
 
+pub use self::diagnostics::JoinProgress;
 pub use self::ledger::ReplicatedLedger;
-use self::peers::Peers;
-pub use self::progress::Progress;
-use self::thread::Thread;
+use self::peers::PeerTransport;
+use self::thread::ClusterThread;
 
-/// Why a node has no part in its cluster.
+/// Why a node could not join its cluster.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NotJoined {
-    /// The nodes contradict each other, or the node's folder; people must repair it.
+pub(crate) enum JoinError {
+    /// The nodes conflict with each other or with the data directory; an operator must intervene.
     #[error("this node cannot be a member of its cluster: {0}")]
     Refused(String),
     /// It ended before it was a member.
     #[error("the cluster's thread ended")]
-    Ended,
+    Stopped,
 }
 
 /// A node that is a member of its cluster.
-pub struct Joined {
-    thread: Thread,
+pub struct ClusterHandle {
+    thread: ClusterThread,
     ledger: Arc<ReplicatedLedger>,
 }
 
-impl Joined {
-    /// Becomes a member of the cluster that `config` names, as `member`; waits for others as long as
-    /// that takes, and tells `progress`. `None` on a node that counts alone.
+impl ClusterHandle {
+    /// Joins the configured cluster as `member`, waiting for peers indefinitely and reporting to
+    /// `progress`. `None` on a single node.
     ///
     /// # Errors
-    /// The peers' address cannot be bound, or [`NotJoined`].
+    /// The peers' address cannot be bound, or [`JoinError`].
     pub fn join(
         config: &Config,
         member: Option<&str>,
         recover_from: Option<PathBuf>,
         clock: &Arc<dyn Clock>,
         registry: &Arc<Registry>,
-        progress: Progress,
+        progress: JoinProgress,
     ) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = &config.cluster else { return Ok(None) };
-        let (name, own) = cluster.own(member)?;
+        let (name, own) = cluster.local_member(member)?;
         let listen = listen(cluster, own);
         let listener = std::net::TcpListener::bind(listen);
         let listener = listener.with_context(|| format!("cluster.listen: {listen}"))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
         tracing::info!(event = "listening", listener = peers::LISTENER, %address);
-        figures::describe();
-        let options = Options { recover_from, ..options(cluster, name, config)? };
-        let peers = Peers::new(listener, cluster, clock)?;
-        let (thread, ledger) =
-            Thread::start(options, peers, Arc::clone(clock), Arc::clone(registry), progress)?;
+        telemetry::describe();
+        let options = NodeOptions { recover_from, ..options(cluster, name, config)? };
+        let peers = PeerTransport::new(listener, cluster, clock)?;
+        let (thread, ledger) = ClusterThread::start(
+            options,
+            peers,
+            Arc::clone(clock),
+            Arc::clone(registry),
+            progress,
+        )?;
         Ok(Some(Self { thread, ledger }))
     }
 
@@ -88,8 +94,8 @@ impl Joined {
     }
 
     /// Leaves its peers and ends its thread.
-    pub fn leave(self) {
-        self.thread.end();
+    pub fn shutdown(self) {
+        self.thread.stop();
     }
 }
 
@@ -99,15 +105,16 @@ fn listen(cluster: &Cluster, own: &cluster::Member) -> SocketAddr {
     cluster.listen.or(own.ip_address()).unwrap_or_else(any)
 }
 
-fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Options> {
-    let secret = Secret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
+fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<NodeOptions> {
+    let secret =
+        ClusterSecret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
     let address =
         |(name, member): (&String, &cluster::Member)| (name.clone(), member.address.clone());
-    // Each group holds its part of what the node may hold; room for an uneven spread is the
-    // shards' own.
+    // Each group gets an equal part of the node's capacity; shards have their own slack for uneven
+    // spread.
     let groups = usize::try_from(cluster.groups)?;
     let each = |whole: usize| whole.div_ceil(groups);
-    Ok(Options {
+    Ok(NodeOptions {
         name: name.to_owned(),
         peers: cluster.members.iter().map(address).collect(),
         secret,
@@ -122,7 +129,7 @@ fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Opt
             election_min: cluster.election,
             election_max: cluster.election * 2,
         },
-        data: cluster.data.as_ref().map(|data| Data { folder: data.folder.join(name), ..*data }),
+        data: cluster.data.as_ref().map(|data| DataOptions { dir: data.dir.join(name), ..*data }),
         recover_from: None,
         level_max: cluster.feature_level_max,
     })

@@ -1,5 +1,4 @@
-//! The connections between this node and its peers: in the clear, or through TLS to which each brings
-//! a certificate.
+//! Peer connections: plaintext or mutual TLS.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -8,30 +7,31 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use tollgate_config::Cluster;
 use tollgate_core::time::Clock;
-use tollgate_listen::budget::Budget;
-use tollgate_listen::tls::{self, Door, PEER_HANDSHAKE_MAX, Protocol, Renewal};
-use tollgate_raft::network::{Dial, Incoming, STRANGER_TIMEOUT, incoming_by};
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::{self, CertReloader, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor};
+use tollgate_raft::network::{AUTH_TIMEOUT, Dial, Incoming, incoming_with};
 use tollgate_runtime::stream::{Peer, Stream};
 
-use super::dialing::Dialing;
-use super::entering::Entering;
+use super::dialer::PeerDialer;
+use super::lazy_accept::LazyAccept;
 
 /// What the listener is called in logs and metrics.
 pub(super) const LISTENER: &str = "peer";
 
 // A handshake must not keep an unauthenticated connection open longer than Raft allows.
-const _: () = assert!(PEER_HANDSHAKE_MAX.as_nanos() <= STRANGER_TIMEOUT.as_nanos());
+const _: () = assert!(PEER_HANDSHAKE_MAX.as_nanos() <= AUTH_TIMEOUT.as_nanos());
 
 /// What a node needs to reach its peers and to be reached.
-pub(super) struct Peers {
+pub(super) struct PeerTransport {
     listener: TcpListener,
-    door: Door,
-    /// None in the clear.
-    renewal: Option<Renewal>,
+    acceptor: TlsAcceptor,
+    /// `None` for plaintext.
+    renewal: Option<CertReloader>,
 }
 
-impl Peers {
-    /// Peers that come to `listener`, by what `cluster` says of TLS. Warns if others can listen.
+impl PeerTransport {
+    /// Accepts peers on `listener` with `cluster`'s TLS settings. Warns of plaintext over a
+    /// network.
     ///
     /// # Errors
     /// A file of `cluster.tls` is wrong.
@@ -44,35 +44,35 @@ impl Peers {
             tracing::warn!(event = "peers_without_tls", "{warning}");
         }
         let Some(tls) = &cluster.tls else {
-            return Ok(Self { listener, door: Door::clear(), renewal: None });
+            return Ok(Self { listener, acceptor: TlsAcceptor::plaintext(), renewal: None });
         };
-        // Callers must not be able to use up what peers need: what TLS keeps of those is bounded by
-        // the number of their connections.
-        let budget = Budget::new(usize::MAX);
-        let made = Door::tls(LISTENER, tls, Protocol::Cluster, budget, Arc::clone(clock));
-        let (door, renewal) = made.context("cluster.tls")?;
-        Ok(Self { listener, door, renewal: Some(renewal) })
+        // A separate budget, so that callers cannot starve peers; the peers' TLS buffers are
+        // bounded by their connection count.
+        let budget = MemoryBudget::new(usize::MAX);
+        let built = TlsAcceptor::tls(LISTENER, tls, Protocol::Cluster, budget, Arc::clone(clock));
+        let (acceptor, renewal) = built.context("cluster.tls")?;
+        Ok(Self { listener, acceptor, renewal: Some(renewal) })
     }
 
-    /// What dials peers, and those that come. Certificates are renewed for as long as somebody waits
-    /// for the latter.
+    /// Returns the dialer and the incoming connections. Certificates are reloaded while the latter
+    /// are polled.
     ///
     /// # Errors
-    /// The listener does not fit into this thread's runtime.
+    /// The listener cannot be registered with this thread's runtime.
     pub(super) fn open(self) -> anyhow::Result<(Arc<dyn Dial>, Incoming)> {
-        let Self { listener, door, renewal } = self;
+        let Self { listener, acceptor, renewal } = self;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let dialing = Arc::new(Dialing::new(door.clone()));
-        let incoming = incoming_by(listener, move |stream, from| {
-            let entered = door.clone().enter(Stream::Left(stream), Peer::Address(from));
-            Box::new(Entering::new(entered))
+        let dialer = Arc::new(PeerDialer::new(acceptor.clone()));
+        let incoming = incoming_with(listener, move |stream, from| {
+            let handshake = acceptor.clone().accept(Stream::Left(stream), Peer::Address(from));
+            Box::new(LazyAccept::new(handshake))
         });
-        Ok((dialing, incoming.take_until(renew(renewal)).boxed()))
+        Ok((dialer, incoming.take_until(renew(renewal)).boxed()))
     }
 }
 
 /// Never ends: a node whose certificate cannot be renewed goes on with the one that it has.
-async fn renew(renewal: Option<Renewal>) {
+async fn renew(renewal: Option<CertReloader>) {
     if let Err(error) = tls::renew(renewal.into_iter().collect()).await {
         tracing::error!(event = "tls_not_renewed", listener = LISTENER, %error);
     }

@@ -1,4 +1,4 @@
-//! The thread that a node's groups live on.
+//! The thread that runs a node's Raft groups.
 
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
@@ -8,81 +8,81 @@ use anyhow::Context as _;
 use tokio_util::sync::CancellationToken;
 use tollgate_core::time::Clock;
 use tollgate_raft::durable::{Durability, boot_id};
-use tollgate_raft::gateway::seat::watcher;
-use tollgate_raft::gateway::{self, Denials, Gateway};
+use tollgate_raft::gateway::group_handle::watcher_factory;
+use tollgate_raft::gateway::{self, DenialCache, Gateway};
 use tollgate_raft::group::GroupId;
-use tollgate_raft::machine::Watcher;
+use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::META_GROUP;
-use tollgate_raft::node::{Admitted, Cluster, Options, Parts, Phase, system_random};
-use tollgate_raft::snapshot::Work;
+use tollgate_raft::node::{Admission, Cluster, NodeOptions, NodeParts, Phase, system_random};
+use tollgate_raft::snapshot::BlockingExecutor;
 use tollgate_registry::Registry;
-use tollgate_registry::access::Who;
-use tollgate_registry::audit::{self, Action, Audit};
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent};
 
-use super::progress::{Progress, Said, troubles};
-use super::{NotJoined, Peers, ReplicatedLedger};
+use super::diagnostics::{JoinProgress, WaitLog, problems};
+use super::{JoinError, PeerTransport, ReplicatedLedger};
 
-/// How often a node that waits for others says so.
-const SAY_EVERY: Duration = Duration::from_secs(5);
+/// How often a node logs that it waits for peers.
+const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A group is given up that had no leader for so many times the longest wait for one, and for so long
-/// at least: then callers are told at once.
+/// A group counts as leaderless after this many maximum election timeouts, but no sooner than the
+/// minimum below; calls then fail at once.
 const LEADERLESS_ELECTIONS: u32 = 5;
 const LEADERLESS_MIN: Duration = Duration::from_secs(1);
 
-/// A thread with a runtime, which ends when it is told to.
-pub(super) struct Thread {
-    ended: CancellationToken,
+/// A thread with its own runtime, running until stopped.
+pub(super) struct ClusterThread {
+    shutdown: CancellationToken,
     thread: JoinHandle<()>,
 }
 
-type Started = anyhow::Result<Arc<ReplicatedLedger>>;
+type StartResult = anyhow::Result<Arc<ReplicatedLedger>>;
 
-impl Thread {
+impl ClusterThread {
     /// Starts the thread and waits until the node is a member.
     pub(super) fn start(
-        options: Options,
-        peers: Peers,
+        options: NodeOptions,
+        peers: PeerTransport,
         clock: Arc<dyn Clock>,
         registry: Arc<Registry>,
-        progress: Progress,
+        progress: JoinProgress,
     ) -> anyhow::Result<(Self, Arc<ReplicatedLedger>)> {
-        let ended = CancellationToken::new();
-        let (told, started) = mpsc::channel();
+        let shutdown = CancellationToken::new();
+        let (sender, started) = mpsc::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let until = ended.clone();
-        let live = move || {
-            runtime.block_on(live(options, peers, clock, registry, told, progress, until));
+        let until = shutdown.clone();
+        let body = move || {
+            runtime.block_on(run(options, peers, clock, registry, sender, progress, until));
         };
-        let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(live)?;
-        match started.recv().unwrap_or_else(|_| Err(NotJoined::Ended.into())) {
-            Ok(ledger) => Ok((Self { ended, thread }, ledger)),
+        let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
+        match started.recv().unwrap_or_else(|_| Err(JoinError::Stopped.into())) {
+            Ok(ledger) => Ok((Self { shutdown, thread }, ledger)),
             Err(error) => {
-                ended.cancel();
+                shutdown.cancel();
                 drop(thread.join());
                 Err(error)
             }
         }
     }
 
-    pub(super) fn end(self) {
-        self.ended.cancel();
+    pub(super) fn stop(self) {
+        self.shutdown.cancel();
         if self.thread.join().is_err() {
             tracing::error!(event = "cluster_panicked");
         }
     }
 }
 
-async fn live(
-    options: Options,
-    peers: Peers,
+async fn run(
+    options: NodeOptions,
+    peers: PeerTransport,
     clock: Arc<dyn Clock>,
     registry: Arc<Registry>,
-    told: mpsc::Sender<Started>,
-    progress: Progress,
-    ended: CancellationToken,
+    sender: mpsc::Sender<StartResult>,
+    progress: JoinProgress,
+    shutdown: CancellationToken,
 ) {
-    let denials = Arc::new(Denials::new(
+    let denials = Arc::new(DenialCache::new(
         usize::try_from(options.groups).unwrap_or_default(),
         gateway::DENIALS_MAX,
     ));
@@ -91,46 +91,47 @@ async fn live(
     let started = start(options.clone(), peers, Arc::clone(&clock), watcher);
     let cluster = match started {
         Ok(cluster) => cluster,
-        Err(error) => return drop(told.send(Err(error))),
+        Err(error) => return drop(sender.send(Err(error))),
     };
     cluster.on_admitted(audit_admitted);
     let joined = tokio::select! {
-        joined = joined(&cluster, &progress) => joined,
-        () = ended.cancelled() => Err(NotJoined::Ended),
+        joined = wait_until_member(&cluster, &progress) => joined,
+        () = shutdown.cancelled() => Err(JoinError::Stopped),
     };
     let ledger =
         joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials, leaderless_max));
     match ledger {
         Ok((ledger, running)) => {
-            registry.join(cluster.clone());
-            let known = async {
-                registry.completed().await;
-                drop(told.send(Ok(ledger)));
+            registry.set_store(cluster.clone());
+            let follow = async {
+                registry.wait_synced().await;
+                drop(sender.send(Ok(ledger)));
                 registry.follow_records().await;
             };
-            // Others are answered here until somebody else leads.
-            let handed_over = async {
-                ended.cancelled().await;
-                cluster.hand_over().await;
+            // Keep serving peers until leadership has been transferred.
+            let transferred = async {
+                shutdown.cancelled().await;
+                cluster.transfer_leadership().await;
             };
             tokio::select! {
                 () = running.run() => {}
-                () = known => {}
-                () = handed_over => {}
+                () = follow => {}
+                () = transferred => {}
             }
         }
-        Err(error) => drop(told.send(Err(error))),
+        Err(error) => drop(sender.send(Err(error))),
     }
     cluster.shutdown().await;
 }
 
-/// A start becomes a member without an operator's command, so only this shows it in the audit log.
-fn audit_admitted(admitted: &Admitted) {
-    let Admitted { name, address, id, instead_of, is_committed } = admitted;
+/// An incarnation becomes a member without an operator's command, so only this shows it in the
+/// audit log.
+fn audit_admitted(admitted: &Admission) {
+    let Admission { name, address, id, replaces: instead_of, is_committed } = admitted;
     let before = instead_of.map_or_else(|| audit::NOTHING.to_owned(), |id| format!("start {id}"));
     let write = if *is_committed { audit::write } else { audit::write_unknown };
-    write(&Audit {
-        who: &Who::Node { name: name.as_str().into() },
+    write(&AuditEvent {
+        who: &Actor::Node { name: name.as_str().into() },
         action: Action::MemberAdmitted,
         target: name,
         label: address,
@@ -139,11 +140,11 @@ fn audit_admitted(admitted: &Admitted) {
     });
 }
 
-/// Who is told of the entries of each group.
-type Watchers = Arc<dyn Fn(GroupId) -> Arc<dyn Watcher> + Send + Sync>;
+/// The observer of each group's entries.
+type Watchers = Arc<dyn Fn(GroupId) -> Arc<dyn ApplyWatcher> + Send + Sync>;
 
-fn watchers(denials: &Arc<Denials>, registry: &Registry) -> Watchers {
-    let (of_counters, of_records) = (watcher(denials), registry.watchers());
+fn watchers(denials: &Arc<DenialCache>, registry: &Registry) -> Watchers {
+    let (of_counters, of_records) = (watcher_factory(denials), registry.watcher_factory());
     Arc::new(move |group| match group {
         META_GROUP => of_records(),
         _ => of_counters(group),
@@ -151,8 +152,8 @@ fn watchers(denials: &Arc<Denials>, registry: &Registry) -> Watchers {
 }
 
 fn start(
-    options: Options,
-    peers: Peers,
+    options: NodeOptions,
+    peers: PeerTransport,
     clock: Arc<dyn Clock>,
     watcher: Watchers,
 ) -> anyhow::Result<Cluster> {
@@ -165,13 +166,13 @@ fn start(
                       `ProcSubset=pid`";
         tracing::warn!(event = "boot_id_unknown", "{advice}");
     }
-    let parts = Parts {
+    let parts = NodeParts {
         clock,
         dial,
         incoming,
         random: system_random(),
         seed: None,
-        work: Work::Aside,
+        executor: BlockingExecutor::ThreadPool,
         boot,
         watcher,
     };
@@ -179,27 +180,27 @@ fn start(
 }
 
 /// Waits until the node is a member.
-async fn joined(cluster: &Cluster, progress: &Progress) -> Result<(), NotJoined> {
-    let (mut phases, mut said) = (cluster.phase(), Said::default());
-    progress.follow(cluster);
-    let mut say = tokio::time::interval(SAY_EVERY);
-    // A phase that lasts for a moment only is nothing to tell.
-    say.reset();
+async fn wait_until_member(cluster: &Cluster, progress: &JoinProgress) -> Result<(), JoinError> {
+    let (mut phases, mut log) = (cluster.phase(), WaitLog::default());
+    progress.attach(cluster);
+    let mut ticker = tokio::time::interval(WAIT_LOG_INTERVAL);
+    // Do not log a phase that lasts only a moment.
+    ticker.reset();
     loop {
         let phase = phases.borrow_and_update().clone();
         match &phase {
             Phase::Member => return Ok(()),
             Phase::Refused(why) | Phase::Removed(why) => {
-                return Err(NotJoined::Refused(why.clone()));
+                return Err(JoinError::Refused(why.clone()));
             }
             Phase::Waiting { .. }
             | Phase::Joining { .. }
             | Phase::Resuming { .. }
-            | Phase::Founded => {}
+            | Phase::Bootstrapped => {}
         }
         tokio::select! {
-            changed = phases.changed() => changed.map_err(|_| NotJoined::Ended)?,
-            _ = say.tick() => said.say(troubles(&cluster.status()).join("; ")),
+            changed = phases.changed() => changed.map_err(|_| JoinError::Stopped)?,
+            _ = ticker.tick() => log.log(problems(&cluster.status()).join("; ")),
         }
     }
 }
@@ -207,12 +208,12 @@ async fn joined(cluster: &Cluster, progress: &Progress) -> Result<(), NotJoined>
 fn ledger(
     cluster: &Cluster,
     clock: Arc<dyn Clock>,
-    denials: Arc<Denials>,
+    denials: Arc<DenialCache>,
     leaderless_max: Duration,
-) -> anyhow::Result<(Arc<ReplicatedLedger>, gateway::Running)> {
-    let options = gateway::Options { leaderless_max, ..gateway::Options::default() };
+) -> anyhow::Result<(Arc<ReplicatedLedger>, gateway::GatewayTasks)> {
+    let options = gateway::GatewayOptions { leaderless_max, ..gateway::GatewayOptions::default() };
     let (gateway, running) =
-        Gateway::of_cluster(cluster, clock, denials, options).context("no cluster")?;
+        Gateway::from_cluster(cluster, clock, denials, options).context("no cluster")?;
     let ledger = ReplicatedLedger::new(cluster.clone(), gateway).context("no cluster")?;
     Ok((Arc::new(ledger), running))
 }

@@ -1,4 +1,4 @@
-//! What callers without credentials may reserve.
+//! Tests of the reservation bounds for anonymous callers.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn read(text: &str) -> Result<OriginBounds, String> {
 }
 
 #[test]
-fn anonymous_reservations_have_bounds_of_their_own() {
+fn anonymous_reservation_bounds_are_parsed() {
     let an_hour = Duration::from_secs(3_600);
     assert_eq!(read(""), Ok(OriginBounds { percent: 80, hold_max: an_hour }));
     let text = "ledger: {anonymous_reservations_percent: 5, anonymous_hold_max: 2m}";
@@ -17,7 +17,7 @@ fn anonymous_reservations_have_bounds_of_their_own() {
 }
 
 #[test]
-fn a_bound_beyond_its_range_is_refused_by_its_place() {
+fn out_of_range_bound_reports_position() {
     for (text, expected) in [
         (
             "ledger: {anonymous_reservations_percent: 0}",

@@ -1,4 +1,4 @@
-//! Who vouches for clients, and which routes there are: valid, and ready to be made an authorizer of.
+//! Validated providers and routes, from which the authorizer is built.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -6,17 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ClientConfig;
+use tollgate_auth::jwks::{self, StaticKeys};
 use tollgate_auth::jwt::{self, Revocation};
-use tollgate_auth::keys::{self, Fixed};
-use tollgate_auth::{ApiKeySettings, Certificates, Charged, Place, Rule, Voucher};
-use tollgate_core::path::Tolerated;
+use tollgate_auth::{
+    ApiKeySettings, Certificates, CredentialSource, RouteLimit, Rule, TrustedProxy,
+};
+use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
-use tollgate_edge::Table;
+use tollgate_edge::RouteTable;
 
 use super::Rollout;
-use crate::Issuing;
+use crate::IssueSettings;
 
-/// What decides about requests that somebody wants authorized.
+/// The authorization configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Authorization {
     /// In the order in which rules name them.
@@ -24,26 +26,26 @@ pub struct Authorization {
     /// No two are for the same requests.
     pub routes: Vec<(Match, Arc<Rule>)>,
     /// The same routes, with where the edge sends their requests.
-    pub table: Arc<Table>,
+    pub table: Arc<RouteTable>,
     /// Forms of paths that pass.
-    pub tolerated: Tolerated,
-    /// Limits of every request, charged before anybody looks at what it shows.
-    pub before: Box<[Charged]>,
-    /// Limits of credentials that do not count.
-    pub failed: Box<[Charged]>,
-    /// All named limits that requests can be charged against, with the numbers of tiers.
-    pub named: Box<[Charged]>,
-    /// What becomes of requests on a route of which an edge apart has a version that is not known here.
+    pub tolerated: PathOptions,
+    /// Limits charged for every request before authentication.
+    pub before: Box<[RouteLimit]>,
+    /// Limits on failed authentications.
+    pub failed: Box<[RouteLimit]>,
+    /// All named limits, with their tier quotas.
+    pub named: Box<[RouteLimit]>,
+    /// What to do when a standalone edge uses an unknown route version.
     pub on_route_mismatch: OnRouteMismatch,
-    /// Tiers that have numbers, everywhere or on a route; sorted.
+    /// Tiers that have quotas, everywhere or on a route; sorted.
     pub tiers: Arc<[Box<str>]>,
-    /// How API keys are made.
-    pub issuing: Issuing,
-    /// How many wrong ones an address may show before it is slowed; nothing: any number.
-    pub wrong_keys_max: Option<WrongKeysMax>,
-    /// How old may be what is known of API keys and revocations; nothing: whatever it is.
+    /// How API keys are issued.
+    pub issuing: IssueSettings,
+    /// The invalid keys allowed per address before throttling; `None` for unlimited.
+    pub wrong_keys_max: Option<InvalidKeyLimit>,
+    /// The staleness bound for API keys and revocations; `None` for unbounded.
     pub staleness_max: Option<Duration>,
-    /// Tokens that do not count any more.
+    /// Revoked JWTs.
     pub revoked: Vec<Revocation>,
     /// Which decisions are logged.
     pub log: DecisionLog,
@@ -53,22 +55,22 @@ pub struct Authorization {
     pub files: Vec<PathBuf>,
 }
 
-/// How many wrong API keys an address may show before it is slowed.
+/// How many invalid API keys an address may send before it is throttled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WrongKeysMax {
+pub struct InvalidKeyLimit {
     /// This number, at once or spread out.
     pub keys: NonZeroU32,
     /// In this time.
     pub per: Duration,
 }
 
-/// What becomes of a request on a route of which an edge apart has a version that is not known here.
+/// What to do when a standalone edge uses an unknown route version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnRouteMismatch {
-    /// The newest route of that name judges it.
+    /// Use the newest route of that name.
     #[default]
-    Judge,
-    /// It is refused, and may come again.
+    UseNewest,
+    /// Refuse with a retryable error.
     Refuse,
 }
 
@@ -84,45 +86,45 @@ pub enum DecisionLog {
     All,
 }
 
-/// Somebody who vouches for clients.
+/// An authentication provider.
 #[derive(Clone, Debug)]
 pub struct Provider {
     /// Its name.
     pub name: Arc<str>,
-    /// How it knows them.
-    pub by: KnownBy,
+    /// Its kind and settings.
+    pub kind: ProviderSettings,
 }
 
-/// How a provider knows clients.
+/// How a provider authenticates clients.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there are a few of them, and none moves")]
-pub enum KnownBy {
-    /// By tokens.
+pub enum ProviderSettings {
+    /// By JWTs.
     Token {
-        /// Where they may stand.
-        places: Vec<Place>,
+        /// Where they are read from.
+        locations: Vec<CredentialSource>,
         /// Whether upstreams get them, too.
         is_forwarded: bool,
-        /// What is wanted of them.
+        /// Validation settings.
         settings: jwt::Settings,
         /// Where the keys come from.
         keys: KeySource,
     },
     /// By API keys.
     ApiKey {
-        /// Where they may stand.
-        places: Vec<Place>,
+        /// Where they are read from.
+        locations: Vec<CredentialSource>,
         /// Whether upstreams get them, too.
         is_forwarded: bool,
-        /// What is wanted of them.
+        /// Validation settings.
         settings: ApiKeySettings,
     },
     /// By certificates.
     Certificate {
-        /// What is wanted of them.
+        /// Validation settings.
         certificates: Certificates,
-        /// Proxies that may tell of them in headers.
-        vouchers: Vec<Voucher>,
+        /// Proxies trusted to forward them in headers.
+        proxies: Vec<TrustedProxy>,
     },
 }
 
@@ -130,26 +132,26 @@ pub enum KnownBy {
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there are a few of them, and none moves")]
 pub enum KeySource {
-    /// From here: they change with the configuration.
-    Here(Fixed),
+    /// From the configuration.
+    Local(StaticKeys),
     /// From a server.
-    Fetched(Fetched),
+    Remote(RemoteJwks),
 }
 
-/// Keys that a server has.
+/// A remote JWKS.
 #[derive(Clone, Debug)]
-pub struct Fetched {
+pub struct RemoteJwks {
     /// Which, and how often.
-    pub settings: keys::Settings,
-    /// How far fetching may go.
-    pub reach: keys::Reach,
-    /// Who vouches for the server.
+    pub settings: jwks::Settings,
+    /// Which networks and schemes fetches may use.
+    pub reach: jwks::FetchPolicy,
+    /// The TLS settings that verify the server.
     pub tls: Arc<ClientConfig>,
-    /// The file with the authorities of `tls`, if they are not the system's.
+    /// The file with the CAs of `tls`, if they are not the system's.
     pub ca: Option<PathBuf>,
 }
 
-impl Fetched {
+impl RemoteJwks {
     /// Whether the same keys are fetched in the same way.
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.settings, self.reach, &self.ca) == (&other.settings, other.reach, &other.ca)

@@ -1,4 +1,4 @@
-//! Who may do what, as a file says it: what is understood, and what is told of what is wrong.
+//! Tests of parsing and validating the authorization settings.
 
 use super::*;
 
@@ -6,8 +6,8 @@ const KEYS: &str = "keys: {secret: '${file:secret}'}, algorithms: [HS256]";
 
 /// A provider, limits and what stands in `more`.
 fn read(more: &str) -> Result<Config, Vec<String>> {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("secret"), "0123456789abcdef0123456789abcdef").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("secret"), "0123456789abcdef0123456789abcdef").unwrap();
     let text = format!(
         "providers:
   corp: {{jwt: {{issuer: 'https://idp.example', audiences: [api], {KEYS}}}}}
@@ -16,17 +16,17 @@ limits:
   wide: {{by: [shoe], rate: 100/m}}
 {more}"
     );
-    let config = Config::parse("t.yaml", &text, folder.path());
+    let config = Config::parse("t.yaml", &text, dir.path());
     let line = |issue: &Issue| format!("{}: {}", issue.path, issue.message);
     config.map_err(|report| report.issues().iter().map(line).collect())
 }
 
-fn wrong(more: &str) -> Vec<String> {
+fn errors(more: &str) -> Vec<String> {
     read(more).map(drop).unwrap_err()
 }
 
 #[test]
-fn a_route_says_who_may_and_what_is_charged() {
+fn route_tiers_override_global_tiers() {
     let config = read(
         "routes: [{id: a, match: {path: /a/*}, require: corp, limits: [plan], tiers: {pro: {plan: 7/m}}}]
 tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
@@ -36,13 +36,13 @@ tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
     let tiers = rule.limits[0].tiers.iter().map(|tier| (&*tier.name, tier.quota.limit));
     let mut tiers: Vec<_> = tiers.collect();
     tiers.sort_unstable();
-    // What the route says counts before what holds everywhere.
+    // Route settings take precedence over global ones.
     assert_eq!(tiers, [("big", 9), ("pro", 7)]);
 }
 
 #[test]
-fn what_a_route_names_must_be_there() {
-    let route = |route: &str| wrong(&format!("routes: [{{id: a, {route}}}]"));
+fn route_references_must_exist() {
+    let route = |route: &str| errors(&format!("routes: [{{id: a, {route}}}]"));
     for (text, message) in [
         (
             "require: corb",
@@ -72,35 +72,35 @@ fn what_a_route_names_must_be_there() {
     ] {
         assert_eq!(route(text), [message], "{text}");
     }
-    assert_eq!(wrong("tiers: {pro: {plam: 7/m}}"), ["tiers.pro.plam: there is no limit `plam`"]);
-    let before = wrong("authorization: {limits: [plan]}");
+    assert_eq!(errors("tiers: {pro: {plam: 7/m}}"), ["tiers.pro.plam: there is no limit `plam`"]);
+    let before = errors("authorization: {limits: [plan]}");
     let message = "authorization.limits[0]: counts by `user`, which is not known of a request here; \
                    there are ip, host, method";
     assert_eq!(before, [message]);
 }
 
 #[test]
-fn two_routes_for_the_same_requests_are_refused() {
+fn unreachable_routes_are_refused() {
     let same = "routes: [{id: a, match: {path: '/a/:x'}, require: corp}, {id: b, match: {path: '/a/:y'}, require: none}]";
     let message = "routes[1]: never matches: routes[0], `a`, takes all of its requests";
-    assert_eq!(wrong(same), [message]);
+    assert_eq!(errors(same), [message]);
     let twice = "routes: [{id: a, match: {path: /a}, require: none}, {id: b, match: {path: /a}, require: none}, \
                  {id: c, match: {path: /c}, require: none}, {id: d, match: {path: /a}, require: none}, \
                  {id: e, match: {path: /c}, require: none}]";
-    let due = [(1, 0, 'a'), (3, 0, 'a'), (4, 2, 'c')].map(|(route, by, id)| {
+    let expected = [(1, 0, 'a'), (3, 0, 'a'), (4, 2, 'c')].map(|(route, by, id)| {
         format!("routes[{route}]: never matches: routes[{by}], `{id}`, takes all of its requests")
     });
-    assert_eq!(wrong(twice), due);
+    assert_eq!(errors(twice), expected);
 }
 
 #[test]
-fn a_policy_that_cannot_be_compiled_is_told_at_its_place() {
-    let found = wrong("routes: [{id: a, require: corp, allow: 'identity.user =='}]");
+fn policy_compile_error_has_position() {
+    let found = errors("routes: [{id: a, require: corp, allow: 'identity.user =='}]");
     assert!(found.len() == 1 && found[0].starts_with("routes[0].allow: "), "{found:?}");
 }
 
 #[test]
-fn requirements_that_never_end_are_refused() {
+fn cyclic_or_oversized_requirements_are_refused() {
     for (text, message) in [
         ("a: {any: [a]}", "requirements.a: refers to itself"),
         ("a: {}", "requirements.a: expected either `any` or `all`, with at least one name"),
@@ -110,11 +110,11 @@ fn requirements_that_never_end_are_refused() {
         ),
         ("a: {any: [corq]}", "requirements.a.any[0]: `corq` is no provider and no requirement"),
     ] {
-        assert_eq!(wrong(&format!("requirements: {{{text}}}")), [message]);
+        assert_eq!(errors(&format!("requirements: {{{text}}}")), [message]);
     }
-    let due = ["a.all[0]: `x`", "a.all[2]: `y`", "b.any[0]: `z`"]
+    let expected = ["a.all[0]: `x`", "a.all[2]: `y`", "b.any[0]: `z`"]
         .map(|one| format!("requirements.{one} is no provider and no requirement"));
-    assert_eq!(wrong("requirements: {a: {all: [x, corp, y]}, b: {any: [z, a]}}"), due);
+    assert_eq!(errors("requirements: {a: {all: [x, corp, y]}, b: {any: [z, a]}}"), expected);
     // Few lines that stand for 20 to the power of 7 names.
     let all = |of: &str| vec![of; 20].join(", ");
     let mut text = format!("  r7: {{any: [{}]}}\n", all("corp"));
@@ -122,7 +122,7 @@ fn requirements_that_never_end_are_refused() {
         let below = format!("r{}", depth + 1);
         text.push_str(&format!("  r{depth}: {{any: [{}]}}\n", all(&below)));
     }
-    let found = wrong(&format!("requirements:\n{text}"));
+    let found = errors(&format!("requirements:\n{text}"));
     assert!(
         found.contains(&"requirements.r1: expands to more than 64 names".to_owned()),
         "{found:?}"
@@ -130,7 +130,7 @@ fn requirements_that_never_end_are_refused() {
 }
 
 #[test]
-fn a_header_is_believed_only_from_named_proxies() {
+fn xfcc_requires_trusted_proxies() {
     let certificate = |text: &str| {
         let text = format!("certificate: {{trust: ['spiffe://a/'], {text}}}");
         // The section `providers` is the first of the text.
@@ -144,7 +144,7 @@ fn a_header_is_believed_only_from_named_proxies() {
 }
 
 #[test]
-fn a_shared_secret_is_never_a_public_key() {
+fn hmac_never_uses_public_keys() {
     let text = "providers: {a: {jwt: {issuer: 'https://a', audiences: [b], algorithms: [HS256, RS256], keys: {inline: '{\"keys\": []}'}}}}";
     assert!(Config::parse("t.yaml", text, "".as_ref()).is_err());
 }
@@ -155,8 +155,8 @@ fn jwt(text: &str) -> Result<tollgate_auth::jwt::Settings, Vec<String>> {
     let config = Config::parse("t.yaml", &text, "".as_ref());
     let line = |issue: &Issue| format!("{}: {}", issue.path, issue.message);
     let config = config.map_err(|report| report.issues().iter().map(line).collect::<Vec<_>>())?;
-    match config.authorization.providers.first().map(|provider| &provider.by) {
-        Some(authorization::KnownBy::Token { settings, .. }) => Ok(settings.clone()),
+    match config.authorization.providers.first().map(|provider| &provider.kind) {
+        Some(authorization::ProviderSettings::Token { settings, .. }) => Ok(settings.clone()),
         other => panic!("{other:?}"),
     }
 }
@@ -181,18 +181,18 @@ fn clients_take_the_place_of_audiences() {
 }
 
 #[test]
-fn tenants_stand_in_the_path_of_an_issuer() {
+fn issuer_tenant_must_be_in_path() {
     let issuer = |issuer: &str| jwt(&format!("issuer: '{issuer}', audiences: [b]"));
     assert!(issuer("https://login.example/{tenantid}/v2.0").unwrap().issuer.has_tenants());
-    for wrong in [
+    for invalid in [
         "https://{tenant}.example/",
         "{tenant}",
         "https://login.example/{a}/{b}",
         "https://login.example/{}",
     ] {
-        let found = issuer(wrong).unwrap_err();
+        let found = issuer(invalid).unwrap_err();
         let is_of_issuer = |issue: &String| issue.starts_with("providers.a.jwt.issuer: ");
-        assert!(found.iter().any(is_of_issuer), "{wrong}: {found:?}");
+        assert!(found.iter().any(is_of_issuer), "{invalid}: {found:?}");
     }
     let guid = "72F988BF-86F1-41AF-91AB-2D7CD011DB47";
     let text = format!("issuer: 'https://a.example', audiences: [b], tenants: [{guid}, Org_A]");

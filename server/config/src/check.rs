@@ -1,7 +1,7 @@
-//! What `tollgate check` finds in files: everything that is wrong, or what they hold.
+//! The validation behind `tollgate check`: all errors, or a summary of each file.
 //!
-//! A file's content tells what it is, not its name. Files of limits that lie in one folder are
-//! judged together, whether the folder is named or each of them, as a shell's `limits/*` does it;
+//! A file's content tells what it is, not its name. Files of limits in one directory are validated
+//! together, whether the directory is named or each of them, as a shell's `limits/*` does it;
 //! nothing is started and nothing is changed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use tollgate_core::limit::Rules;
 
-use super::chosen::Chosen;
-use super::document::Trail;
-use super::open::{Remedy, SERVES_NOBODY, nodes_without_tls};
-use super::ratelimit::{self, Loaded, Options};
+use super::cardinality::UnboundedLimit;
+use super::document::KeyPath;
+use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Report};
-use super::{Cluster, Config, Document, Listeners, document, foreign, validate};
+use super::{Cluster, Config, Document, Listeners, document, foreign_formats, validate};
 
 /// What a file turned out to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub enum FileKind {
     RatelimitFolder,
 }
 
-/// What is in a file that is right.
+/// The summary of a valid file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// What the file is.
@@ -39,7 +39,7 @@ pub struct Summary {
     pub domains: usize,
     /// Limits in all domains.
     pub limits: usize,
-    /// What is no error but does nothing.
+    /// Settings that are valid but have no effect.
     pub notes: Vec<Issue>,
 }
 
@@ -56,117 +56,117 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Judges `paths`, those of one folder together. A configuration says itself how files are taken
-/// together; `options` are for files and folders that are named here without one. Those know no named
-/// limits.
+/// Validates `paths`, those of one directory together. A configuration sets its own merge options;
+/// `options` are for files and folders that are named here without one. Those know no named limits.
 pub fn check(paths: &[PathBuf], options: Options) -> Vec<(PathBuf, Result<Summary, Report>)> {
-    let alone: Vec<_> = paths.iter().map(|path| check_one(path, options)).collect();
-    let parts =
-        || alone.iter().zip(paths).filter_map(|(one, path)| Some((&one.as_ref().ok()?.1, path)));
-    let merges = options.merge_domains || parts().any(|(part, _)| matches!(part, Part::Merging));
-    let with_limits = parts().filter(|(part, _)| matches!(part, Part::Limits(..)));
-    let folders: BTreeSet<_> = with_limits.filter_map(|(_, path)| folder(path)).collect();
+    let single: Vec<_> = paths.iter().map(|path| check_one(path, options)).collect();
+    let roles =
+        || single.iter().zip(paths).filter_map(|(one, path)| Some((&one.as_ref().ok()?.1, path)));
+    let merges =
+        options.merge_domains || roles().any(|(role, _)| matches!(role, FileRole::Merging));
+    let with_limits = roles().filter(|(role, _)| matches!(role, FileRole::Limits(..)));
+    let dirs: BTreeSet<_> = with_limits.filter_map(|(_, path)| parent_dir(path)).collect();
     let mut first_by_domain = BTreeMap::new();
-    let mut judged = Vec::new();
-    for (path, one) in paths.iter().zip(alone) {
-        let result = one.and_then(|(summary, part)| match (part, folder(path)) {
-            (Part::Limits(domain, twice), Some(folder)) if !merges => {
-                let first = *first_by_domain.entry((folder, domain)).or_insert(path);
-                if first == path { Ok(summary) } else { Err(twice.into()) }
+    let mut results = Vec::new();
+    for (path, one) in paths.iter().zip(single) {
+        let result = one.and_then(|(summary, role)| match (role, parent_dir(path)) {
+            (FileRole::Limits(domain, duplicate), Some(dir)) if !merges => {
+                let first = *first_by_domain.entry((dir, domain)).or_insert(path);
+                if first == path { Ok(summary) } else { Err(duplicate.into()) }
             }
-            (Part::Nothing(wrong), Some(folder)) if folders.contains(&folder) => Err(wrong),
+            (FileRole::Empty(report), Some(dir)) if dirs.contains(&dir) => Err(report),
             _ => Ok(summary),
         });
-        judged.push((path.clone(), result));
+        results.push((path.clone(), result));
     }
-    judged
+    results
 }
 
-/// What a file is to those beside it.
-enum Part {
-    /// One of limits, with its domain, and what is wrong if an earlier one has that, too.
+/// How a file relates to its siblings.
+enum FileRole {
+    /// A limits file, with its domain and the error to report if that is a duplicate.
     Limits(Arc<str>, Issue),
-    /// Nothing stands in it, which is wrong among files of limits.
-    Nothing(Report),
+    /// Empty, which is an error among limits files.
+    Empty(Report),
     /// A configuration by which files of one domain make one tree.
     Merging,
-    /// Nothing to them.
+    /// Unrelated.
     Other,
 }
 
-/// The folder that a node would read the file with. It reads no pipes, so nothing lies beside one.
-fn folder(path: &Path) -> Option<PathBuf> {
+/// The directory a node would read the file from. Nodes read no pipes, so a pipe has none.
+fn parent_dir(path: &Path) -> Option<PathBuf> {
     path.is_file().then(|| fs::canonicalize(path.parent()?.join(".")).ok())?
 }
 
-fn check_one(path: &Path, options: Options) -> Result<(Summary, Part), Report> {
+fn check_one(path: &Path, options: Options) -> Result<(Summary, FileRole), Report> {
     if path.is_dir() {
         let mut loaded = ratelimit::read(&[path.to_owned()], options, None)?;
         if loaded.domains.is_empty() {
             let message = "no file lies in it; files of folders inside it are not read";
             loaded.notes.push(Issue::with_file(&path.display().to_string(), message));
         }
-        return Ok((summary(FileKind::RatelimitFolder, loaded), Part::Other));
+        return Ok((summary(FileKind::RatelimitFolder, loaded), FileRole::Other));
     }
     let text = document::read(path)?;
-    let document = foreign::parse(&path.display().to_string(), &text)?;
-    if ratelimit::is_one(&document) {
+    let document = foreign_formats::parse(&path.display().to_string(), &text)?;
+    if ratelimit::is_ratelimit_file(&document) {
         let loaded = ratelimit::read_document(&document, options)?;
-        let part = loaded.domains.first().map_or(Part::Other, |(domain, ..)| {
-            let message = ratelimit::duplicate(domain);
-            let twice = document.issue(&Trail::Root.key("domain"), message);
-            Part::Limits(Arc::clone(domain), twice)
+        let role = loaded.domains.first().map_or(FileRole::Other, |(domain, ..)| {
+            let message = ratelimit::duplicate_domain(domain);
+            let duplicate = document.issue(&KeyPath::Root.key("domain"), message);
+            FileRole::Limits(Arc::clone(domain), duplicate)
         });
-        return Ok((summary(FileKind::Ratelimit, loaded), part));
+        return Ok((summary(FileKind::Ratelimit, loaded), role));
     }
     let config = validate::config(&document, path.parent().unwrap_or(Path::new("")))?;
     let mut loaded =
         ratelimit::read(&config.ratelimit_files, config.file_options(), Some(&config.limits))?;
     loaded.domains.extend(config.named_domain());
     loaded.notes.extend(config.listeners.warning().map(|warning| {
-        let trail = Trail::Root;
+        let trail = KeyPath::Root;
         document.issue(&trail.key("listeners").key("admin").key("address"), warning)
     }));
-    loaded.notes.extend(openings(&document, &config));
+    loaded.notes.extend(exposure_warnings(&document, &config));
     loaded.notes.extend(config.cluster.as_ref().and_then(Cluster::warning).map(|warning| {
-        let trail = Trail::Root;
+        let trail = KeyPath::Root;
         document.issue(&trail.key("cluster").key("tls"), warning)
     }));
-    loaded.notes.extend(config.chosen_by_clients().iter().map(|chosen| {
-        let trail = Trail::Root;
+    loaded.notes.extend(config.unbounded_limits().iter().map(|limit| {
+        let trail = KeyPath::Root;
         let issue = document.issue(
-            &trail.key("limits").key(&chosen.limit).key("by").index(chosen.index),
-            chosen.to_string(),
+            &trail.key("limits").key(&limit.limit).key("by").index(limit.index),
+            limit.to_string(),
         );
-        issue.with_help(Chosen::HELP)
+        issue.with_help(UnboundedLimit::HELP)
     }));
-    let part = if config.merge_domains {
-        Part::Merging
+    let role = if config.merge_domains {
+        FileRole::Merging
     } else if document.root.is_null() {
-        ratelimit::read_document(&document, options).err().map_or(Part::Other, Part::Nothing)
+        ratelimit::read_document(&document, options).err().map_or(FileRole::Other, FileRole::Empty)
     } else {
-        Part::Other
+        FileRole::Other
     };
-    Ok((summary(FileKind::Tollgate, loaded), part))
+    Ok((summary(FileKind::Tollgate, loaded), role))
 }
 
-/// Who can get at more than the file may want to give.
-fn openings(document: &Document, config: &Config) -> Vec<Issue> {
-    let section = Trail::Root.key("listeners");
+/// Warnings about unintended exposure.
+fn exposure_warnings(document: &Document, config: &Config) -> Vec<Issue> {
+    let section = KeyPath::Root.key("listeners");
     let edge = section.key("edge");
     let written = document.root.entry("listeners").and_then(|(_, it)| it.entry("edge"));
     let decided_by = written.and_then(|(_, it)| it.entry("decided_by")?.1.as_text());
     if decided_by.is_some_and(|name| !name.is_empty()) {
-        // The file of an edge alone, which has no other listeners.
+        // The file of a standalone edge, which has no other listeners.
         let nodes = config.authorization.table.decided_by.as_deref();
         let issue = |warning| document.issue(&edge.key("decided_by"), warning);
         return nodes.and_then(nodes_without_tls).map(issue).into_iter().collect();
     }
-    let of_file = &config.listeners;
+    let defaults = &config.listeners;
     let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());
-    let mut nodes: Vec<_> = members.map(|member| member.listeners(of_file)).collect();
+    let mut nodes: Vec<_> = members.map(|member| member.listeners(defaults)).collect();
     if nodes.is_empty() {
-        nodes.push(of_file.clone());
+        nodes.push(defaults.clone());
     }
     if nodes.iter().any(Listeners::serves_nobody) {
         return vec![document.issue(&section, SERVES_NOBODY)];
@@ -177,7 +177,7 @@ fn openings(document: &Document, config: &Config) -> Vec<Issue> {
     open.map(|(name, warning)| document.issue(&section.key(name).key("address"), warning)).collect()
 }
 
-fn summary(kind: FileKind, loaded: Loaded) -> Summary {
+fn summary(kind: FileKind, loaded: LoadedFiles) -> Summary {
     let limits = loaded.domains.iter().map(|(_, rules, _)| limits(rules)).sum();
     Summary { kind, domains: loaded.domains.len(), limits, notes: loaded.notes }
 }

@@ -1,21 +1,21 @@
-//! What is said of files, alone and beside others.
+//! Tests of checking files, singly and together.
 
 use std::fs;
 
 use super::*;
 
 fn checked(files: &[(&str, &str)], path: &str) -> Result<Summary, String> {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (name, text) in files {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    let path = folder.path().join(path);
+    let path = dir.path().join(path);
     let mut results = check(std::slice::from_ref(&path), Options::default());
     let (named, result) = results.pop().unwrap();
     assert_eq!(named, path);
-    let prefix = format!("{}/", folder.path().display());
+    let prefix = format!("{}/", dir.path().display());
     result.map_err(|report| report.to_string().replace(&prefix, ""))
 }
 
@@ -27,7 +27,7 @@ descriptors:
 ";
 
 #[test]
-fn an_admin_listener_that_others_reach_without_tls_is_a_note() {
+fn exposed_admin_listener_is_noted() {
     let text = "listeners: {admin: {address: '[::]:6070'}, decide: {address: off}, \
                 http: {allow_from: [10.0.0.0/8]}}";
     let summary = checked(&[("t.yaml", text)], "t.yaml").unwrap();
@@ -37,7 +37,7 @@ fn an_admin_listener_that_others_reach_without_tls_is_a_note() {
 }
 
 #[test]
-fn a_limit_with_which_one_client_fills_the_ledger_is_a_note() {
+fn unbounded_cardinality_limit_is_noted() {
     let limits = "limits:\n  hosts: {by: [route, host], limit: 1, window: 1m}\n";
     let route = "id: a, match: {path: /a}, require: none";
     let few = "listeners: {decide: {address: off}, http: {allow_from: [10.0.0.0/8]}}\n";
@@ -53,20 +53,20 @@ fn a_limit_with_which_one_client_fills_the_ledger_is_a_note() {
 }
 
 #[test]
-fn a_listener_that_is_open_to_all_is_a_note() {
-    let places = |text: &str| {
+fn open_listener_is_noted() {
+    let paths = |text: &str| {
         let notes = checked(&[("t.yaml", text)], "t.yaml").unwrap().notes;
         notes.into_iter().map(|note| note.path).collect::<Vec<_>>()
     };
     let (decide, http) = ("listeners.decide.address", "listeners.http.address");
-    assert_eq!(places("node: {workers: 1}"), [decide, http]);
-    assert_eq!(places("listeners: {decide: {allow_from: [10.0.0.0/8]}}"), [http]);
-    // The default, written out as in the example, makes no file of an edge alone.
-    assert_eq!(places("listeners: {edge: {decided_by: ''}}"), [decide, http]);
+    assert_eq!(paths("node: {workers: 1}"), [decide, http]);
+    assert_eq!(paths("listeners: {decide: {allow_from: [10.0.0.0/8]}}"), [http]);
+    // Spelling out the default, as the example does, does not make it a standalone edge.
+    assert_eq!(paths("listeners: {edge: {decided_by: ''}}"), [decide, http]);
     let off = "decide: {address: off}, http: {address: off}";
-    assert_eq!(places(&format!("listeners: {{{off}}}")), ["listeners"]);
+    assert_eq!(paths(&format!("listeners: {{{off}}}")), ["listeners"]);
     let edge = |endpoint: &str| {
-        places(&format!(
+        paths(&format!(
             "listeners: {{edge: {{address: '[::]:8000', decided_by: nodes}}}}\n\
              upstreams: {{nodes: {{endpoints: ['{endpoint}'], protocol: http2}}}}"
         ))
@@ -76,20 +76,20 @@ fn a_listener_that_is_open_to_all_is_a_note() {
 }
 
 #[test]
-fn every_listener_that_some_member_opens_to_all_is_a_note() {
+fn any_members_open_listener_is_noted() {
     let text = "cluster: {secret: '${file:secret}', members: {\
                 a: {address: '10.0.0.1:7600', listeners: {decide: '127.0.0.1:1'}}, \
                 b: {address: '10.0.0.2:7600', listeners: {http: '127.0.0.1:1'}}, \
                 c: {address: '10.0.0.3:7600', listeners: {http: '127.0.0.1:1'}}}}";
     let files = [("t.yaml", text), ("secret", "0123456789abcdef")];
     let notes = checked(&files, "t.yaml").unwrap().notes;
-    let places = notes.iter().map(|note| &*note.path).filter(|path| path.starts_with("listeners"));
-    let places: Vec<_> = places.collect();
-    assert_eq!(places, ["listeners.decide.address", "listeners.http.address"]);
+    let paths = notes.iter().map(|note| &*note.path).filter(|path| path.starts_with("listeners"));
+    let paths: Vec<_> = paths.collect();
+    assert_eq!(paths, ["listeners.decide.address", "listeners.http.address"]);
 }
 
 #[test]
-fn a_file_is_known_by_its_content() {
+fn file_kind_follows_its_content() {
     let summary = checked(&[("a.yaml", RATELIMIT)], "a.yaml").unwrap();
     assert_eq!((summary.kind, summary.domains, summary.limits), (FileKind::Ratelimit, 1, 2));
     assert_eq!(summary.to_string(), "ratelimit file: 1 domain, 2 limits");
@@ -98,7 +98,7 @@ fn a_file_is_known_by_its_content() {
 }
 
 #[test]
-fn a_key_that_does_nothing_is_noted() {
+fn ineffective_key_is_noted() {
     let summary = checked(&[("a.yaml", RATELIMIT)], "a.yaml").unwrap();
     let [note] = &summary.notes[..] else { panic!("{:?}", summary.notes) };
     assert_eq!((note.line, note.column), (4, 55));
@@ -107,7 +107,7 @@ fn a_key_that_does_nothing_is_noted() {
 }
 
 #[test]
-fn a_configuration_is_checked_with_the_files_that_it_names() {
+fn referenced_files_are_checked_too() {
     let config = "\
 ratelimit_files: [rules]
 limits: {demo: {by: [], limit: 1, window: 1s}}
@@ -121,7 +121,7 @@ limits: {demo: {by: [], limit: 1, window: 1s}}
 }
 
 #[test]
-fn a_configuration_says_how_its_files_are_taken_together_and_what_they_may_count_in() {
+fn configuration_controls_merging_and_named_limits() {
     let config = "\
 ratelimit_files: [rules]
 ratelimit: {merge_domains: true}
@@ -131,18 +131,18 @@ limits: {demo: {by: [a], limit: 1, window: 1s}}
     let files = [("tollgate.yaml", config), ("rules/a.yaml", leaf), ("rules/b.yaml", RATELIMIT)];
     let summary = checked(&files, "tollgate.yaml").unwrap();
     assert_eq!(summary.to_string(), "tollgate configuration: 2 domains, 4 limits");
-    let places = summary.notes.iter().map(|note| note.path.as_str());
-    let places: Vec<_> = places.filter(|path| !path.starts_with("listeners")).collect();
-    assert_eq!(places, ["descriptors[0].rate_limit.shadow_mode"]);
-    let alone = checked(&files, "rules/a.yaml").unwrap();
-    assert_eq!((alone.limits, alone.notes.len()), (0, 1));
-    assert!(alone.notes[0].message.starts_with("named limits are known only when"));
+    let paths = summary.notes.iter().map(|note| note.path.as_str());
+    let paths: Vec<_> = paths.filter(|path| !path.starts_with("listeners")).collect();
+    assert_eq!(paths, ["descriptors[0].rate_limit.shadow_mode"]);
+    let single = checked(&files, "rules/a.yaml").unwrap();
+    assert_eq!((single.limits, single.notes.len()), (0, 1));
+    assert!(single.notes[0].message.starts_with("named limits are known only when"));
     let error = checked(&files, "rules").unwrap_err();
     assert_eq!(error, "rules/b.yaml:2:9: domain: duplicate domain 'd' in config file");
 }
 
 #[test]
-fn a_folder_is_judged_as_one_set() {
+fn directory_is_validated_as_one() {
     let files = [("rules/a.yaml", RATELIMIT), ("rules/b.yaml", "domain: e")];
     let summary = checked(&files, "rules").unwrap();
     assert_eq!(summary.to_string(), "folder of ratelimit files: 2 domains, 2 limits");
@@ -162,35 +162,35 @@ fn a_folder_without_files_is_noted() {
 }
 
 /// What is wrong with all files, which are named one by one, if anything is.
-fn wrong_one_by_one(files: &[(&str, &str)]) -> Vec<String> {
-    let folder = tempfile::tempdir().unwrap();
-    let paths: Vec<_> = files.iter().map(|(name, _)| folder.path().join(name)).collect();
+fn errors_by_file(files: &[(&str, &str)]) -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    let paths: Vec<_> = files.iter().map(|(name, _)| dir.path().join(name)).collect();
     for (path, (_, text)) in paths.iter().zip(files) {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    let prefix = format!("{}/", folder.path().display());
+    let prefix = format!("{}/", dir.path().display());
     let results = check(&paths, Options::default()).into_iter();
     results.filter_map(|(_, result)| Some(result.err()?.to_string().replace(&prefix, ""))).collect()
 }
 
 #[test]
-fn files_of_one_folder_are_judged_together() {
+fn sibling_files_are_validated_together() {
     let twice = "a.yaml~:2:9: domain: duplicate domain 'd' in config file";
-    assert_eq!(wrong_one_by_one(&[("a.yaml", RATELIMIT), ("a.yaml~", RATELIMIT)]), [twice]);
+    assert_eq!(errors_by_file(&[("a.yaml", RATELIMIT), ("a.yaml~", RATELIMIT)]), [twice]);
     let empty = "a.yaml:1:1: config file cannot have empty domain";
-    assert_eq!(wrong_one_by_one(&[("a.yaml", "# later\n"), ("b.yaml", RATELIMIT)]), [empty]);
+    assert_eq!(errors_by_file(&[("a.yaml", "# later\n"), ("b.yaml", RATELIMIT)]), [empty]);
 }
 
 #[test]
-fn files_that_no_node_reads_together_may_share_a_domain() {
+fn unrelated_files_may_share_domain() {
     let none = [""; 0];
-    assert_eq!(wrong_one_by_one(&[("x/a.yaml", RATELIMIT), ("y/a.yaml", RATELIMIT)]), none);
-    assert_eq!(wrong_one_by_one(&[("a.yaml", RATELIMIT), ("a.yaml", RATELIMIT)]), none);
-    assert_eq!(wrong_one_by_one(&[("empty.yaml", "# later\n")]), none);
+    assert_eq!(errors_by_file(&[("x/a.yaml", RATELIMIT), ("y/a.yaml", RATELIMIT)]), none);
+    assert_eq!(errors_by_file(&[("a.yaml", RATELIMIT), ("a.yaml", RATELIMIT)]), none);
+    assert_eq!(errors_by_file(&[("empty.yaml", "# later\n")]), none);
     let merging = ("tollgate.yaml", "ratelimit: {merge_domains: true}");
     let files = [("a.yaml", RATELIMIT), ("b.yaml", "domain: d"), merging];
-    assert_eq!(wrong_one_by_one(&files), none);
+    assert_eq!(errors_by_file(&files), none);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The nodes that count as one.
+//! The cluster's configuration.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_listen::tls::Tls;
-use tollgate_raft::node::Data;
+use tollgate_raft::node::DataOptions;
 
 use super::Listeners;
-use super::open::is_of_this_machine;
+use super::exposure::is_local;
 
 /// The cluster that a node belongs to, as its configuration says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,22 +19,21 @@ pub struct Cluster {
     pub node: Option<String>,
     /// Three or five, by name.
     pub members: BTreeMap<String, Member>,
-    /// What members show each other.
+    /// The secret that members present to each other.
     pub secret: PeerSecret,
-    /// What members prove who they are with; without it they speak in the clear.
+    /// Mutual TLS between members; plaintext without it.
     pub tls: Option<Tls>,
     /// Where the node listens for its peers; otherwise where its member's address says.
     pub listen: Option<SocketAddr>,
-    /// Groups of counters that the first start of the cluster makes; not zero.
+    /// The number of counter groups created at bootstrap; not zero.
     pub groups: u32,
-    /// Where members keep what outlasts them, each in a folder of its name; nowhere, if everything is
-    /// in memory.
-    pub data: Option<Data>,
+    /// Durable storage, one directory per member; `None` keeps everything in memory.
+    pub data: Option<DataOptions>,
     /// The newest feature level that the node agrees to; all that it knows, if absent.
     pub feature_level_max: Option<u32>,
-    /// How often a leader tells that it is there.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// The shortest time that followers wait for it; the longest is twice that.
+    /// The minimum election timeout; the maximum is twice that.
     pub election: Duration,
 }
 
@@ -60,7 +59,7 @@ pub struct MemberListeners {
     pub edge: Option<SocketAddr>,
 }
 
-/// What members of one cluster show each other.
+/// The cluster's shared secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PeerSecret(Arc<[u8]>);
 
@@ -83,9 +82,9 @@ impl fmt::Debug for PeerSecret {
     }
 }
 
-/// A name that is no member's, or none where one is needed.
+/// An unknown or missing member name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotAMember {
+pub enum MemberError {
     /// Nothing says which member the node is.
     #[error("which member of the cluster is this node? One of: {0}")]
     Unnamed(String),
@@ -95,31 +94,34 @@ pub enum NotAMember {
     /// There is no member of that name.
     #[error("`{name}` is no member of the cluster. One of: {members}")]
     Unknown {
-        /// What was said.
+        /// The given name.
         name: String,
-        /// Who there is.
+        /// The valid names.
         members: String,
     },
 }
 
 impl Cluster {
-    /// The member that the node is: `told` on its command line or by its environment, else the one
+    /// The member that the node is: `given` on its command line or by its environment, else the one
     /// that the file names.
     ///
     /// # Errors
-    /// [`NotAMember`].
-    pub fn own<'a>(&'a self, told: Option<&'a str>) -> Result<(&'a str, &'a Member), NotAMember> {
+    /// [`MemberError`].
+    pub fn local_member<'a>(
+        &'a self,
+        given: Option<&'a str>,
+    ) -> Result<(&'a str, &'a Member), MemberError> {
         let names = || self.members.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-        let name = told.or(self.node.as_deref()).ok_or_else(|| NotAMember::Unnamed(names()))?;
+        let name = given.or(self.node.as_deref()).ok_or_else(|| MemberError::Unnamed(names()))?;
         let found = self.members.get_key_value(name);
-        let (name, member) =
-            found.ok_or_else(|| NotAMember::Unknown { name: name.to_owned(), members: names() })?;
+        let (name, member) = found
+            .ok_or_else(|| MemberError::Unknown { name: name.to_owned(), members: names() })?;
         Ok((name, member))
     }
 
-    /// What is no error, but lets others hear what members tell each other.
+    /// A warning if peer traffic crosses a network in plaintext.
     pub fn warning(&self) -> Option<String> {
-        let other = self.members.values().find(|member| !member.is_of_this_machine())?;
+        let other = self.members.values().find(|member| !member.is_local())?;
         self.tls.is_none().then(|| {
             format!(
                 "members reach each other over the network ({}) without TLS: their secret and all \
@@ -132,15 +134,15 @@ impl Cluster {
 
 impl Member {
     /// The listeners of a node that is this member.
-    pub fn listeners(&self, of_file: &Listeners) -> Listeners {
+    pub fn listeners(&self, defaults: &Listeners) -> Listeners {
         let MemberListeners { decide, http, admin, edge } = self.listeners;
-        let of_file = of_file.clone();
+        let defaults = defaults.clone();
         Listeners {
-            decide: decide.or(of_file.decide),
-            http: http.or(of_file.http),
-            admin: admin.unwrap_or(of_file.admin),
-            edge: edge.or(of_file.edge),
-            ..of_file
+            decide: decide.or(defaults.decide),
+            http: http.or(defaults.http),
+            admin: admin.unwrap_or(defaults.admin),
+            edge: edge.or(defaults.edge),
+            ..defaults
         }
     }
 
@@ -149,9 +151,9 @@ impl Member {
         self.address.parse().ok()
     }
 
-    /// Whether nobody else can listen to what it is told.
-    fn is_of_this_machine(&self) -> bool {
-        is_of_this_machine(&self.address)
+    /// Whether its address is on this machine.
+    fn is_local(&self) -> bool {
+        is_local(&self.address)
     }
 
     /// The port of its address.

@@ -1,11 +1,11 @@
-//! Mistakes in composed routes and in changes to bodies: each is told at its place, in words that help.
+//! Tests that errors in composed routes and body edits have a position and a helpful message.
 
 use std::path::Path;
 
 use super::Config;
 
 /// What is wrong with a route that has these keys.
-fn wrong(keys: &str) -> Vec<String> {
+fn errors(keys: &str) -> Vec<String> {
     let text = format!(
         "upstreams: {{a: {{endpoints: ['127.0.0.1:1']}}}}
 routes: [{{id: r, match: {{path: '/:id'}}, require: none, {keys}}}]"
@@ -20,14 +20,14 @@ routes: [{{id: r, match: {{path: '/:id'}}, require: none, {keys}}}]"
 }
 
 #[test]
-fn a_mistake_in_a_leg_is_told_at_its_place() {
+fn leg_error_has_its_path() {
     let leg = |keys: &str| {
         format!(
             "compose: {{legs: [{{name: a, service: a, path: '/:id'}}, {{name: b, service: a, {keys}}}]}}"
         )
     };
-    assert_eq!(wrong(&leg("path: '/{legs.a.x.*}?of={identity.user}&p={query.p}'")), [""; 0]);
-    for (keys, place, said) in [
+    assert_eq!(errors(&leg("path: '/{legs.a.x.*}?of={identity.user}&p={query.p}'")), [""; 0]);
+    for (keys, path, expected) in [
         ("path: x", "path", "expected a path as"),
         ("path: '/../x'", "path", "expected a path as"),
         ("path: '/{legs.b.x}'", "path", "`{legs.b.x}` is none of"),
@@ -41,23 +41,23 @@ fn a_mistake_in_a_leg_is_told_at_its_place() {
         ("path: /, response_body: {remove: [id]}", "response_body.remove[0]", "JSON pointer"),
         ("path: /, timeout: 11m", "timeout", "expected 0s to 10m"),
     ] {
-        let found = wrong(&leg(keys));
-        let place = format!("routes[0].compose.legs[1].{place}: ");
+        let found = errors(&leg(keys));
+        let path = format!("routes[0].compose.legs[1].{path}: ");
         let [issue] = &*found else { panic!("{keys}: {found:?}") };
-        assert!(issue.starts_with(&place) && issue.contains(said), "{keys}: {issue}");
+        assert!(issue.starts_with(&path) && issue.contains(expected), "{keys}: {issue}");
     }
     let twice = "compose: {legs: [{name: a, service: a, path: /}, {name: a, service: a, path: /}]}";
-    assert_eq!(wrong(twice), ["routes[0].compose.legs[1].name: another leg has this name"]);
-    let errors = "compose: {legs: [{name: errors, service: a, path: /}]}";
-    assert!(wrong(errors)[0].starts_with("routes[0].compose.legs[0].name: is where"));
+    assert_eq!(errors(twice), ["routes[0].compose.legs[1].name: another leg has this name"]);
+    let reserved = "compose: {legs: [{name: errors, service: a, path: /}]}";
+    assert!(errors(reserved)[0].starts_with("routes[0].compose.legs[0].name: is where"));
     let many = vec!["{name: a, service: a, path: /}"; 17].join(",");
-    assert!(wrong(&format!("compose: {{legs: [{many}]}}"))[0].contains("16"));
+    assert!(errors(&format!("compose: {{legs: [{many}]}}"))[0].contains("16"));
 }
 
 #[test]
-fn a_mistake_in_a_change_is_told_at_its_place() {
+fn edit_error_has_its_path() {
     let upstream = "upstream: {service: a}";
-    for (keys, place, said) in [
+    for (keys, path, expected) in [
         (
             format!("{upstream}, request_body: {{set: {{/a: ['{{x}}']}}}}"),
             "request_body.set[\"/a\"]",
@@ -87,10 +87,10 @@ fn a_mistake_in_a_change_is_told_at_its_place() {
         ("answer: {}, response_body: {}".to_owned(), "response_body", "goes with `upstream`"),
         ("answer: {}, upstream: {service: a}".to_owned(), "", "not several"),
     ] {
-        let found = wrong(&keys);
+        let found = errors(&keys);
         let [issue] = &*found else { panic!("{keys}: {found:?}") };
-        let place = if place.is_empty() { String::new() } else { format!(".{place}") };
-        assert!(issue.starts_with(&format!("routes[0]{place}: ")), "{keys}: {issue}");
-        assert!(issue.contains(said), "{keys}: {issue}");
+        let path = if path.is_empty() { String::new() } else { format!(".{path}") };
+        assert!(issue.starts_with(&format!("routes[0]{path}: ")), "{keys}: {issue}");
+        assert!(issue.contains(expected), "{keys}: {issue}");
     }
 }

@@ -1,14 +1,14 @@
-//! What a `tollgate.yaml` becomes, and everything that is refused in one.
+//! Tests of parsing and validating `tollgate.yaml`.
 
 use std::fs;
 
 use proptest::prelude::*;
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Entry;
+use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
 use tollgate_core::limit::{
-    Algorithm, Bound, ColdStart, HeaderStyle, Limit, OnUnavailable, Quota, Unit,
+    Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Quota, Unit,
 };
-use tollgate_core::tally::NEAR_LIMIT_RATIO;
 use tollgate_proto::ratelimit::HeaderNames;
 
 use super::*;
@@ -17,30 +17,30 @@ fn parsed(text: &str) -> Result<Config, Report> {
     Config::parse("a.yaml", text, Path::new(""))
 }
 
-fn right(text: &str) -> Config {
+fn valid(text: &str) -> Config {
     parsed(text).unwrap_or_else(|report| panic!("{report}"))
 }
 
 /// The issues' lines, without hints and without the file.
-fn wrong(text: &str) -> Vec<String> {
+fn errors(text: &str) -> Vec<String> {
     let report = parsed(text).unwrap_err().to_string();
     report.lines().filter_map(|line| line.strip_prefix("a.yaml:")).map(str::to_owned).collect()
 }
 
-fn found<'a>(config: &'a Config, entries: &[(&str, &str)]) -> Option<&'a Limit> {
+fn find_limit<'a>(config: &'a Config, entries: &[(&str, &str)]) -> Option<&'a Limit> {
     let entries: Vec<_> = entries.iter().map(|&(key, value)| Entry { key, value }).collect();
     config.limits.find(&entries, |_| ())?.node.limits.first()
 }
 
 #[test]
 fn an_empty_file_is_every_default() {
-    let config = right("");
+    let config = valid("");
     let expected = Listeners {
         decide: "[::]:8081".parse().ok(),
         decide_allow_from: Vec::new(),
         decide_socket: None,
         decide_tls: None,
-        decide_age: Age {
+        decide_age: ConnectionAge {
             max: Some(Duration::from_secs(86_400)),
             grace: Some(Duration::from_secs(3_600)),
         },
@@ -56,9 +56,9 @@ fn an_empty_file_is_every_default() {
         admin_tls: None,
         admin_roles: Vec::new(),
         edge: None,
-        edge_entrance: Entrance::default(),
+        edge_listener: EdgeListenerConfig::default(),
         edge_others: Vec::new(),
-        edge_manners: Manners { head_bytes_max: 32 << 10, log: None },
+        edge_connection: EdgeConnectionConfig { head_bytes_max: 32 << 10, log: None },
         edge_token: None,
         tokens_file: None,
     };
@@ -73,14 +73,17 @@ fn an_empty_file_is_every_default() {
     assert_eq!(config.bounds.value_bytes_max, 8_192);
     assert_eq!(config.telemetry.log_level, LogLevel::Info);
     assert!(config.ratelimit_files.is_empty());
-    assert_eq!((config.answers.clone(), config.merge_domains), (Answers::default(), false));
-    assert_eq!(config.answers.near_limit_ratio, NEAR_LIMIT_RATIO);
+    assert_eq!(
+        (config.responses.clone(), config.merge_domains),
+        (ResponseOptions::default(), false)
+    );
+    assert_eq!(config.responses.near_limit_ratio, NEAR_LIMIT_RATIO);
     assert!(config.domains().unwrap().is_empty());
 }
 
 #[test]
-fn every_section_is_taken_over() {
-    let config = right(
+fn every_section_is_parsed() {
+    let config = valid(
         "
 node: {workers: 4}
 listeners: {decide: {address: '127.0.0.1:0'}, http: {address: '127.0.0.1:0'}}
@@ -113,71 +116,72 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true,
         ratelimit_prometheus: None,
     };
     assert_eq!(config.telemetry, expected);
-    let expected = Answers {
+    let expected = ResponseOptions {
         modes: Modes { shadow: true, quota: true },
         headers: HeaderStyle::Draft11,
         header_names: HeaderNames { limit: "X-Most".into(), ..HeaderNames::default() },
         dynamic_metadata: true,
         near_limit_ratio: 1.0,
     };
-    assert_eq!((config.answers, config.merge_domains), (expected, true));
+    assert_eq!((config.responses, config.merge_domains), (expected, true));
 }
 
 #[test]
-fn every_style_of_headers_has_a_word() {
-    for (word, style) in [
+fn every_header_style_is_parsed() {
+    for (name, style) in [
         ("off", HeaderStyle::Off),
         ("ratelimit", HeaderStyle::RateLimit),
         ("x-ratelimit", HeaderStyle::XRateLimit),
         ("x-ratelimit-epoch", HeaderStyle::XRateLimitEpoch),
         ("draft-11", HeaderStyle::Draft11),
     ] {
-        let config = right(&format!("ratelimit: {{response_headers: {word}}}"));
-        assert_eq!(config.answers.headers, style, "{word}");
+        let config = valid(&format!("ratelimit: {{response_headers: {name}}}"));
+        assert_eq!(config.responses.headers, style, "{name}");
     }
 }
 
 #[test]
-fn a_named_limit_is_met_by_its_name_and_its_keys_in_order() {
-    let config = right(
+fn named_limit_matches_keys_in_order() {
+    let config = valid(
         "
 limits:
   login: {by: [ip, route], limit: 5, window: 1m30s, shadow: true, on_unavailable: local, cold_start: spent}
   global: {by: [], limit: 0, window: 500ms}
 ",
     );
-    let login = found(&config, &[("limit", "login"), ("ip", "1.2.3.4"), ("route", "/a")]).unwrap();
+    let login =
+        find_limit(&config, &[("limit", "login"), ("ip", "1.2.3.4"), ("route", "/a")]).unwrap();
     let Bound::Limited(quota) = login.bound else { panic!("{login:?}") };
     assert_eq!((quota.limit, quota.window.nanos()), (5, 90_000_000_000));
     assert_eq!(login.name.as_deref(), Some("login"));
     assert_eq!(&*login.path, "tollgate.limit_login.ip.route");
     assert!(login.shadow && !login.quota_mode);
     assert_eq!(login.on_unavailable, OnUnavailable::Local);
-    assert_eq!(quota.cold_start, ColdStart::Spent);
+    assert_eq!(quota.cold_start, ColdStartMode::Spent);
     for other in [
         &[("limit", "login")][..],
         &[("limit", "login"), ("ip", "x")],
         &[("limit", "login"), ("route", "x"), ("ip", "x")],
         &[("limit", "other"), ("ip", "x"), ("route", "x")],
     ] {
-        assert_eq!(found(&config, other), None, "{other:?}");
+        assert_eq!(find_limit(&config, other), None, "{other:?}");
     }
-    let global = found(&config, &[("limit", "global")]).unwrap();
+    let global = find_limit(&config, &[("limit", "global")]).unwrap();
     assert_eq!(&*global.path, "tollgate.limit_global");
     let domains = config.domains().unwrap();
     assert_eq!(&*domains[0].0, NAMED_DOMAIN);
 }
 
 fn quota(limit: &str) -> Quota {
-    let config = right(&format!("limits: {{a: {limit}}}"));
-    match found(&config, &[("limit", "a")]).unwrap().bound {
+    let config = valid(&format!("limits: {{a: {limit}}}"));
+    match find_limit(&config, &[("limit", "a")]).unwrap().bound {
         Bound::Limited(quota) => quota,
         Bound::Unlimited => panic!("{limit} is unlimited"),
     }
 }
 
 #[test]
-fn a_rate_is_a_token_bucket_and_a_limit_a_fixed_window_unless_they_say() {
+fn default_algorithm_follows_the_syntax() {
     let minute = Quota::per_unit(600, Unit::Minute);
     assert_eq!(quota("{limit: 600, window: 60s}"), minute);
     assert_eq!(quota("{rate: 600/m, algorithm: fixed_window}"), minute);
@@ -198,7 +202,7 @@ fn a_penalty_is_the_longest_wait() {
 }
 
 /// Files, each with its one error.
-const WRONG: &str = r#"
+const INVALID: &str = r#"
 - a => 1:1: expected a mapping, found a list
 node: {workers: 1025} => 1:17: node.workers: expected 0 to 1024, found 1025
 bounds: {entries_max: 0} => 1:23: bounds.entries_max: expected 1 to 256, found 0
@@ -245,17 +249,17 @@ limits: {'': {limit: 1, window: 1s}} => 1:10: limits[""]: a limit's name is 1 to
 "#;
 
 #[test]
-fn everything_that_is_not_valid_is_refused_with_its_place() {
-    for line in WRONG.lines().skip(1) {
+fn invalid_values_report_their_position() {
+    for line in INVALID.lines().skip(1) {
         let (text, expected) = line.split_once(" => ").unwrap();
-        assert_eq!(wrong(text), [expected], "{text}");
+        assert_eq!(errors(text), [expected], "{text}");
     }
     let long = "x".repeat(65);
-    assert_eq!(wrong(&format!("limits: {{{long}: {{limit: 1, window: 1s}}}}")).len(), 1);
+    assert_eq!(errors(&format!("limits: {{{long}: {{limit: 1, window: 1s}}}}")).len(), 1);
 }
 
 #[test]
-fn listeners_that_would_take_each_others_address_are_refused() {
+fn overlapping_listener_addresses_are_refused() {
     let listeners = |decide: &str, http: &str| {
         format!("listeners: {{decide: {{address: '{decide}'}}, http: {{address: '{http}'}}}}")
     };
@@ -265,7 +269,7 @@ fn listeners_that_would_take_each_others_address_are_refused() {
         ("[::]:80", "127.0.0.1:80"),
         ("[::1]:80", "0.0.0.0:80"),
     ] {
-        let lines = wrong(&listeners(decide, http));
+        let lines = errors(&listeners(decide, http));
         let [line] = &lines[..] else { panic!("{decide} {http}: {lines:?}") };
         let expected = format!(
             "listeners.http.address: {http} is taken by listener `decide`, which has {decide}"
@@ -277,21 +281,21 @@ fn listeners_that_would_take_each_others_address_are_refused() {
         ("127.0.0.1:80", "127.0.0.2:80"),
         ("127.0.0.1:0", "127.0.0.1:0"),
     ] {
-        right(&listeners(decide, http));
+        valid(&listeners(decide, http));
     }
     // With a default, too.
-    assert_eq!(wrong("listeners: {http: {address: '[::]:8081'}}").len(), 1);
+    assert_eq!(errors("listeners: {http: {address: '[::]:8081'}}").len(), 1);
 }
 
 #[test]
-fn a_limit_that_no_request_could_meet_is_refused() {
+fn unmatchable_limit_is_refused() {
     let text = "bounds: {entries_max: 2}\nlimits: {a: {by: [b, c], limit: 1, window: 1s}}\n";
-    let [line] = &wrong(text)[..] else { panic!() };
+    let [line] = &errors(text)[..] else { panic!() };
     assert!(line.starts_with("2:14: limits.a.by: 2 keys and the limit's name are more"), "{line}");
 }
 
 #[test]
-fn what_cannot_be_decoded_and_what_is_not_valid_are_told_together() {
+fn decode_and_validation_errors_are_combined() {
     let text = "\
 node: {workers: many}
 listeners:
@@ -311,18 +315,18 @@ telemtry: {}
         "7:14: limits.B.limit: expected a whole number from 0 to 4294967295, found text \"x\"",
         "8:1: telemtry: unknown key `telemtry`",
     ];
-    assert_eq!(wrong(text), expected);
+    assert_eq!(errors(text), expected);
 }
 
 #[test]
-fn paths_are_relative_to_the_file_and_must_exist() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::create_dir(folder.path().join("rules")).unwrap();
-    fs::write(folder.path().join("rules").join("a.yaml"), "domain: d").unwrap();
-    let path = folder.path().join("tollgate.yaml");
+fn paths_are_relative_and_must_exist() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("rules")).unwrap();
+    fs::write(dir.path().join("rules").join("a.yaml"), "domain: d").unwrap();
+    let path = dir.path().join("tollgate.yaml");
     fs::write(&path, "ratelimit_files: [rules]\nlimits: {a: {limit: 1, window: 1s}}").unwrap();
     let config = Config::load(&path).unwrap();
-    assert_eq!(config.ratelimit_files, [folder.path().join("rules")]);
+    assert_eq!(config.ratelimit_files, [dir.path().join("rules")]);
     let domains = config.domains().unwrap();
     let names: Vec<_> = domains.iter().map(|(name, ..)| &**name).collect();
     assert_eq!(names, ["d", "tollgate"]);
@@ -336,17 +340,17 @@ fn paths_are_relative_to_the_file_and_must_exist() {
 }
 
 #[test]
-fn a_missing_file_is_told() {
+fn missing_file_is_reported() {
     let report = Config::load(Path::new("nowhere.yaml")).unwrap_err();
     assert!(report.to_string().starts_with("nowhere.yaml: cannot be read: "), "{report}");
 }
 
 #[test]
-fn a_list_beyond_reason_is_refused_before_it_is_looked_through() {
+fn oversized_list_is_refused_early() {
     let limits: String =
         (0..10_001).map(|i| format!("  l{i}: {{limit: 1, window: 0s}}\n")).collect();
     assert_eq!(
-        wrong(&format!("limits:\n{limits}")),
+        errors(&format!("limits:\n{limits}")),
         ["1:1: limits: expected at most 10000, found 10001"]
     );
 }
@@ -356,12 +360,12 @@ const EXAMPLE: &str = include_str!("../../../docs/config.example.yaml");
 
 proptest! {
     #[test]
-    fn no_text_makes_the_loader_panic(text in "(limits:\n)?\\PC{0,60}") {
+    fn arbitrary_text_never_panics(text in "(limits:\n)?\\PC{0,60}") {
         let _ = parsed(&text);
     }
 
     #[test]
-    fn a_changed_file_is_right_or_wrong_inside_itself(
+    fn error_positions_stay_within_file(
         changes in prop::collection::vec((any::<prop::sample::Index>(), 0..12_usize, "[a-z:\\-{}\\[\\]'\"*&!#,. \n0-9]{0,8}"), 1..5)
     ) {
         let mut text = EXAMPLE.to_owned();

@@ -1,4 +1,4 @@
-//! Configurations that would take down or hold up who reads them, and one in the wrong place.
+//! Configurations that could crash or hang the loader, and one in the wrong place.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ fn parsed(text: &str) -> Result<Config, Report> {
 }
 
 /// What is wrong, each thing with its place.
-fn wrong(text: &str) -> Vec<String> {
+fn errors(text: &str) -> Vec<String> {
     parsed(text).unwrap_err().issues().iter().map(ToString::to_string).collect()
 }
 
@@ -20,13 +20,13 @@ fn on_a_small_stack<T: Send + 'static>(test: impl FnOnce() -> T + Send + 'static
 }
 
 #[test]
-fn keys_without_end_are_refused_and_never_become_rules_inside_each_other() {
+fn huge_key_list_cannot_overflow_stack() {
     let keys: Vec<_> = (0..200_000).map(|key| format!("k{key}")).collect();
     let keys = keys.join(",");
     for bounds in ["{}", "{entries_max: 256}", "{entries_max: 1000000}", "{entries_max: x}"] {
         let text =
             format!("bounds: {bounds}\nlimits: {{a: {{by: [{keys}], limit: 1, window: 1s}}}}");
-        let issues = on_a_small_stack(move || wrong(&text));
+        let issues = on_a_small_stack(move || errors(&text));
         assert_eq!(issues.len(), 1, "{bounds}: {issues:?}");
     }
     let keys: Vec<_> = (0..255).map(|key| format!("k{key}")).collect();
@@ -38,20 +38,20 @@ fn keys_without_end_are_refused_and_never_become_rules_inside_each_other() {
 }
 
 #[test]
-fn a_document_cannot_be_deep_enough_for_a_small_stack() {
+fn deep_nesting_cannot_overflow_stack() {
     let deep = 100_000;
     let descriptors = format!("domain: d\ndescriptors: {}", "[{key: a, descriptors: ".repeat(deep));
     let blocks: String = (0..1_000).map(|depth| format!("{}a:\n", " ".repeat(depth))).collect();
     for text in ["[".repeat(deep), "{a: ".repeat(deep), "- ".repeat(deep), descriptors, blocks] {
-        let issues = on_a_small_stack(move || wrong(&text));
+        let issues = on_a_small_stack(move || errors(&text));
         assert!(issues[0].contains("inside each other"), "{issues:?}");
     }
 }
 
 #[test]
-fn a_pipe_is_no_configuration_and_none_of_its_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let (file, pipe) = (folder.path().join("t.yaml"), folder.path().join("pipe"));
+fn pipes_are_refused_as_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, pipe) = (dir.path().join("t.yaml"), dir.path().join("pipe"));
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let error = Config::load(&pipe).unwrap_err().to_string();
     assert!(error.contains("a node reads its file again, so it cannot be a pipe"), "{error}");
@@ -63,7 +63,7 @@ fn a_pipe_is_no_configuration_and_none_of_its_files() {
 }
 
 #[test]
-fn a_ratelimit_file_is_told_where_it_belongs() {
+fn misplaced_ratelimit_file_gets_help() {
     let report = parsed("domain: d\ndescriptors: []").unwrap_err();
     let help = "this is a ratelimit file: list it under `ratelimit_files`";
     assert_eq!(report.issues().len(), 2);

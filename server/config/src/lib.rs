@@ -1,22 +1,22 @@
 //! Configuration: `tollgate.yaml` and the rate-limit service's files, turned into valid types.
 //!
-//! A file is read into a tree that knows its places (`document`), decoded into serde twins
-//! (`raw`) and validated into [`Config`]; everything wrong is told at once, as
+//! A file is read into a tree with source positions (`document`), decoded into serde types (`raw`)
+//! and validated into [`Config`]; all errors are reported at once, as
 //! `FILE:LINE:COLUMN: KEY.PATH: what is wrong`. Nothing here applies a configuration or watches a
 //! file for changes.
 
 pub mod authorization;
+mod cardinality;
 mod check;
-mod chosen;
 pub mod cluster;
 mod decode;
 mod document;
 pub mod environment;
-mod foreign;
-mod named;
-mod numbers;
-mod open;
+mod exposure;
+mod foreign_formats;
+mod named_limits;
 mod quantity;
+mod quota;
 pub mod ratelimit;
 mod raw;
 mod report;
@@ -39,21 +39,23 @@ use http::HeaderValue;
 use ipnet::IpNet;
 use tollgate_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
-use tollgate_edge::{Proxies, ToHttps};
-use tollgate_listen::drained::Age;
+use tollgate_edge::{HttpsRedirect, TrustedProxies};
+use tollgate_listen::drain::ConnectionAge;
 use tollgate_listen::tls::Tls;
 
 pub use self::authorization::Authorization;
 pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
-pub use self::document::{Document, Trail};
-pub use self::open::{Remedy, SERVES_NOBODY, nodes_without_tls};
-pub use self::quantity::{Length, Rate};
+pub use self::document::{Document, KeyPath};
+pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+pub use self::quantity::{HumanDuration, Rate};
 pub use self::raw::LEEWAY_MAX;
-pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, shortened};
+pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
 pub use self::rollout::Rollout;
 pub use self::schema::schema;
-pub use self::service::{Answers, CertificateRole, HealthRule, Issuing, OriginBounds};
+pub use self::service::{
+    CertificateRole, HealthPolicy, IssueSettings, OriginBounds, ResponseOptions,
+};
 pub use self::suggest::did_you_mean;
 pub use self::telemetry::{LogFormat, LogLevel, RatelimitPrometheus, Statsd, Telemetry};
 pub(crate) use self::validate::{is_header_name, overlap};
@@ -70,41 +72,42 @@ pub type Domains = Vec<(Arc<str>, Rules, Options)>;
 /// A valid configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What the process takes of the machine.
+    /// Process resources.
     pub node: Node,
     /// Where the node listens.
     pub listeners: Listeners,
     /// The cluster that the node belongs to.
     pub cluster: Option<Cluster>,
-    /// The newest feature level in which a node alone writes its records; all that it knows, if absent.
+    /// The newest feature level in which a single node writes its records; all that it knows, if
+    /// absent.
     pub feature_level_max: Option<u32>,
-    /// What one request may bring.
+    /// Request size limits.
     pub bounds: Bounds,
-    /// How many buckets are kept.
+    /// The ledger's capacity.
     pub ledger: Ledger,
-    /// What the node says about itself.
+    /// Logs and metrics.
     pub telemetry: Telemetry,
     /// Files and folders of the rate-limit service; each existed when the configuration was read,
     /// unless the environment names them, as [`ratelimit`]'s `runtime` spells them.
     pub ratelimit_files: Vec<PathBuf>,
     /// Files of one domain make one tree.
     pub merge_domains: bool,
-    /// How rate-limit requests are answered.
-    pub answers: Answers,
-    /// Who may do what, where a proxy asks.
+    /// Rate limit response settings.
+    pub responses: ResponseOptions,
+    /// Authentication providers, routes and policies.
     pub authorization: Arc<Authorization>,
     /// The named limits: the rules of domain [`NAMED_DOMAIN`].
     pub limits: Rules,
 }
 
-/// What the process takes of the machine.
+/// Process resources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// Threads that answer requests; `None` is one per core.
     pub workers: Option<NonZeroUsize>,
-    /// How long a node that is told to end serves on while health checks are told.
+    /// How long a node keeps serving after a shutdown signal while health checks fail.
     pub drain_notice: Duration,
-    /// Where a node that counts alone keeps API keys and revocations; without it they end with the node.
+    /// Where a single node stores API keys and revocations; in memory without it.
     pub data: Option<PathBuf>,
 }
 
@@ -118,61 +121,61 @@ pub struct Listeners {
     /// TLS of the gRPC listener.
     pub decide_tls: Option<Tls>,
     /// How old connections of the gRPC listener may become.
-    pub decide_age: Age,
-    /// What everybody may do on the gRPC listener beside asking for decisions.
+    pub decide_age: ConnectionAge,
+    /// Public permissions on the gRPC listener.
     pub decide_permissions: PermissionSet,
-    /// Whose connections the gRPC listener takes; none: everybody's.
+    /// The gRPC listener's allowlist; empty allows all.
     pub decide_allow_from: Vec<IpNet>,
     /// HTTP; nothing, if it is off.
     pub http: Option<SocketAddr>,
     /// TLS of the HTTP listener.
     pub http_tls: Option<Tls>,
-    /// What everybody may do on the HTTP listener beside asking for decisions.
+    /// Public permissions on the HTTP listener.
     pub http_permissions: PermissionSet,
-    /// Whose connections the HTTP listener takes, likewise.
+    /// The HTTP listener's allowlist.
     pub http_allow_from: Vec<IpNet>,
-    /// Proxies that may ask there whether a request may go on.
+    /// Proxies that may use forward-auth there.
     pub authorizing_proxies: Vec<IpNet>,
-    /// Whether those take away reserved headers themselves.
+    /// Whether they strip reserved headers themselves.
     pub passes_reserved_headers: bool,
     /// The edge proxy's first address, if there is an edge.
     pub edge: Option<SocketAddr>,
-    /// How connections come in there.
-    pub edge_entrance: Entrance,
+    /// The settings of that address.
+    pub edge_listener: EdgeListenerConfig,
     /// Its further addresses; none, if it has no first one.
-    pub edge_others: Vec<(SocketAddr, Entrance)>,
-    /// What the edge does with the connections of all of them.
-    pub edge_manners: Manners,
-    /// What an edge apart shows the nodes that decide for it.
+    pub edge_others: Vec<(SocketAddr, EdgeListenerConfig)>,
+    /// Connection settings for all edge addresses.
+    pub edge_connection: EdgeConnectionConfig,
+    /// The token that a standalone edge presents to its nodes.
     pub edge_token: Option<EdgeToken>,
     /// For operators.
     pub admin: SocketAddr,
-    /// Whose connections the operators' listener takes, likewise.
+    /// The admin listener's allowlist.
     pub admin_allow_from: Vec<IpNet>,
     /// TLS of the operators' listener.
     pub admin_tls: Option<Tls>,
     /// Roles that certificates give there.
     pub admin_roles: Vec<CertificateRole>,
-    /// Where tokens are kept; without it they end with the node.
+    /// Where tokens are stored; in memory without it.
     pub tokens_file: Option<PathBuf>,
 }
 
-/// How connections come in at one address of the edge.
+/// The settings of one edge address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Entrance {
+pub struct EdgeListenerConfig {
     /// TLS of the address.
     pub tls: Option<Tls>,
-    /// Whose connections it takes; none: everybody's.
+    /// Its allowlist; empty allows all.
     pub allow_from: Vec<IpNet>,
-    /// Who says at the beginning of a connection whom it comes from; nothing: nobody does.
-    pub proxied: Option<Vec<IpNet>>,
-    /// Whose requests say whom they come from; nothing: the proxies of the table of routes.
-    pub trusted_proxies: Option<Proxies>,
-    /// Where clients are sent that have to speak TLS; nothing: they need not.
-    pub to_https: Option<ToHttps>,
+    /// Peers trusted to send the PROXY protocol; `None` disables it.
+    pub proxy_protocol: Option<Vec<IpNet>>,
+    /// Peers whose forwarding headers are trusted; `None` uses the route table's.
+    pub trusted_proxies: Option<TrustedProxies>,
+    /// The redirect to HTTPS, if any.
+    pub to_https: Option<HttpsRedirect>,
 }
 
-/// A value of `authorization`. Nothing shows it.
+/// An `authorization` value, redacted in debug output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EdgeToken(HeaderValue);
 
@@ -189,51 +192,52 @@ impl EdgeToken {
     }
 }
 
-/// What the edge does with connections, whatever their address.
+/// Connection settings shared by all edge addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Manners {
+pub struct EdgeConnectionConfig {
     /// Bytes of a request's head, at most.
     pub head_bytes_max: usize,
-    /// Where each request has its line; nothing: nowhere.
-    pub log: Option<LogTo>,
+    /// The access log, if any.
+    pub log: Option<LogTarget>,
 }
 
 /// Where the access log goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogTo {
+pub enum LogTarget {
     /// Standard output.
     Stdout,
     /// A file, which grows.
     File {
-        /// Where it lies.
+        /// Its path.
         path: PathBuf,
-        /// The most that its mode may give; nothing: what the umask leaves.
+        /// Its maximum mode; `None` leaves it to the umask.
         mode: Option<u32>,
     },
 }
 
 impl Listeners {
-    /// What everybody may do on the decide listener, as [`tollgate_registry::access::Access::caller`] takes it.
+    /// What everybody may do on the decide listener, as
+    /// [`tollgate_registry::access::AccessControl::authenticate`] takes it.
     pub const fn decide_access(&self) -> ListenerPermissions {
-        ListenerPermissions { listener: "decide", everybody: self.decide_permissions }
+        ListenerPermissions { listener: "decide", public: self.decide_permissions }
     }
 
     /// What everybody may do on the http listener, likewise.
     pub const fn http_access(&self) -> ListenerPermissions {
-        ListenerPermissions { listener: "http", everybody: self.http_permissions }
+        ListenerPermissions { listener: "http", public: self.http_permissions }
     }
 
     /// Every address of the edge, the first one first.
-    pub fn edges(&self) -> impl Iterator<Item = (SocketAddr, &Entrance)> {
-        let first = self.edge.map(|address| (address, &self.edge_entrance));
+    pub fn edges(&self) -> impl Iterator<Item = (SocketAddr, &EdgeListenerConfig)> {
+        let first = self.edge.map(|address| (address, &self.edge_listener));
         first
             .into_iter()
-            .chain(self.edge_others.iter().map(|(address, entrance)| (*address, entrance)))
+            .chain(self.edge_others.iter().map(|(address, listener)| (*address, listener)))
     }
 
-    /// What is no error, but lets others see or take what is an operator's.
+    /// A warning if the admin listener is exposed without TLS.
     pub fn warning(&self) -> Option<String> {
-        let is_open = !open::is_loopback(self.admin) && self.admin_tls.is_none();
+        let is_open = !exposure::is_loopback(self.admin) && self.admin_tls.is_none();
         is_open.then(|| {
             format!(
                 "the admin listener ({}) is reachable from other machines without TLS: tokens \
@@ -244,7 +248,7 @@ impl Listeners {
     }
 }
 
-/// What one request may bring; none of these is zero.
+/// Request size limits; none is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// Descriptors in a request.
@@ -272,13 +276,13 @@ pub struct Ledger {
     pub bytes_max: usize,
     /// Open reservations; with zero none can be made.
     pub reservations_max: usize,
-    /// What callers without credentials may have of them.
+    /// The bounds for anonymous callers.
     pub anonymous: OriginBounds,
 }
 
 impl Bounds {
     /// The part of them that holds for a decoded rate-limit request.
-    pub fn of_request(&self) -> tollgate_proto::ratelimit::Bounds {
+    pub fn request_bounds(&self) -> tollgate_proto::ratelimit::Bounds {
         tollgate_proto::ratelimit::Bounds {
             descriptors_max: self.descriptors_max,
             entries_max: self.entries_max,
@@ -300,24 +304,23 @@ impl Config {
         Self::parse(&path.display().to_string(), &text, base_dir)
     }
 
-    /// The configuration that `text` spells. Errors name `source`; relative paths in it start at
-    /// `base_dir`.
+    /// Parses a configuration. Errors name `source`; relative paths in it start at `base_dir`.
     ///
     /// # Errors
     /// Everything that is wrong, at once.
     pub fn parse(source: &str, text: &str, base_dir: &Path) -> Result<Self, Report> {
-        let document = foreign::parse(source, text)?;
+        let document = foreign_formats::parse(source, text)?;
         validate::config(&document, base_dir)
     }
 
     /// Every default and no limit: what an empty file says.
     #[expect(clippy::expect_used, reason = "constant text; a test proves that it is valid")]
-    pub fn bare() -> Self {
+    pub fn empty() -> Self {
         Self::parse("empty.yaml", "", Path::new("")).expect("an empty file is valid")
     }
 
-    /// The configuration of a node that was started without one; `fill` puts what is known of its demo into the
-    /// text.
+    /// The configuration of a node that was started without one; `fill` inserts the demo's values
+    /// into the text.
     #[expect(clippy::expect_used, reason = "constant text; a test proves that it is valid")]
     pub fn embedded(fill: impl FnOnce(&str) -> String) -> Self {
         Self::parse(EMBEDDED_SOURCE, &fill(EMBEDDED), Path::new(""))
@@ -336,8 +339,8 @@ impl Config {
         Ok(domains)
     }
 
-    /// Files and folders that are read with this one: a change of them is one of it.
-    pub fn listed(&self) -> Vec<PathBuf> {
+    /// Files and directories read with this configuration; changing them changes it.
+    pub fn watched_paths(&self) -> Vec<PathBuf> {
         let keys = self.authorization.files.iter();
         self.ratelimit_files.iter().chain(keys).cloned().collect()
     }
@@ -354,7 +357,7 @@ impl Config {
     }
 }
 
-/// What stands in a file of YAML or JSON, whatever it means.
+/// Parses any YAML or JSON file.
 ///
 /// # Errors
 /// The file cannot be read, or is none of them.
@@ -362,7 +365,7 @@ pub fn read_tree(path: &Path) -> Result<serde_json::Value, Report> {
     Ok(read_document(path)?.root.to_json())
 }
 
-/// The same with the place of everything in it.
+/// The same, with source positions.
 pub fn read_document(path: &Path) -> Result<Document, Report> {
     let text = document::read(path)?;
     document::parse(&path.display().to_string(), &text)
@@ -373,11 +376,11 @@ mod anonymous_tests;
 #[cfg(test)]
 mod authorization_tests;
 #[cfg(test)]
+mod cascading_errors_tests;
+#[cfg(test)]
 mod cluster_tests;
 #[cfg(test)]
 mod compose_tests;
-#[cfg(test)]
-mod consequences_tests;
 #[cfg(test)]
 mod hostile_tests;
 #[cfg(test)]

@@ -7,43 +7,43 @@ use tollgate_edge::ClientFrom;
 
 use super::*;
 
-/// A folder with a certificate, its key and an authority.
-fn folder() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let made = rcgen::generate_simple_self_signed(["node".to_owned()]).unwrap();
+/// A directory with a certificate, its key and a CA.
+fn cert_dir() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let generated = rcgen::generate_simple_self_signed(["node".to_owned()]).unwrap();
     for (name, text) in [
-        ("cert.pem", made.cert.pem()),
-        ("key.pem", made.signing_key.serialize_pem()),
-        ("ca.pem", made.cert.pem()),
+        ("cert.pem", generated.cert.pem()),
+        ("key.pem", generated.signing_key.serialize_pem()),
+        ("ca.pem", generated.cert.pem()),
         ("other.pem", "nothing".to_owned()),
     ] {
-        fs::write(folder.path().join(name), text).unwrap();
+        fs::write(dir.path().join(name), text).unwrap();
     }
-    folder
+    dir
 }
 
 fn read(text: &str) -> Result<Config, Vec<String>> {
-    let folder = folder();
-    let config = Config::parse("t.yaml", text, folder.path());
+    let dir = cert_dir();
+    let config = Config::parse("t.yaml", text, dir.path());
     let line = |issue: &Issue| format!("{}: {}", issue.path, issue.message);
     config.map_err(|report| report.issues().iter().map(line).collect())
 }
 
 #[test]
 fn tls_names_files_beside_the_configuration() {
-    let folder = folder();
+    let dir = cert_dir();
     let text = "listeners: {decide: {tls: {cert: cert.pem, key: key.pem, client_ca: ca.pem, \
                 client_auth: require, client_sans: [envoy.infra, 'spiffe://t/envoy']}}}";
-    let config = Config::parse("t.yaml", text, folder.path()).unwrap();
+    let config = Config::parse("t.yaml", text, dir.path()).unwrap();
     let tls = config.listeners.decide_tls.unwrap();
-    assert_eq!(tls.pair.cert, folder.path().join("cert.pem"));
+    assert_eq!(tls.pair.cert, dir.path().join("cert.pem"));
     let clients = tls.clients.unwrap();
     assert_eq!((clients.auth, clients.names.len()), (tollgate_listen::tls::ClientAuth::Require, 2));
     assert_eq!(config.listeners.http_tls, None);
 }
 
 #[test]
-fn what_is_half_said_is_told_with_its_key() {
+fn incomplete_tls_names_missing_key() {
     for (tls, expected) in [
         ("cert: cert.pem", "cert: goes with `key`, which is not set"),
         ("key: key.pem", "key: goes with `cert`, which is not set"),
@@ -51,8 +51,8 @@ fn what_is_half_said_is_told_with_its_key() {
         ("client_auth: require", "client_auth: goes with `client_ca`, which is not set"),
         ("client_sans: [a]", "client_sans: goes with `client_ca`, which is not set"),
     ] {
-        let wrong = read(&format!("listeners: {{http: {{tls: {{{tls}}}}}}}")).unwrap_err();
-        assert_eq!(wrong, [format!("listeners.http.tls.{expected}")]);
+        let errors = read(&format!("listeners: {{http: {{tls: {{{tls}}}}}}}")).unwrap_err();
+        assert_eq!(errors, [format!("listeners.http.tls.{expected}")]);
     }
     let text = "listeners: {decide: {tls: {cert: cert.pem, key: key.pem, client_ca: ca.pem, \
                 client_sans: [a, 10.0.0.1]}}}";
@@ -62,55 +62,55 @@ fn what_is_half_said_is_told_with_its_key() {
 }
 
 #[test]
-fn files_that_are_wrong_are_told_with_their_key() {
+fn invalid_tls_file_names_its_key() {
     for (tls, key) in [
         ("cert: none.pem, key: key.pem", "cert"),
         ("cert: other.pem, key: key.pem", "cert"),
         ("cert: cert.pem, key: other.pem", "key"),
         ("cert: cert.pem, key: key.pem, client_ca: other.pem", "client_ca"),
     ] {
-        let wrong = read(&format!("listeners: {{decide: {{tls: {{{tls}}}}}}}")).unwrap_err();
-        assert_eq!(wrong.len(), 1, "{wrong:?}");
-        assert!(wrong[0].starts_with(&format!("listeners.decide.tls.{key}: /")), "{wrong:?}");
+        let errors = read(&format!("listeners: {{decide: {{tls: {{{tls}}}}}}}")).unwrap_err();
+        assert_eq!(errors.len(), 1, "{errors:?}");
+        assert!(errors[0].starts_with(&format!("listeners.decide.tls.{key}: /")), "{errors:?}");
     }
 }
 
 #[test]
-fn a_socket_stands_in_for_the_address_which_others_may_have_then() {
+fn socket_frees_the_decide_address() {
     let text = "listeners: {decide: {socket: rls.sock}, http: {address: '[::]:8081'}}";
     let socket = read(text).unwrap().listeners.decide_socket.unwrap();
     assert!(socket.is_absolute() && socket.ends_with("rls.sock"));
     let long = "a".repeat(108);
-    let wrong = read(&format!("listeners: {{decide: {{socket: /{long}}}}}")).unwrap_err();
+    let errors = read(&format!("listeners: {{decide: {{socket: /{long}}}}}")).unwrap_err();
     let expected = "listeners.decide.socket: expected at most 107 bytes, found ";
-    assert!(wrong.len() == 1 && wrong[0].starts_with(expected), "{wrong:?}");
+    assert!(errors.len() == 1 && errors[0].starts_with(expected), "{errors:?}");
 }
 
 #[test]
-fn ages_may_have_no_end_and_no_length_beyond_the_range() {
+fn connection_ages_are_optional_and_bounded() {
     let ages = |max: &str, grace: &str| {
         read(&format!(
             "listeners: {{decide: {{max_connection_age: {max}, max_connection_age_grace: {grace}}}}}"
         ))
     };
     let age = ages("1h", "0s").unwrap().listeners.decide_age;
-    assert_eq!(age, Age { max: Some(Duration::from_secs(3_600)), grace: None });
+    assert_eq!(age, ConnectionAge { max: Some(Duration::from_secs(3_600)), grace: None });
     assert_eq!(ages("366d", "366d").unwrap_err().len(), 2);
-    let wrong = read("node: {drain_notice: 11m}").unwrap_err();
-    assert_eq!(wrong, ["node.drain_notice: expected 0s to 10m, found 11m"]);
+    let errors = read("node: {drain_notice: 11m}").unwrap_err();
+    assert_eq!(errors, ["node.drain_notice: expected 0s to 10m, found 11m"]);
 }
 
 #[test]
-fn roles_and_permissions_are_read_and_what_is_half_said_is_told() {
-    let folder = folder();
+fn roles_and_permissions_are_validated() {
+    let dir = cert_dir();
     let text = "listeners: {decide: {permissions: [refund, reset]}, admin: {tokens_file: t.json, \
                 tls: {cert: cert.pem, key: key.pem, client_ca: ca.pem}, \
                 roles: [{san: '*.ops.test', role: operator}]}}";
-    let config = Config::parse("t.yaml", text, folder.path()).unwrap();
+    let config = Config::parse("t.yaml", text, dir.path()).unwrap();
     let at = &config.listeners;
     assert!(at.decide_permissions.iter().eq([Permission::Refund, Permission::Reset]));
     assert_eq!(at.http_permissions, PermissionSet::NONE);
-    assert_eq!(at.tokens_file, Some(folder.path().join("t.json")));
+    assert_eq!(at.tokens_file, Some(dir.path().join("t.json")));
     let [rule] = &at.admin_roles[..] else { panic!("{at:?}") };
     assert_eq!((rule.san.to_string().as_str(), rule.role), ("*.ops.test", Role::Operator));
     assert!(at.admin_tls.is_some());
@@ -122,16 +122,16 @@ fn roles_and_permissions_are_read_and_what_is_half_said_is_told() {
             "roles[0].san: expected a DNS name or a URI, found \"10.0.0.1\"",
         ),
     ] {
-        let wrong = read(&format!("listeners: {{admin: {{{admin}}}}}")).unwrap_err();
-        assert_eq!(wrong, [format!("listeners.admin.{expected}")]);
+        let errors = read(&format!("listeners: {{admin: {{{admin}}}}}")).unwrap_err();
+        assert_eq!(errors, [format!("listeners.admin.{expected}")]);
     }
-    for wrong in ["admin: {roles: [{san: a.b, role: root}]}", "http: {permissions: [all]}"] {
-        assert!(read(&format!("listeners: {{{wrong}}}")).is_err(), "{wrong}");
+    for invalid in ["admin: {roles: [{san: a.b, role: root}]}", "http: {permissions: [all]}"] {
+        assert!(read(&format!("listeners: {{{invalid}}}")).is_err(), "{invalid}");
     }
 }
 
 #[test]
-fn an_open_admin_listener_is_warned_of() {
+fn open_admin_listener_causes_warning() {
     for (admin, is_warned) in [
         ("address: '127.0.0.1:1'", false),
         ("address: '[::1]:1'", false),
@@ -146,7 +146,7 @@ fn an_open_admin_listener_is_warned_of() {
 }
 
 #[test]
-fn a_header_of_trusted_proxies_names_the_client() {
+fn client_address_needs_trusted_proxies() {
     let read = |keys: &str| read(&format!("listeners: {{edge: {{{keys}}}}}"));
     for (keys, client_from) in [
         ("trusted_proxies: [10.0.0.0/8]", ClientFrom::Any),
@@ -160,12 +160,13 @@ fn a_header_of_trusted_proxies_names_the_client() {
         let proxies = &config.authorization.table.proxies;
         assert_eq!((proxies.trusted.len(), proxies.client_from), (1, client_from), "{keys}");
     }
-    let wrong = "listeners.edge.client_address_from: goes with `trusted_proxies`, which is not set";
-    assert_eq!(read("client_address_from: forwarded").unwrap_err(), [wrong]);
+    let expected =
+        "listeners.edge.client_address_from: goes with `trusted_proxies`, which is not set";
+    assert_eq!(read("client_address_from: forwarded").unwrap_err(), [expected]);
 }
 
 #[test]
-fn further_edge_addresses_have_settings_of_their_own() {
+fn extra_edge_addresses_have_own_settings() {
     let text = "listeners: {edge: {address: '[::]:8443', tls: {cert: cert.pem, key: key.pem}, \
                 trusted_proxies: [10.0.0.0/8], others: [\
                 {address: '[::]:8000', redirect_to_https: true, https_port: 443}, \
@@ -179,15 +180,15 @@ fn further_edge_addresses_have_settings_of_their_own() {
     assert_eq!(all.map(|it| it.tls.is_some()), [true, false, false, false]);
     let networks = |text: &str| Some(vec![text.parse::<IpNet>().unwrap()]);
     let proxied = [None, None, networks("10.0.0.0/8"), networks("192.0.2.1/32")];
-    assert_eq!(all.map(|it| it.proxied.clone()), proxied);
+    assert_eq!(all.map(|it| it.proxy_protocol.clone()), proxied);
     let own = [None, None, None, networks("192.0.2.1/32")];
     assert_eq!(all.map(|it| it.trusted_proxies.clone().map(|own| own.trusted)), own);
-    let to_https = Some(ToHttps { port: Some(443), ..ToHttps::default() });
+    let to_https = Some(HttpsRedirect { port: Some(443), ..HttpsRedirect::default() });
     assert_eq!(all.map(|it| it.to_https), [None, to_https, None, None]);
 }
 
 #[test]
-fn what_edge_addresses_cannot_have_is_told_where_it_stands() {
+fn edge_address_errors_have_paths() {
     let tls = "tls: {cert: cert.pem, key: key.pem}";
     let others = |one: &str| format!("address: '[::]:8000', others: [{one}]");
     for (edge, expected) in [
@@ -241,33 +242,33 @@ fn what_edge_addresses_cannot_have_is_told_where_it_stands() {
             "access_log_mode: is for a file, and `access_log` names none",
         ),
     ] {
-        let wrong = read(&format!("listeners: {{edge: {{{edge}}}}}")).unwrap_err();
-        assert_eq!(wrong, [format!("listeners.edge.{expected}")]);
+        let errors = read(&format!("listeners: {{edge: {{{edge}}}}}")).unwrap_err();
+        assert_eq!(errors, [format!("listeners.edge.{expected}")]);
     }
 }
 
 #[test]
-fn listeners_can_be_off_or_for_some_networks() {
+fn listeners_can_be_off_or_restricted() {
     let at = read("listeners: {decide: {address: off}, http: {allow_from: [10.0.0.0/8]}}");
     let at = at.unwrap().listeners;
     assert_eq!((at.decide, at.http), (None, "[::]:8080".parse().ok()));
     let networks = ["10.0.0.0/8".parse::<IpNet>().unwrap()];
     assert_eq!((&at.http_allow_from[..], &at.decide_allow_from[..]), (&networks[..], &[][..]));
     assert_eq!(read("listeners: {edge: {address: off}}").unwrap().listeners.edge, None);
-    // An address that is off takes nobody's.
+    // A disabled listener conflicts with no address.
     assert!(read("listeners: {decide: {address: off}, http: {address: '[::]:8081'}}").is_ok());
-    let wrong =
+    let errors =
         read("listeners: {admin: {address: off}, decide: {allow_from: [ten]}}").unwrap_err();
     let expected = [
         "listeners.admin.address: expected an IP address and a port, found \"off\"",
         "listeners.decide.allow_from[0]: expected an address or a network, as `10.0.0.0/8`, \
          found \"ten\"",
     ];
-    assert_eq!(wrong, expected);
+    assert_eq!(errors, expected);
 }
 
 #[test]
-fn further_edge_addresses_let_in_whom_the_first_one_does() {
+fn extra_edge_addresses_inherit_allowlist() {
     let text = "listeners: {edge: {address: '[::]:1', allow_from: [10.0.0.0/8], others: [\
                 {address: '[::]:2'}, {address: '[::]:3', allow_from: []}]}}";
     let listeners = read(text).unwrap().listeners;
@@ -276,7 +277,7 @@ fn further_edge_addresses_let_in_whom_the_first_one_does() {
 }
 
 #[test]
-fn a_listener_that_cannot_be_off_has_help() {
+fn invalid_off_value_gets_help() {
     for listener in ["admin: {address: off}", "http: {address: OFF}"] {
         let text = format!("listeners: {{{listener}}}");
         let report = Config::parse("t.yaml", &text, Path::new("")).unwrap_err();

@@ -1,6 +1,6 @@
 //! Numbers with units as a configuration writes them: `1m30s`, `512MiB` and `600/m`.
 //!
-//! Each form has one reader and one writer here. Ranges are the business of the fields.
+//! Each form has one parser and one formatter here. The fields check their own ranges.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -19,13 +19,13 @@ const SIZE_UNITS: [(&str, u64); 5] =
 
 /// A length of time: whole numbers with the units `d`, `h`, `m`, `s` and `ms`, longest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Length(pub Duration);
+pub struct HumanDuration(pub Duration);
 
 /// A length of time after which something ends, or `off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timeout {
     Off,
-    After(Length),
+    After(HumanDuration),
 }
 
 /// Units of a rate, shortest first.
@@ -43,28 +43,28 @@ pub struct Rate {
 
 /// A number of bytes: a whole number, alone or with `B`, `KiB`, `MiB`, `GiB` or `TiB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Size(pub(crate) u64);
+pub(crate) struct ByteSize(pub(crate) u64);
 
-impl Length {
-    /// The length that `text` spells; `None` for any other text and beyond 500 million years.
+impl HumanDuration {
+    /// Parses a duration; `None` for any other text and beyond 500 million years.
     pub fn parse(text: &str) -> Option<Self> {
         let mut rest = text;
         let mut units = DURATION_UNITS.iter();
         let mut millis = 0_u64;
         while !rest.is_empty() {
-            let (number, behind) = split_number(rest)?;
-            let end = behind.find(|c: char| c.is_ascii_digit()).unwrap_or(behind.len());
-            let (unit, behind) = behind.split_at(end);
-            // Units that were passed are gone: each may stand once, a longer one before a shorter.
+            let (number, tail) = split_number(rest)?;
+            let end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
+            let (unit, tail) = tail.split_at(end);
+            // The iterator consumes units, so each may appear once, longest first.
             let (_, length) = units.find(|(name, _)| *name == unit)?;
             millis = millis.checked_add(number.checked_mul(*length)?)?;
-            rest = behind;
+            rest = tail;
         }
         (!text.is_empty()).then_some(Self(Duration::from_millis(millis)))
     }
 }
 
-impl fmt::Display for Length {
+impl fmt::Display for HumanDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX);
         if rest == 0 {
@@ -81,7 +81,7 @@ impl fmt::Display for Length {
 }
 
 impl Rate {
-    /// The rate that `text` spells; `None` for any other text.
+    /// Parses a rate; `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let (hits, per) = split_number(text)?;
         let hits = u32::try_from(hits).ok()?;
@@ -89,7 +89,7 @@ impl Rate {
         let unit = RATE_UNITS.into_iter().find(|(name, _)| *name == per);
         let per = match unit {
             Some((_, seconds)) => Duration::from_secs(seconds),
-            None => Length::parse(per)?.0,
+            None => HumanDuration::parse(per)?.0,
         };
         Some(Self { hits, per })
     }
@@ -100,13 +100,13 @@ impl fmt::Display for Rate {
         let is_unit = |(_, seconds): &(&str, u64)| Duration::from_secs(*seconds) == self.per;
         match RATE_UNITS.into_iter().find(is_unit) {
             Some((name, _)) => write!(f, "{}/{name}", self.hits),
-            None => write!(f, "{}/{}", self.hits, Length(self.per)),
+            None => write!(f, "{}/{}", self.hits, HumanDuration(self.per)),
         }
     }
 }
 
-impl Size {
-    /// The size that `text` spells; `None` for any other text and beyond 64 bits.
+impl ByteSize {
+    /// Parses a size; `None` for any other text and beyond 64 bits.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (number, unit) = split_number(text)?;
         let (_, bytes) = SIZE_UNITS.into_iter().find(|(name, _)| *name == unit.trim_start())?;
@@ -114,7 +114,7 @@ impl Size {
     }
 }
 
-impl fmt::Display for Size {
+impl fmt::Display for ByteSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whole = |(_, bytes): &(&str, u64)| self.0.is_multiple_of(*bytes);
         match SIZE_UNITS.into_iter().find(whole) {
@@ -126,40 +126,40 @@ impl fmt::Display for Size {
     }
 }
 
-/// The digits at the start of `text`, and what stands behind them.
+/// Splits off the leading number.
 fn split_number(text: &str) -> Option<(u64, &str)> {
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (digits, rest) = text.split_at(end);
     Some((digits.parse().ok()?, rest))
 }
 
-impl Serialize for Length {
+impl Serialize for HumanDuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de> Deserialize<'de> for Length {
+impl<'de> Deserialize<'de> for HumanDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
 
         impl de::Visitor<'_> for Visitor {
-            type Value = Length;
+            type Value = HumanDuration;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a duration such as `15s`, `500ms`, `1m30s`, `1h` or `7d`")
             }
 
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Length, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Str(text), &self);
-                Length::parse(text).ok_or_else(wrong)
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<HumanDuration, E> {
+                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+                HumanDuration::parse(text).ok_or_else(invalid)
             }
         }
         deserializer.deserialize_any(Visitor)
     }
 }
 
-impl JsonSchema for Length {
+impl JsonSchema for HumanDuration {
     fn inline_schema() -> bool {
         true
     }
@@ -200,17 +200,17 @@ impl<'de> Deserialize<'de> for Timeout {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Timeout, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Str(text), &self);
+                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
                 if text == "off" {
                     return Ok(Timeout::Off);
                 }
-                Length::parse(text).map(Timeout::After).ok_or_else(wrong)
+                HumanDuration::parse(text).map(Timeout::After).ok_or_else(invalid)
             }
 
-            /// What tools that know only YAML 1.1, as Helm, make of `off`.
+            /// YAML 1.1 tools such as Helm turn `off` into `false`.
             fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<Timeout, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
-                if is_on { Err(wrong()) } else { Ok(Timeout::Off) }
+                let invalid = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
+                if is_on { Err(invalid()) } else { Ok(Timeout::Off) }
             }
         }
         deserializer.deserialize_any(Visitor)
@@ -254,8 +254,8 @@ impl<'de> Deserialize<'de> for Rate {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Rate, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Str(text), &self);
-                Rate::parse(text).ok_or_else(wrong)
+                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+                Rate::parse(text).ok_or_else(invalid)
             }
         }
         deserializer.deserialize_any(Visitor)
@@ -283,7 +283,7 @@ impl JsonSchema for Rate {
     }
 }
 
-impl Serialize for Size {
+impl Serialize for ByteSize {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.0.is_multiple_of(1 << 10) && self.0 > 0 {
             serializer.collect_str(self)
@@ -293,31 +293,31 @@ impl Serialize for Size {
     }
 }
 
-impl<'de> Deserialize<'de> for Size {
+impl<'de> Deserialize<'de> for ByteSize {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
 
         impl de::Visitor<'_> for Visitor {
-            type Value = Size;
+            type Value = ByteSize;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a number of bytes such as 65536, `64KiB`, `512MiB` or `2GiB`")
             }
 
-            fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<Size, E> {
-                Ok(Size(bytes))
+            fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<ByteSize, E> {
+                Ok(ByteSize(bytes))
             }
 
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Size, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Str(text), &self);
-                Size::parse(text).ok_or_else(wrong)
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<ByteSize, E> {
+                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+                ByteSize::parse(text).ok_or_else(invalid)
             }
         }
         deserializer.deserialize_any(Visitor)
     }
 }
 
-impl JsonSchema for Size {
+impl JsonSchema for ByteSize {
     fn inline_schema() -> bool {
         true
     }

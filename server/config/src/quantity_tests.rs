@@ -1,4 +1,4 @@
-//! Texts that are numbers with units, and texts that are none.
+//! Tests of parsing durations, sizes and rates.
 
 use proptest::prelude::*;
 
@@ -15,14 +15,14 @@ fn durations_are_read_with_their_units() {
         ("1d2h3m4s5ms", 93_784_005),
         ("0s", 0),
     ] {
-        let length = Length::parse(text).unwrap();
-        assert_eq!(length, Length(Duration::from_millis(millis)), "{text}");
+        let length = HumanDuration::parse(text).unwrap();
+        assert_eq!(length, HumanDuration(Duration::from_millis(millis)), "{text}");
         assert_eq!(length.to_string(), text);
     }
 }
 
 #[test]
-fn what_is_no_duration_is_refused() {
+fn invalid_durations_are_refused() {
     for text in [
         "",
         "15",
@@ -41,7 +41,7 @@ fn what_is_no_duration_is_refused() {
         "213503982335d",
         "1ms1s",
     ] {
-        assert_eq!(Length::parse(text), None, "{text}");
+        assert_eq!(HumanDuration::parse(text), None, "{text}");
     }
 }
 
@@ -50,23 +50,23 @@ fn sizes_are_read_with_their_units() {
     for (text, bytes) in
         [("512MiB", 512 << 20), ("64KiB", 65_536), ("2GiB", 2 << 30), ("1TiB", 1 << 40)]
     {
-        assert_eq!(Size::parse(text), Some(Size(bytes)), "{text}");
-        assert_eq!(Size(bytes).to_string(), text);
+        assert_eq!(ByteSize::parse(text), Some(ByteSize(bytes)), "{text}");
+        assert_eq!(ByteSize(bytes).to_string(), text);
     }
-    assert_eq!(Size::parse("100B"), Some(Size(100)));
-    assert_eq!(Size::parse("8 KiB"), Some(Size(8_192)));
-    assert_eq!((Size(0).to_string(), Size(1_000).to_string()), ("0".into(), "1000".into()));
+    assert_eq!(ByteSize::parse("100B"), Some(ByteSize(100)));
+    assert_eq!(ByteSize::parse("8 KiB"), Some(ByteSize(8_192)));
+    assert_eq!((ByteSize(0).to_string(), ByteSize(1_000).to_string()), ("0".into(), "1000".into()));
 }
 
 #[test]
-fn what_is_no_size_is_refused() {
+fn invalid_sizes_are_refused() {
     for text in ["", "MiB", "512", "512MB", "1.5GiB", "-1B", "512mib", "99999999999TiB"] {
-        assert_eq!(Size::parse(text), None, "{text}");
+        assert_eq!(ByteSize::parse(text), None, "{text}");
     }
 }
 
 #[test]
-fn rates_are_read_with_a_unit_or_a_duration() {
+fn rates_accept_unit_or_duration() {
     for (text, hits, seconds) in [
         ("50000/s", 50_000, 1),
         ("600/m", 600, 60),
@@ -85,7 +85,7 @@ fn rates_are_read_with_a_unit_or_a_duration() {
 }
 
 #[test]
-fn what_is_no_rate_is_refused() {
+fn invalid_rates_are_refused() {
     for text in [
         "",
         "/",
@@ -111,7 +111,7 @@ fn what_is_no_rate_is_refused() {
 #[test]
 fn a_timeout_can_be_switched_off() {
     let read = |text: &str| serde_json::from_str::<Timeout>(text).ok();
-    let after = |seconds| Some(Timeout::After(Length(Duration::from_secs(seconds))));
+    let after = |seconds| Some(Timeout::After(HumanDuration(Duration::from_secs(seconds))));
     for (text, expected) in [
         (r#""off""#, Some(Timeout::Off)),
         // `off` as YAML 1.1 has it.
@@ -130,19 +130,19 @@ fn a_timeout_can_be_switched_off() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_back(number in any::<u64>()) {
-        let length = Length(Duration::from_millis(number));
-        prop_assert_eq!(Length::parse(&length.to_string()), Some(length));
+    fn formatted_quantities_round_trip(number in any::<u64>()) {
+        let length = HumanDuration(Duration::from_millis(number));
+        prop_assert_eq!(HumanDuration::parse(&length.to_string()), Some(length));
         let rate = Rate { hits: number as u32, per: Duration::from_millis(number >> 20) };
         prop_assert_eq!(Rate::parse(&rate.to_string()), Some(rate));
-        let size = Size(number);
+        let size = ByteSize(number);
         let text = size.to_string();
-        let read = Size::parse(&text).or_else(|| text.parse().ok().map(Size));
+        let read = ByteSize::parse(&text).or_else(|| text.parse().ok().map(ByteSize));
         prop_assert_eq!(read, Some(size));
     }
 
     #[test]
     fn no_text_makes_a_reader_panic(text in "\\PC{0,20}") {
-        let _ = (Length::parse(&text), Size::parse(&text), Rate::parse(&text));
+        let _ = (HumanDuration::parse(&text), ByteSize::parse(&text), Rate::parse(&text));
     }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with a configuration: every issue with its place, and a report that holds them.
+//! Configuration diagnostics: issues with positions, and the report that collects them.
 //!
 //! A report never stops at the first issue, so that a file is corrected once. It is bounded, and
 //! what it prints is one line an issue whatever the file contains. It knows nothing about what may
@@ -15,17 +15,17 @@ use super::suggest::did_you_mean;
 /// Issues that a report shows: more than a person corrects before trying again.
 pub const ISSUES_MAX: usize = 100;
 
-/// Issues that are kept while a configuration is read, so that the ones shown are the first in the
-/// files and not the first to be found. Bounds what a hostile file can make us remember.
-const ISSUES_KEPT_MAX: usize = 1_000;
+/// Issues stored while reading, so that the report shows the first in file order rather than the
+/// first found. Bounds the memory a hostile file can use.
+const ISSUES_STORED_MAX: usize = 1_000;
 
 /// Characters of a file's own text that a message repeats.
 const EXCERPT_CHARS_MAX: usize = 60;
 
-/// Bytes of a peer's words in a line about it: more than any name that a person gave.
+/// The most bytes of a peer's text in a message: more than any human-chosen name.
 const SHORT_BYTES_MAX: usize = 512;
 
-/// One thing that is wrong.
+/// One diagnostic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issue {
     /// The file, as it was named.
@@ -38,7 +38,7 @@ pub struct Issue {
     pub path: String,
     /// What is wrong.
     pub message: String,
-    /// What would be right.
+    /// A suggested fix.
     pub help: Option<String>,
 }
 
@@ -60,13 +60,13 @@ impl Issue {
         Self { help: Some(help.into()), ..self }
     }
 
-    /// The same issue with the word of `known` that was meant by `word`, if there is one.
-    pub(crate) fn with_nearest<'a>(
+    /// Adds a "did you mean" hint if one of `candidates` is close to `word`.
+    pub(crate) fn with_suggestion<'a>(
         self,
         word: &str,
-        known: impl IntoIterator<Item = &'a str>,
+        candidates: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        Self { help: did_you_mean(word, known), ..self }
+        Self { help: did_you_mean(word, candidates), ..self }
     }
 }
 
@@ -141,10 +141,10 @@ impl fmt::Display for Report {
 
 impl std::error::Error for Report {}
 
-/// A report in the making; may be empty.
+/// Collects issues for a report; may be empty.
 #[derive(Clone, Debug, Default)]
 pub struct Issues {
-    kept: Vec<Issue>,
+    stored: Vec<Issue>,
     omitted: usize,
     is_partial: bool,
 }
@@ -155,42 +155,41 @@ impl Issues {
         self.push_with(|| issue);
     }
 
-    /// Adds an issue that is made only if it is kept: a hostile file may hold a million.
+    /// Builds the issue only if it will be stored: a hostile file may hold a million.
     pub fn push_with(&mut self, make: impl FnOnce() -> Issue) {
-        if self.kept.len() < ISSUES_KEPT_MAX {
-            self.kept.push(make());
+        if self.stored.len() < ISSUES_STORED_MAX {
+            self.stored.push(make());
         } else {
             self.omitted += 1;
         }
     }
 
-    /// Says that the search for issues ended before the configuration did.
-    pub(crate) fn end_early(&mut self) {
+    /// Notes that validation stopped early.
+    pub(crate) fn mark_partial(&mut self) {
         self.is_partial = true;
     }
 
     /// Whether further issues are only counted.
     fn is_full(&self) -> bool {
-        self.kept.len() >= ISSUES_KEPT_MAX
+        self.stored.len() >= ISSUES_STORED_MAX
     }
 
-    /// Adds an issue unless its place is known to be wrong already: what else is said about it
-    /// would only follow from the first.
-    pub(crate) fn push_unless_placed(&mut self, issue: Issue) {
+    /// Adds an issue unless its position has one already, of which it would be a consequence.
+    pub(crate) fn push_once(&mut self, issue: Issue) {
         let same = |old: &Issue| {
             (old.line, old.column) == (issue.line, issue.column) && old.source == issue.source
         };
-        // A full list is not searched: a hostile file would buy a search with each byte.
-        if self.is_full() || !self.kept.iter().any(same) {
+        // Skip the search when full, or a hostile file could trigger one per byte.
+        if self.is_full() || !self.stored.iter().any(same) {
             self.push(issue);
         }
     }
 
-    /// Takes issues away, of those behind the first `count`.
-    pub(crate) fn retain_behind(&mut self, count: usize, is_kept: impl FnMut(&Issue) -> bool) {
-        let mut behind = self.kept.split_off(count.min(self.kept.len()));
-        behind.retain(is_kept);
-        self.kept.append(&mut behind);
+    /// Filters the issues after the first `count`.
+    pub(crate) fn retain_after(&mut self, count: usize, keep: impl FnMut(&Issue) -> bool) {
+        let mut tail = self.stored.split_off(count.min(self.stored.len()));
+        tail.retain(keep);
+        self.stored.append(&mut tail);
     }
 
     /// Adds all issues of a report.
@@ -204,11 +203,11 @@ impl Issues {
 
     /// The issues collected so far.
     pub fn as_slice(&self) -> &[Issue] {
-        &self.kept
+        &self.stored
     }
 
     /// `value` if nothing is wrong.
-    pub(crate) fn or_else_value<T>(self, value: T) -> Result<T, Report> {
+    pub(crate) fn into_result<T>(self, value: T) -> Result<T, Report> {
         match self.into_report() {
             None => Ok(value),
             Some(report) => Err(report),
@@ -217,7 +216,7 @@ impl Issues {
 
     /// The report, if anything is wrong.
     pub fn into_report(self) -> Option<Report> {
-        let Self { kept: mut issues, mut omitted, is_partial } = self;
+        let Self { stored: mut issues, mut omitted, is_partial } = self;
         if issues.is_empty() {
             return None;
         }
@@ -241,15 +240,15 @@ pub fn excerpt(text: &str) -> String {
     }
 }
 
-/// A peer's own words, cut where they are too long to stand in every line about it.
-pub fn shortened(text: &str) -> String {
+/// Truncates a peer's text for use in messages.
+pub fn truncate(text: &str) -> String {
     if text.len() <= SHORT_BYTES_MAX {
         return text.to_owned();
     }
     format!("{}…", &text[..text.floor_char_boundary(SHORT_BYTES_MAX)])
 }
 
-/// Text of a file, in which no character breaks the line or commands the terminal.
+/// Displays text with line breaks and control characters replaced.
 struct OneLine<'a>(&'a str);
 
 impl fmt::Display for OneLine<'_> {
@@ -281,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_issue_is_a_line_with_its_place_and_an_indented_hint() {
+    fn issue_shows_position_and_hint() {
         let issue = Issue { path: "limits.login.window".to_owned(), ..issue("a.yaml", 3, 9) }
             .with_help("write `60s`");
         let expected = "a.yaml:3:9: limits.login.window: wrong at 3:9\n    help: write `60s`";
@@ -290,38 +289,38 @@ mod tests {
     }
 
     #[test]
-    fn text_of_a_file_can_neither_break_the_line_nor_command_the_terminal() {
-        let shown = Issue::with_file("a\u{1b}[2J", "found `x\ny`").to_string();
-        assert_eq!(shown, "a\u{fffd}[2J: found `x\u{fffd}y`");
+    fn control_characters_are_replaced() {
+        let rendered = Issue::with_file("a\u{1b}[2J", "found `x\ny`").to_string();
+        assert_eq!(rendered, "a\u{fffd}[2J: found `x\u{fffd}y`");
     }
 
     #[test]
-    fn issues_stand_by_file_in_reading_order_then_by_position() {
+    fn issues_sort_by_file_then_position() {
         let all = [issue("b", 2, 1), issue("a", 1, 1), issue("b", 1, 5), issue("b", 1, 2)];
         let report = report(all);
-        let places: Vec<_> =
+        let positions: Vec<_> =
             report.issues().iter().map(|i| (&*i.source, i.line, i.column)).collect();
-        assert_eq!(places, [("b", 1, 2), ("b", 1, 5), ("b", 2, 1), ("a", 1, 1)]);
+        assert_eq!(positions, [("b", 1, 2), ("b", 1, 5), ("b", 2, 1), ("a", 1, 1)]);
     }
 
     #[test]
-    fn a_report_is_bounded_and_says_how_many_more_there_are() {
+    fn report_is_bounded_and_counts_omitted() {
         let report = report((0..2_500).map(|line| issue("a", 2_500 - line, 1)));
         assert_eq!((report.issues().len(), report.omitted()), (100, 2_400));
         assert!(report.to_string().ends_with("\nand 2400 more"));
         let mut issues = Issues::default();
         issues.push(issue("a", 1, 1));
-        issues.end_early();
+        issues.mark_partial();
         let report = issues.into_report().unwrap();
         assert_eq!(report.to_string(), "a:1:1: wrong at 1:1\nand more");
     }
 
     #[test]
-    fn only_the_first_issue_of_a_place_is_kept_where_asked() {
+    fn duplicate_position_keeps_first_issue() {
         let mut issues = Issues::default();
-        issues.push_unless_placed(issue("a", 1, 1));
-        issues.push_unless_placed(issue("a", 1, 1));
-        issues.push_unless_placed(issue("b", 1, 1));
+        issues.push_once(issue("a", 1, 1));
+        issues.push_once(issue("a", 1, 1));
+        issues.push_once(issue("b", 1, 1));
         assert_eq!(issues.as_slice().len(), 2);
     }
 
@@ -329,7 +328,7 @@ mod tests {
     fn an_excerpt_is_cut_between_characters() {
         assert_eq!(excerpt("short"), "short");
         assert_eq!(excerpt(&"ä".repeat(61)), format!("{}…", "ä".repeat(60)));
-        assert_eq!(shortened(&"ä".repeat(256)), "ä".repeat(256));
-        assert_eq!(shortened(&format!("a{}", "ä".repeat(256))), format!("a{}…", "ä".repeat(255)));
+        assert_eq!(truncate(&"ä".repeat(256)), "ä".repeat(256));
+        assert_eq!(truncate(&format!("a{}", "ä".repeat(256))), format!("a{}…", "ä".repeat(255)));
     }
 }

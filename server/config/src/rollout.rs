@@ -1,17 +1,17 @@
-//! Rollouts as the configuration has them. How far each is, only the cluster knows.
+//! Configured rollouts. Their progress is stored in the cluster.
 
 use std::sync::Arc;
 
 use tollgate_core::traffic::Plan;
 
-/// A new version that may take over.
+/// The rollout of a new service version.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rollout {
     /// Its name.
     pub name: Arc<str>,
-    /// Its course.
+    /// Its plan.
     pub plan: Plan,
-    /// The service that answers now.
+    /// The stable service.
     pub from: Arc<str>,
     /// The service of the new version.
     pub to: Arc<str>,

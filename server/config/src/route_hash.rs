@@ -1,19 +1,23 @@
-//! A digest of what a file says of a route, by which nodes know which of their configurations an edge apart has.
+//! Hash of a route's configuration. Nodes use it to tell which of their configurations a standalone
+//! edge has.
 //!
-//! It is of `match`, `require`, `scopes`, `allow`, `limits` and `upstream`, as they stand at the route: of what they
-//! name (a limit's numbers, a provider, an upstream's endpoints) nothing is in it, because a node has the newest of
-//! that. Edges and nodes of different versions compare it, so its form is fixed:
+//! It covers `match`, `require`, `scopes`, `allow`, `limits` and `upstream` as written on the
+//! route, but not what they refer to (a limit's numbers, a provider, an upstream's endpoints),
+//! because the node has the newest of those. Edges and nodes of different versions compare it, so
+//! the format is fixed:
 //!
-//! 1. The keys above and their values, as JSON without spaces. Keys stand in the order of their bytes. What is not
-//!    set, or set to its default, is left out. Lists are sets: each text once, in the order of their bytes. Lengths
-//!    of time and sizes are texts as `1m30s` and `10MiB`; a size that is no whole number of KiB is a number. Of
-//!    `upstream`, how requests are divided and what happens when the service fails is left out, because nobody is
-//!    judged by it: `split` is the names of its services.
+//! 1. The keys above and their values, as JSON without spaces. Keys stand in the order of their
+//!    bytes. What is not set, or set to its default, is left out. Lists are sets: each text once,
+//!    in the order of their bytes. Lengths of time and sizes are texts as `1m30s` and `10MiB`; a
+//!    size that is no whole number of KiB is a number. Of `upstream`, how requests are divided and
+//!    what happens when the service fails is left out, because nobody is judged by it: `split` is
+//!    the names of its services.
 //! 2. SHA-256 of `tollgate-route-1`, a line feed and that text.
 //! 3. `1-` and the first 16 bytes in hexadecimal digits.
 //!
-//! A new key of a route is left out where it is not set, and so changes no digest. Whatever else changes the form
-//! takes the next number: nodes that know another one find no route of theirs, and judge by its name.
+//! A new route key is omitted when unset, so it changes no hash. Any other format change takes the
+//! next number: nodes with a different format then find no matching hash and look the route up by
+//! name.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -23,11 +27,11 @@ use serde_json::{Map, Value, json};
 
 use super::raw::{RawForward, RawMatch, RawRoute};
 
-/// The form's number, and what the digest begins with.
-const FORM: &str = "1-";
-const BEGINNING: &[u8] = b"tollgate-route-1\n";
+/// The format version, which prefixes the hash.
+const FORMAT_PREFIX: &str = "1-";
+const DOMAIN_SEPARATOR: &[u8] = b"tollgate-route-1\n";
 
-/// Bytes of the digest: nobody chooses routes to find two that are equal in it.
+/// Digest length. Routes are not chosen by an adversary looking for collisions.
 const BYTES: usize = 16;
 
 /// The digest of a route.
@@ -36,10 +40,10 @@ const BYTES: usize = 16;
 /// A value cannot be written as JSON; all of today's can.
 pub(super) fn route_hash(route: &RawRoute) -> serde_json::Result<Arc<str>> {
     let mut context = digest::Context::new(&digest::SHA256);
-    context.update(BEGINNING);
-    context.update(text(route)?.as_bytes());
-    let mut hash = String::with_capacity(FORM.len() + 2 * BYTES);
-    hash.push_str(FORM);
+    context.update(DOMAIN_SEPARATOR);
+    context.update(canonical_json(route)?.as_bytes());
+    let mut hash = String::with_capacity(FORMAT_PREFIX.len() + 2 * BYTES);
+    hash.push_str(FORMAT_PREFIX);
     for byte in context.finish().as_ref().iter().take(BYTES) {
         // Writing to memory does not fail.
         let _ = write!(hash, "{byte:02x}");
@@ -47,40 +51,42 @@ pub(super) fn route_hash(route: &RawRoute) -> serde_json::Result<Arc<str>> {
     Ok(hash.into())
 }
 
-/// What the digest is of.
-fn text(route: &RawRoute) -> serde_json::Result<String> {
+/// The text that is hashed.
+fn canonical_json(route: &RawRoute) -> serde_json::Result<String> {
     let RawRoute { matches, require, scopes, allow, limits, upstream, .. } = route;
     let upstream = upstream.as_ref().map(|forward| -> serde_json::Result<_> {
-        let mut said = serde_json::to_value(forward)?;
-        if let Value::Object(said) = &mut said {
-            said.retain(|key, _| !["sticky", "breaker", "fallback"].contains(&key.as_str()));
+        let mut configured = serde_json::to_value(forward)?;
+        if let Value::Object(configured) = &mut configured {
+            configured.retain(|key, _| !["sticky", "breaker", "fallback"].contains(&key.as_str()));
             let services = forward.split.iter().map(|version| version.service.as_str());
-            said.insert("split".to_owned(), services.collect());
+            configured.insert("split".to_owned(), services.collect());
         }
         // Its other keys have their defaults.
-        let usual: RawForward = serde_json::from_value(json!({"service": ""}))?;
-        Ok(set(said, &serde_json::to_value(usual)?))
+        let defaults: RawForward = serde_json::from_value(json!({"service": ""}))?;
+        Ok(without_defaults(configured, &serde_json::to_value(defaults)?))
     });
-    let said = json!({
-        "match": set(serde_json::to_value(matches)?, &serde_json::to_value(RawMatch::default())?),
+    let configured = json!({
+        "match": without_defaults(serde_json::to_value(matches)?, &serde_json::to_value(RawMatch::default())?),
         "require": require,
         "scopes": scopes,
         "allow": allow,
         "limits": limits,
         "upstream": upstream.transpose()?,
     });
-    let nothing = json!({
+    let empty = json!({
         "match": {}, "scopes": [], "allow": "", "limits": [], "upstream": null,
     });
     let mut text = String::new();
-    write(&set(said, &nothing), &mut text);
+    write(&without_defaults(configured, &empty), &mut text);
     Ok(text)
 }
 
-/// Without what is as it is `usual`ly.
-fn set(said: Value, usual: &Value) -> Value {
-    let Value::Object(said) = said else { return said };
-    Value::Object(said.into_iter().filter(|(key, value)| usual.get(key) != Some(value)).collect())
+/// Drops the entries that equal their default.
+fn without_defaults(configured: Value, defaults: &Value) -> Value {
+    let Value::Object(configured) = configured else { return configured };
+    Value::Object(
+        configured.into_iter().filter(|(key, value)| defaults.get(key) != Some(value)).collect(),
+    )
 }
 
 fn write(value: &Value, text: &mut String) {

@@ -1,4 +1,4 @@
-//! What the digest sees, and what it does not.
+//! Tests of which changes affect the route hash.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,8 +21,8 @@ routes:
 }
 
 fn hash_in(file: &str) -> Arc<str> {
-    let config = Config::parse("t.yaml", file, Path::new("")).unwrap_or_else(|wrong| {
-        panic!("{wrong}\n{file}");
+    let config = Config::parse("t.yaml", file, Path::new("")).unwrap_or_else(|report| {
+        panic!("{report}\n{file}");
     });
     let (_, route) = config.authorization.table.routes.iter().next().unwrap();
     Arc::clone(&route.hash)
@@ -35,15 +35,15 @@ fn hash(route: &str) -> Arc<str> {
 const ROUTE: &str = "{id: r, match: {path: /a/:b, methods: [GET, PUT], hosts: [a.b, '*.c']}, \
     require: keys, scopes: [x, y], allow: 'true', limits: [plan, all], upstream: {service: shop}}";
 
-/// Edges and nodes of other versions compare it: whoever has to change this value has changed the form, which then
-/// takes the next number. `sha256sum` gives it for the text in the module's own words.
+/// Edges and nodes of other versions compare this value. If it changes, the format has changed and
+/// needs the next number. Reproduce it with `sha256sum` on the text that the module docs describe.
 #[test]
-fn the_digest_is_the_same_in_every_version() {
+fn hash_is_stable_across_versions() {
     assert_eq!(&*hash(ROUTE), "1-36f698dbd4a530307fb82bf77d6a94cc");
 }
 
 #[test]
-fn what_means_the_same_has_the_same_digest() {
+fn equivalent_routes_hash_the_same() {
     let block = "id: r
     # A comment.
     upstream:
@@ -69,7 +69,7 @@ fn what_means_the_same_has_the_same_digest() {
 }
 
 #[test]
-fn what_a_route_names_and_does_beside_is_not_in_it() {
+fn hash_ignores_references_and_unrelated_keys() {
     let before = file(ROUTE);
     for (from, to) in [
         ("10.0.0.1:80", "10.0.0.9:80"),
@@ -88,8 +88,8 @@ fn what_a_route_names_and_does_beside_is_not_in_it() {
 
 /// Each key with another value than in any other line. A key that is new there needs a line here.
 #[test]
-fn every_key_that_counts_is_seen() {
-    let of_match = [
+fn every_relevant_key_changes_the_hash() {
+    let match_cases = [
         ("hosts", "[a.b]"),
         ("path", "/a"),
         ("methods", "[GET]"),
@@ -98,7 +98,7 @@ fn every_key_that_counts_is_seen() {
         ("cookies", "{x-a: '1'}"),
         ("sources", "[10.0.0.0/8]"),
     ];
-    let of_upstream = [
+    let upstream_cases = [
         ("service", "next"),
         ("path", "/b"),
         ("method", "PUT"),
@@ -111,17 +111,17 @@ fn every_key_that_counts_is_seen() {
     let listed = |keys: &[(&str, &str)]| {
         keys.iter().map(|(key, _)| (*key).to_owned()).collect::<BTreeSet<_>>()
     };
-    assert_eq!(keys(serde_json::to_value(RawMatch::default()).unwrap()), listed(&of_match));
-    let mut known = listed(&of_upstream);
-    // Nobody is judged by these, but for the services of a split.
-    known.extend(["split", "sticky", "breaker", "fallback"].map(str::to_owned));
-    assert_eq!(keys(serde_json::to_value(forward).unwrap()), known);
+    assert_eq!(keys(serde_json::to_value(RawMatch::default()).unwrap()), listed(&match_cases));
+    let mut covered = listed(&upstream_cases);
+    // These do not affect authorization, except for the services of a split.
+    covered.extend(["split", "sticky", "breaker", "fallback"].map(str::to_owned));
+    assert_eq!(keys(serde_json::to_value(forward).unwrap()), covered);
 
-    let upstream = of_upstream.iter().map(|(key, value)| match *key {
+    let upstream = upstream_cases.iter().map(|(key, value)| match *key {
         "service" => format!("require: none, upstream: {{service: {value}}}"),
         _ => format!("require: none, upstream: {{service: shop, {key}: {value}}}"),
     });
-    let beside = [
+    let other_cases = [
         "require: none",
         "require: deny",
         "require: keys",
@@ -135,8 +135,8 @@ fn every_key_that_counts_is_seen() {
         "require: none, upstream: {service: shop}",
     ];
     let routes =
-        of_match.iter().map(|(key, value)| format!("require: none, match: {{{key}: {value}}}"));
-    let routes: Vec<_> = routes.chain(upstream).chain(beside.map(str::to_owned)).collect();
+        match_cases.iter().map(|(key, value)| format!("require: none, match: {{{key}: {value}}}"));
+    let routes: Vec<_> = routes.chain(upstream).chain(other_cases.map(str::to_owned)).collect();
     let hashes: BTreeSet<_> =
         routes.iter().map(|keys| hash(&format!("{{id: r, {keys}}}"))).collect();
     assert_eq!(hashes.len(), routes.len(), "{routes:#?}");

@@ -1,7 +1,6 @@
 //! The JSON Schema of `tollgate.yaml`, from which editors complete keys and show what they mean.
 //!
-//! It says what each key may hold by itself. What must hold between keys only `tollgate check`
-//! knows.
+//! It validates each key in isolation. Only `tollgate check` checks constraints between keys.
 
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
@@ -19,7 +18,7 @@ pub fn schema() -> String {
     format!("{:#}\n", schema.as_value())
 }
 
-/// Editors show the line breaks of a doc comment, which say nothing.
+/// Joins the lines of descriptions, because editors would display the line breaks.
 fn unwrap_lines(schema: &mut Schema) {
     if let Some(Value::String(text)) = schema.get_mut("description") {
         *text = text.replace('\n', " ");

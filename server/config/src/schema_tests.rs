@@ -53,7 +53,7 @@ fn the_committed_copy_is_current() {
 }
 
 #[test]
-fn every_object_is_closed_and_every_property_is_explained() {
+fn objects_are_closed_and_properties_described() {
     fn check(schema: &Value, path: &str) {
         if schema["type"] == "object" {
             assert!(!schema["additionalProperties"].is_null(), "{path} is open");
@@ -80,7 +80,7 @@ fn every_object_is_closed_and_every_property_is_explained() {
 }
 
 #[test]
-fn the_example_is_valid_and_fits_the_schema() {
+fn example_is_valid_against_the_schema() {
     let config = Config::parse("config.example.yaml", EXAMPLE, Path::new(""));
     let config = config.unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(config.limits.nodes().len(), 2);
@@ -91,7 +91,7 @@ fn the_example_is_valid_and_fits_the_schema() {
 }
 
 #[test]
-fn the_example_mentions_every_property_with_its_default() {
+fn example_lists_every_property_with_default() {
     let example = json_of(EXAMPLE);
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
@@ -116,7 +116,7 @@ fn the_example_mentions_every_property_with_its_default() {
 }
 
 #[test]
-fn the_schema_refuses_what_the_loader_refuses() {
+fn schema_and_loader_reject_alike() {
     let validator = jsonschema::draft202012::new(&schema_value()).unwrap();
     for text in [
         "nodes: {}",

@@ -1,4 +1,5 @@
-//! Validated settings of the decision service: responses, reservations, API keys, roles and readiness.
+//! Validated settings of the decision service: responses, reservations, API keys, roles and
+//! readiness.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,18 +7,18 @@ use std::time::Duration;
 use tollgate_api::role::Role;
 use tollgate_auth::Peppers;
 use tollgate_core::decision::Modes;
+use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
 use tollgate_core::limit::HeaderStyle;
 use tollgate_core::reservation::HOLD_MAX;
-use tollgate_core::tally::NEAR_LIMIT_RATIO;
 use tollgate_listen::tls::San;
 use tollgate_proto::ratelimit::HeaderNames;
 
-/// How answers are made, for every domain.
+/// How responses are built, for every domain.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answers {
+pub struct ResponseOptions {
     /// Modes of combining.
     pub modes: Modes,
-    /// Headers, for domains that do not say.
+    /// The header style for domains that set none.
     pub headers: HeaderStyle,
     /// What the headers of [`HeaderStyle::RateLimit`] are called.
     pub header_names: HeaderNames,
@@ -27,7 +28,7 @@ pub struct Answers {
     pub near_limit_ratio: f32,
 }
 
-impl Default for Answers {
+impl Default for ResponseOptions {
     fn default() -> Self {
         Self {
             modes: Modes::default(),
@@ -39,12 +40,12 @@ impl Default for Answers {
     }
 }
 
-/// What callers without credentials may reserve.
+/// Tests of the reservation bounds for anonymous callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OriginBounds {
-    /// Of all reservations that may be open, those of one address. With 100 there is no bound.
+    /// One address's share of all open reservations; 100 means no bound.
     pub percent: u8,
-    /// The longest time until one ends by itself.
+    /// The maximum time until one expires.
     pub hold_max: Duration,
 }
 
@@ -54,16 +55,16 @@ impl Default for OriginBounds {
     }
 }
 
-/// What keys are made with, as the configuration says.
+/// The configured settings for issuing keys.
 #[derive(Clone, Debug)]
-pub struct Issuing {
+pub struct IssueSettings {
     /// What their texts begin with.
     pub prefix: Arc<str>,
-    /// What their secrets are kept under.
+    /// The peppers that secrets are hashed with.
     pub peppers: Arc<Peppers>,
 }
 
-impl Default for Issuing {
+impl Default for IssueSettings {
     fn default() -> Self {
         Self { prefix: "tg".into(), peppers: Arc::default() }
     }
@@ -78,12 +79,12 @@ pub struct CertificateRole {
     pub role: Role,
 }
 
-/// When health checks are told that traffic may come.
+/// When health checks report serving.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HealthRule {
+pub enum HealthPolicy {
     /// From the start.
     #[default]
     Always,
-    /// When a configuration was right once.
+    /// After the first successful load.
     OnceLoaded,
 }

@@ -1,24 +1,31 @@
-//! The known word that a mistyped one most likely stands for.
+//! "Did you mean" suggestions for mistyped words.
 //!
 //! Only spelling counts: letters left out, added, changed or swapped with a neighbour.
 
-/// Words longer than this are not compared: nobody mistypes one, and the cost grows with the square.
+/// Words longer than this are not compared: nobody mistypes one, and the cost grows with the
+/// square.
 const WORD_CHARS_MAX: usize = 64;
 
-/// What whoever wrote `word` is asked if a word of `known` is near to it.
-pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    nearest(word, known).map(|meant| format!("did you mean `{meant}`?"))
+/// The hint to print if one of the candidates is close to `word`.
+pub fn did_you_mean<'a>(
+    word: &str,
+    candidates: impl IntoIterator<Item = &'a str>,
+) -> Option<String> {
+    nearest(word, candidates).map(|suggestion| format!("did you mean `{suggestion}`?"))
 }
 
-/// The word of `known` nearest to `word`, if it is near enough to be meant: at most one mistake for
-/// every three letters, and one in short words. Case and the kind of dash do not count.
-pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+/// The candidate nearest to `word`, if it is close enough: at most one mistake for every three
+/// letters, and one in short words. Case and the kind of dash do not count.
+pub(crate) fn nearest<'a>(
+    word: &str,
+    candidates: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
     let letters = letters(word);
     if letters.is_empty() || letters.len() > WORD_CHARS_MAX {
         return None;
     }
     let tolerated = (letters.len() / 3).max(1);
-    let near = known.into_iter().filter_map(|candidate| {
+    let near = candidates.into_iter().filter_map(|candidate| {
         let mistakes = distance(&letters, &self::letters(candidate));
         (mistakes <= tolerated).then_some((mistakes, candidate))
     });
@@ -57,31 +64,31 @@ fn distance(a: &[char], b: &[char]) -> usize {
 mod tests {
     use super::*;
 
-    const KNOWN: [&str; 4] = ["by", "limit", "window", "algorithm"];
+    const CANDIDATES: [&str; 4] = ["by", "limit", "window", "algorithm"];
 
     #[test]
     fn a_mistyped_word_is_recognised() {
-        for (typed, meant) in [
+        for (typed, suggestion) in [
             ("widnow", "window"),
             ("limits", "limit"),
             ("algoritm", "algorithm"),
             ("Window", "window"),
             ("bi", "by"),
         ] {
-            assert_eq!(nearest(typed, KNOWN), Some(meant), "{typed}");
+            assert_eq!(nearest(typed, CANDIDATES), Some(suggestion), "{typed}");
         }
         assert_eq!(nearest("rate-limit", ["ratelimit", "rate_limit"]), Some("ratelimit"));
     }
 
     #[test]
-    fn a_different_word_is_not() {
+    fn unrelated_word_gets_no_suggestion() {
         for typed in ["", "x", "burst", "_", &"window".repeat(20)] {
             assert_eq!(nearest(typed, ["limit", "window"]), None, "{typed}");
         }
     }
 
     #[test]
-    fn a_swap_is_one_edit_and_a_change_is_one() {
+    fn transposition_and_substitution_cost_one_edit() {
         let distance = |a: &str, b: &str| distance(&letters(a), &letters(b));
         assert_eq!(distance("abcd", "abdc"), 1);
         assert_eq!(distance("abcd", "abxd"), 1);

@@ -1,4 +1,4 @@
-//! What the node says about itself: valid.
+//! Validated logging and metrics configuration.
 
 use std::net::SocketAddr;
 
@@ -7,14 +7,14 @@ pub use tollgate_telemetry::statistics::statsd::{Protocol, Statsd};
 
 pub use super::raw::{LogFormat, LogLevel};
 
-/// What the node says about itself.
+/// Logging and metrics settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Telemetry {
     /// The form of log lines.
     pub log_format: LogFormat,
     /// The least severe events that are logged.
     pub log_level: LogLevel,
-    /// Where figures are pushed, if anywhere.
+    /// Where metrics are pushed, if anywhere.
     pub statsd: Option<Statsd>,
     /// Where the reference's Prometheus names are served, if anywhere.
     pub ratelimit_prometheus: Option<RatelimitPrometheus>,

@@ -1,10 +1,10 @@
-//! Breakers, splits, fallbacks and rollouts, as a file says them: what is wrong with them, and where.
+//! Validation errors for circuit breakers, splits, fallbacks and rollouts.
 
 use super::*;
 
 const UPSTREAMS: &str = "a: {endpoints: ['10.0.0.1:80']}, b: {endpoints: ['10.0.0.2:80']}";
 
-fn wrong(upstream: &str, route: &str, more: &str) -> Vec<String> {
+fn errors_for(upstream: &str, route: &str, more: &str) -> Vec<String> {
     let text = format!(
         "upstreams: {{{UPSTREAMS}, c: {{endpoints: ['10.0.0.3:80'], {upstream}}}}}
 routes: [{{id: r, require: none, upstream: {{{route}}}}}]
@@ -16,7 +16,7 @@ routes: [{{id: r, require: none, upstream: {{{route}}}}}]
 }
 
 #[test]
-fn a_breaker_says_what_is_wrong() {
+fn invalid_breaker_is_reported() {
     for (breaker, message) in [
         ("failures: 0, error_percent: 0", ": never opens: set `failures` or `error_percent`"),
         (
@@ -27,14 +27,17 @@ fn a_breaker_says_what_is_wrong() {
         ("error_percent: 101", ".error_percent: expected 0 to 100, found 101"),
     ] {
         let breaker = format!("breaker: {{{breaker}}}");
-        assert_eq!(wrong(&breaker, "service: a", ""), [format!("upstreams.c.breaker{message}")]);
-        let of_route = wrong("", &format!("service: a, {breaker}"), "");
-        assert_eq!(of_route, [format!("routes[0].upstream.breaker{message}")]);
+        assert_eq!(
+            errors_for(&breaker, "service: a", ""),
+            [format!("upstreams.c.breaker{message}")]
+        );
+        let route_errors = errors_for("", &format!("service: a, {breaker}"), "");
+        assert_eq!(route_errors, [format!("routes[0].upstream.breaker{message}")]);
     }
 }
 
 #[test]
-fn a_route_says_what_is_wrong_with_its_services() {
+fn invalid_route_services_are_reported() {
     for (route, message) in [
         ("sticky: user", ": expected `service`, or several in `split`"),
         (
@@ -59,13 +62,13 @@ fn a_route_says_what_is_wrong_with_its_services() {
             ".sticky: expected `user`, `client`, `header:NAME`, `cookie:NAME`, `address` or `none`, found \"cookie:a b\"",
         ),
     ] {
-        let found = wrong("", route, "");
-        assert!(found.contains(&format!("routes[0].upstream{message}")), "{route}: {found:?}");
+        let errors = errors_for("", route, "");
+        assert!(errors.contains(&format!("routes[0].upstream{message}")), "{route}: {errors:?}");
     }
 }
 
 #[test]
-fn a_rollout_says_what_is_wrong() {
+fn invalid_rollout_is_reported() {
     for (rollout, message) in [
         (
             "routes: [r], from: a, to: a",
@@ -87,18 +90,18 @@ fn a_rollout_says_what_is_wrong() {
             ".steps[1]: expected 0 to 100 with two decimals at most, and more than the step before, found 5",
         ),
     ] {
-        let found = wrong("", "service: a", &format!("rollouts: {{n: {{{rollout}}}}}"));
-        assert!(found.contains(&format!("rollouts.n{message}")), "{rollout}: {found:?}");
+        let errors = errors_for("", "service: a", &format!("rollouts: {{n: {{{rollout}}}}}"));
+        assert!(errors.contains(&format!("rollouts.n{message}")), "{rollout}: {errors:?}");
     }
     // Where the new version fails, the old one answers.
     let falls_back = "service: a, fallback: {service: a}";
-    let found = wrong("", falls_back, "rollouts: {n: {routes: [r], from: a, to: a}}");
-    assert_eq!(found.len(), 1, "{found:?}");
-    let option = wrong("", "service: a", "rollouts: {--help: {routes: [r], from: a, to: b}}");
+    let errors = errors_for("", falls_back, "rollouts: {n: {routes: [r], from: a, to: a}}");
+    assert_eq!(errors.len(), 1, "{errors:?}");
+    let option = errors_for("", "service: a", "rollouts: {--help: {routes: [r], from: a, to: b}}");
     assert_eq!(option, ["rollouts.--help: begins with `-`, which commands take for an option"]);
     let two = "rollouts: {n: {routes: [r], from: a, to: b}, o: {routes: [r], from: a, to: c}}";
     assert_eq!(
-        wrong("", "service: a", two),
+        errors_for("", "service: a", two),
         ["rollouts.o.routes[0]: takes part in another rollout"]
     );
 }

@@ -9,10 +9,9 @@ use tonic::metadata::{
 };
 
 /// The port of a target that names none, as for gRPC in Go.
-const PORT: u16 = 443;
+const DEFAULT_PORT: u16 = 443;
 
-/// Bytes of a header's value from which it is looked for in what servers say: `1` and `true` are no
-/// secrets.
+/// The shortest header value that is redacted from server messages: `1` and `true` are no secrets.
 const SECRET_BYTES_MIN: usize = 6;
 
 /// How to subscribe.
@@ -46,8 +45,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// The target that `text` spells, as gRPC in Go reads it: `host:port`, `[::1]:port`, a host
-    /// alone, each also behind `dns:` or `passthrough:`. Others (`unix:`, `xds:`) are `None`.
+    /// Parses a target as gRPC in Go does: `host:port`, `[::1]:port`, a host alone, each also
+    /// behind `dns:` or `passthrough:`. Others (`unix:`, `xds:`) are `None`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let scheme = ["dns:", "passthrough:"].iter().find_map(|scheme| text.strip_prefix(scheme));
         let text = match scheme {
@@ -56,8 +55,8 @@ impl Target {
         };
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => {
-                let (host, behind) = rest.split_once(']')?;
-                let port = if behind.is_empty() { None } else { Some(behind.strip_prefix(':')?) };
+                let (host, tail) = rest.split_once(']')?;
+                let port = if tail.is_empty() { None } else { Some(tail.strip_prefix(':')?) };
                 (host, port)
             }
             None => match text.split_once(':') {
@@ -67,7 +66,7 @@ impl Target {
         };
         let port = match port {
             Some(port) => port.parse().ok().filter(|port| *port != 0)?,
-            None => PORT,
+            None => DEFAULT_PORT,
         };
         let is_host =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
@@ -96,9 +95,9 @@ impl Headers {
     /// Adds a header; false if no gRPC call can carry it.
     pub(crate) fn add(&mut self, name: &str, value: &str) -> bool {
         let name = name.to_ascii_lowercase();
-        let is_ours = name.starts_with("grpc-")
+        let is_reserved = name.starts_with("grpc-")
             || matches!(&*name, "te" | "content-type" | "user-agent" | "host" | "connection");
-        let fits = !is_ours && {
+        let fits = !is_reserved && {
             if name.ends_with("-bin") {
                 BinaryMetadataKey::from_bytes(name.as_bytes()).is_ok()
             } else {
@@ -112,9 +111,8 @@ impl Headers {
         fits
     }
 
-    /// `text`, which a server said, without values that were sent to it: some repeat what they do not
-    /// like.
-    pub fn hide_in(&self, text: &str) -> String {
+    /// Redacts header values from a server's `text`: some servers echo what they reject.
+    pub fn redact(&self, text: &str) -> String {
         // `Bearer TOKEN` is repeated whole or as the token alone.
         let values = self.0.iter().map(|(_, value)| value.trim());
         let secrets = values.flat_map(|value| [Some(value), value.split_whitespace().next_back()]);
@@ -152,7 +150,7 @@ pub struct Backoff {
     pub first: Duration,
     /// The longest.
     pub longest: Duration,
-    /// Waits are anything from nothing to that, so that nodes do not come back together.
+    /// Randomizes each wait from zero up, so nodes do not reconnect together.
     pub jitter: bool,
 }
 
@@ -176,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets_are_read_as_grpc_in_go_reads_them() {
+    fn targets_parse_like_grpc_go() {
         for (text, host, port) in [
             ("envoy-gateway:18001", "envoy-gateway", 18001),
             ("127.0.0.1:1", "127.0.0.1", 1),
@@ -211,21 +209,21 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_repeats_of_the_headers_is_hidden() {
+    fn echoed_header_values_are_redacted() {
         let mut headers = Headers::default();
         assert!(headers.add("authorization", "Bearer hunter2"));
         assert!(headers.add("x-shard", "1"));
-        for (said, shown) in [
+        for (message, redacted) in [
             ("token hunter2 has expired", "token (hidden) has expired"),
             ("no such user: Bearer hunter2", "no such user: (hidden)"),
             ("line 1: no token", "line 1: no token"),
         ] {
-            assert_eq!(headers.hide_in(said), shown);
+            assert_eq!(headers.redact(message), redacted);
         }
     }
 
     #[test]
-    fn headers_are_sent_and_never_shown() {
+    fn headers_are_sent_as_sensitive() {
         let mut headers = Headers::default();
         assert!(headers.add("Authorization", "Bearer hunter2"));
         assert!(headers.add("token-bin", "hunter2\n"));

@@ -1,11 +1,11 @@
-//! Whose connections a listener takes: everybody's, or those of some networks.
+//! A listener's IP allowlist.
 
 use std::sync::Arc;
 
 use ::metrics::Counter;
 use ipnet::IpNet;
-use tollgate_auth::is_in;
-use tollgate_runtime::seldom::Seldom;
+use tollgate_auth::network_contains;
+use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::metrics;
 
@@ -16,40 +16,41 @@ pub struct AllowFrom(Option<Arc<Networks>>);
 #[derive(Debug)]
 struct Networks {
     listener: &'static str,
-    /// The key that names them.
+    /// The configuration key that lists them.
     key: &'static str,
     networks: Box<[IpNet]>,
     refused: Counter,
-    logged: Seldom,
+    log_throttle: LogThrottle,
 }
 
 impl AllowFrom {
-    /// Those that `listener` is configured with; none: all there are.
+    /// The networks configured for `listener`; an empty list allows all.
     pub fn new(listener: &'static str, networks: &[IpNet]) -> Self {
-        Self::by("allow_from", listener, networks)
+        Self::with_key("allow_from", listener, networks)
     }
 
     /// The proxies that `listener` trusts to report the addresses of clients.
     pub fn proxies(listener: &'static str, networks: &[IpNet]) -> Self {
-        Self::by("trusted_proxies", listener, networks)
+        Self::with_key("trusted_proxies", listener, networks)
     }
 
-    fn by(key: &'static str, listener: &'static str, networks: &[IpNet]) -> Self {
+    fn with_key(key: &'static str, listener: &'static str, networks: &[IpNet]) -> Self {
         Self((!networks.is_empty()).then(|| {
-            let (refused, logged) = (metrics::refused_peers(listener), Seldom::default());
-            Arc::new(Networks { listener, key, networks: networks.into(), refused, logged })
+            let (refused, log_throttle) =
+                (metrics::refused_peers(listener), LogThrottle::default());
+            Arc::new(Networks { listener, key, networks: networks.into(), refused, log_throttle })
         }))
     }
 
-    /// Whether a connection of `peer` is taken; one that is not is counted. Files say who reaches a Unix socket.
-    pub fn has(&self, peer: Peer) -> bool {
-        let (Some(it), Peer::Address(address)) = (&self.0, peer) else { return true };
-        if it.networks.iter().any(|network| is_in(network, address.ip())) {
+    /// Whether `peer` may connect; refusals are counted. File permissions govern Unix sockets.
+    pub fn allows(&self, peer: Peer) -> bool {
+        let (Some(inner), Peer::Address(address)) = (&self.0, peer) else { return true };
+        if inner.networks.iter().any(|network| network_contains(network, address.ip())) {
             return true;
         }
-        it.refused.increment(1);
-        if let Some(number) = it.logged.count() {
-            let (listener, key) = (it.listener, it.key);
+        inner.refused.increment(1);
+        if let Some(number) = inner.log_throttle.count() {
+            let (listener, key) = (inner.listener, inner.key);
             tracing::warn!(event = "peer_not_allowed", listener, number, %peer, "it is not in {key}");
         }
         false
@@ -61,9 +62,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_named_networks_are_let_in() {
+    fn only_listed_networks_are_allowed() {
         let networks = ["10.0.0.0/8", "192.0.2.7", "2001:db8::/32", "::ffff:198.51.100.0/120"];
-        let networks = networks.map(|text| tollgate_auth::network(text).unwrap());
+        let networks = networks.map(|text| tollgate_auth::parse_network(text).unwrap());
         let (some, all) = (AllowFrom::new("http", &networks), AllowFrom::new("http", &[]));
         for (address, is_allowed) in [
             ("10.1.2.3:9", true),
@@ -78,8 +79,8 @@ mod tests {
             ("198.51.101.9:9", false),
         ] {
             let peer = Peer::Address(address.parse().unwrap());
-            assert_eq!((some.has(peer), all.has(peer)), (is_allowed, true), "{address}");
+            assert_eq!((some.allows(peer), all.allows(peer)), (is_allowed, true), "{address}");
         }
-        assert!(some.has(Peer::Local));
+        assert!(some.allows(Peer::Local));
     }
 }

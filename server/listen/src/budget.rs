@@ -1,4 +1,4 @@
-//! What calls in flight may hold over the whole process.
+//! The process-wide memory budget for calls in flight.
 //!
 //! Each message is bounded in bytes and time and each connection in calls, but their product over
 //! all connections is far more than a machine has. So whatever a call keeps while it waits is
@@ -11,101 +11,101 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use tollgate_runtime::seldom::Seldom;
+use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_telemetry::metrics;
 use tonic::Status;
 
-/// Bytes of each body that are not counted: those of an ordinary message, which many clients send a
-/// moment before they say that it is over. What a waiting call holds beside its body covers them.
+/// Uncounted bytes per body: the size of an ordinary message, which many clients send just before
+/// end-of-stream. A waiting call's fixed overhead covers them.
 const FREE_BODY_BYTES: usize = 4 * 1_024;
 
-/// Bytes that calls in flight may hold; copies share one number. It lives as long as the process, so
-/// that a call can take it along without counting owners.
+/// Bytes that calls in flight may hold; copies share one counter. It lives as long as the process,
+/// so calls need no reference counting.
 #[derive(Clone, Copy, Debug)]
-pub struct Budget(&'static Shared);
+pub struct MemoryBudget(&'static Shared);
 
 #[derive(Debug)]
 struct Shared {
-    held: AtomicUsize,
+    used: AtomicUsize,
     bytes_max: usize,
-    refused: Seldom,
+    log_throttle: LogThrottle,
 }
 
 /// The budget is used up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many calls are in flight: try again, or raise bounds.in_flight_bytes_max")]
-pub struct NoRoom;
+pub struct BudgetError;
 
-impl From<NoRoom> for Status {
-    fn from(error: NoRoom) -> Self {
+impl From<BudgetError> for Status {
+    fn from(error: BudgetError) -> Self {
         Self::resource_exhausted(error.to_string())
     }
 }
 
-impl Budget {
-    /// A budget of `bytes_max` bytes of which nothing is held. To be made once a process: it is never
-    /// freed.
+impl MemoryBudget {
+    /// Creates a budget of `bytes_max` bytes. Call it once per process: it is never freed.
     pub fn new(bytes_max: usize) -> Self {
-        let shared = Shared { held: AtomicUsize::new(0), bytes_max, refused: Seldom::default() };
+        let shared =
+            Shared { used: AtomicUsize::new(0), bytes_max, log_throttle: LogThrottle::default() };
         Self(Box::leak(Box::new(shared)))
     }
 
     /// Bytes that are held now.
-    pub fn held(&self) -> usize {
-        self.0.held.load(Ordering::Relaxed)
+    pub fn used(&self) -> usize {
+        self.0.used.load(Ordering::Relaxed)
     }
 
-    /// Takes nothing yet.
-    pub(crate) const fn hold_nothing(&self) -> Held {
-        Held { budget: *self, bytes: 0 }
+    /// A permit for zero bytes.
+    pub(crate) const fn empty_permit(&self) -> BudgetPermit {
+        BudgetPermit { budget: *self, bytes: 0 }
     }
 
     /// Takes `bytes` until the result is dropped.
     ///
     /// # Errors
-    /// [`NoRoom`] if fewer are left.
-    pub fn hold(&self, bytes: usize) -> Result<Held, NoRoom> {
-        let mut held = self.hold_nothing();
-        held.grow(bytes)?;
-        Ok(held)
+    /// [`BudgetError`] if fewer are left.
+    pub fn acquire(&self, bytes: usize) -> Result<BudgetPermit, BudgetError> {
+        let mut permit = self.empty_permit();
+        permit.grow(bytes)?;
+        Ok(permit)
     }
 
     /// Whether `bytes` more would fit now.
     ///
     /// # Errors
-    /// [`NoRoom`] if they would not.
-    pub fn room_for(&self, bytes: usize) -> Result<(), NoRoom> {
-        let fits = self.held().saturating_add(bytes) <= self.0.bytes_max;
+    /// [`BudgetError`] if they would not.
+    pub fn check_capacity(&self, bytes: usize) -> Result<(), BudgetError> {
+        let fits = self.used().saturating_add(bytes) <= self.0.bytes_max;
         if fits { Ok(()) } else { Err(self.refuse()) }
     }
 
-    /// Whoever is refused can come back at once: the log must not be theirs to fill.
-    fn refuse(&self) -> NoRoom {
-        metrics::count_no_room();
-        if let Some(number) = self.0.refused.count() {
-            let held = self.held();
-            tracing::warn!(event = "no_room", number, held, "{NoRoom}");
+    /// Throttles the log, because refused callers can retry at once.
+    fn refuse(&self) -> BudgetError {
+        metrics::count_over_budget();
+        if let Some(number) = self.0.log_throttle.count() {
+            let held = self.used();
+            tracing::warn!(event = "no_room", number, held, "{BudgetError}");
         }
-        NoRoom
+        BudgetError
     }
 }
 
-/// A part of the budget; given back when it is dropped.
+/// A part of the budget, released on drop.
 #[derive(Debug)]
-pub struct Held {
-    budget: Budget,
+pub struct BudgetPermit {
+    budget: MemoryBudget,
     bytes: usize,
 }
 
-impl Held {
+impl BudgetPermit {
     /// Takes `bytes` more.
     ///
     /// # Errors
-    /// [`NoRoom`] if fewer are left.
-    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), NoRoom> {
-        let Shared { held, bytes_max, .. } = self.budget.0;
-        // Nothing is published by this number but itself.
-        let taken = held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| {
+    /// [`BudgetError`] if fewer are left.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), BudgetError> {
+        let Shared { used, bytes_max, .. } = self.budget.0;
+        // Relaxed: the counter guards no other data.
+        let taken = used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| {
             held.checked_add(bytes).filter(|sum| sum <= bytes_max)
         });
         taken.map_err(|_| self.budget.refuse())?;
@@ -113,35 +113,35 @@ impl Held {
         Ok(())
     }
 
-    /// Gives it all back.
+    /// Releases all bytes.
     pub(crate) fn release(&mut self) {
         if self.bytes > 0 {
-            self.budget.0.held.fetch_sub(self.bytes, Ordering::Relaxed);
+            self.budget.0.used.fetch_sub(self.bytes, Ordering::Relaxed);
             self.bytes = 0;
         }
     }
 }
 
-impl Drop for Held {
+impl Drop for BudgetPermit {
     fn drop(&mut self) {
         self.release();
     }
 }
 
-/// A request's body that counts what has arrived of it, until it is dropped. A small one is not
-/// counted, and neither is the last frame: whoever reads it has no reason to keep it.
+/// A request body whose received bytes count against the budget until it is dropped. Small bodies
+/// are exempt, as is the last frame, which readers do not retain.
 #[derive(Debug)]
-pub struct Metered<B> {
+pub struct MeteredBody<B> {
     body: B,
     received: usize,
-    /// Of a gRPC body: makes room for its message as soon as it says how long it will be.
-    framed: Option<Framed>,
-    held: Held,
+    /// For gRPC bodies: reserves a message's length as soon as it is declared.
+    framing: Option<GrpcFraming>,
+    permit: BudgetPermit,
 }
 
 /// How a gRPC body is counted.
 #[derive(Debug, Default)]
-struct Framed {
+struct GrpcFraming {
     prefix: Prefix,
     /// Bytes of the current message that have not arrived.
     left: usize,
@@ -149,9 +149,9 @@ struct Framed {
     is_stream: bool,
 }
 
-impl Framed {
-    /// Takes what comes next of a stream and returns what is held of the message that is not whole
-    /// yet: all of it, or what has arrived where it can never be held.
+impl GrpcFraming {
+    /// Consumes stream data and returns the bytes held for the incomplete message: its declared
+    /// length, or the received part if it can never fit.
     fn feed_stream(&mut self, mut data: &[u8], bytes_max: usize) -> usize {
         loop {
             if self.left > 0 {
@@ -168,9 +168,9 @@ impl Framed {
             if data.is_empty() {
                 return 0;
             }
-            let known = self.prefix.count;
+            let before = self.prefix.count;
             self.prefix.feed(data);
-            data = &data[self.prefix.count - known..];
+            data = &data[self.prefix.count - before..];
             if self.prefix.count < self.prefix.bytes.len() {
                 return 0;
             }
@@ -190,10 +190,10 @@ struct Prefix {
 }
 
 impl Prefix {
-    /// Takes what comes next of the body.
+    /// Consumes the next bytes of the body.
     fn feed(&mut self, data: &[u8]) {
-        for (place, byte) in self.bytes.iter_mut().skip(self.count).zip(data) {
-            *place = *byte;
+        for (slot, byte) in self.bytes.iter_mut().skip(self.count).zip(data) {
+            *slot = *byte;
             self.count += 1;
         }
     }
@@ -210,51 +210,50 @@ impl Prefix {
 #[derive(Debug, thiserror::Error)]
 pub enum MeteredError<E: std::error::Error + 'static> {
     /// The process holds too much already.
-    #[error("{NoRoom}")]
-    NoRoom(#[source] Status),
+    #[error("{BudgetError}")]
+    Exhausted(#[source] Status),
     /// The body's own error.
     #[error("{0}")]
     Body(#[source] E),
 }
 
-impl<B> Metered<B> {
+impl<B> MeteredBody<B> {
     /// Counts `body` against `budget`.
-    pub fn new(body: B, budget: Budget) -> Self {
-        let held = budget.hold_nothing();
-        Self { body, received: 0, framed: None, held }
+    pub fn new(body: B, budget: MemoryBudget) -> Self {
+        let permit = budget.empty_permit();
+        Self { body, received: 0, framing: None, permit }
     }
 
-    /// Counts `body`, which carries a gRPC message, against `budget`: whoever decodes it reserves
-    /// its whole length with the first bytes.
-    pub fn grpc(body: B, budget: Budget) -> Self {
-        Self { framed: Some(Framed::default()), ..Self::new(body, budget) }
+    /// Counts `body`, which carries a gRPC message, against `budget`: the decoder reserves its
+    /// whole length with the first bytes.
+    pub fn grpc(body: B, budget: MemoryBudget) -> Self {
+        Self { framing: Some(GrpcFraming::default()), ..Self::new(body, budget) }
     }
 
-    /// Counts `body`, which carries many gRPC messages one after another: of each it holds as much
-    /// as of a single one, until it is whole.
-    pub fn grpc_stream(body: B, budget: Budget) -> Self {
-        let framed = Framed { is_stream: true, ..Framed::default() };
-        Self { framed: Some(framed), ..Self::new(body, budget) }
+    /// Counts a gRPC stream; each message is counted like a unary one until it is complete.
+    pub fn grpc_stream(body: B, budget: MemoryBudget) -> Self {
+        let framing = GrpcFraming { is_stream: true, ..GrpcFraming::default() };
+        Self { framing: Some(framing), ..Self::new(body, budget) }
     }
 
     /// Notes what has arrived and returns what is held of the body now.
-    fn note(&mut self, data: &[u8]) -> usize {
+    fn record(&mut self, data: &[u8]) -> usize {
         self.received = self.received.saturating_add(data.len());
-        let Some(framed) = &mut self.framed else {
+        let Some(framing) = &mut self.framing else {
             return self.received;
         };
-        let bytes_max = self.held.budget.0.bytes_max;
-        if framed.is_stream {
-            return framed.feed_stream(data, bytes_max);
+        let bytes_max = self.permit.budget.0.bytes_max;
+        if framing.is_stream {
+            return framing.feed_stream(data, bytes_max);
         }
-        framed.prefix.feed(data);
+        framing.prefix.feed(data);
         // A message that can never be held is refused by its length.
-        let declared = framed.prefix.declared();
+        let declared = framing.prefix.declared();
         if declared <= bytes_max { self.received.max(declared) } else { self.received }
     }
 }
 
-impl<B> Body for Metered<B>
+impl<B> Body for MeteredBody<B>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: std::error::Error + 'static,
@@ -271,15 +270,16 @@ where
         let Poll::Ready(Some(Ok(frame))) = polled else {
             return polled.map(|end| end.map(|frame| frame.map_err(MeteredError::Body)));
         };
-        let size = frame.data_ref().map_or(0, |data| this.note(data));
+        let size = frame.data_ref().map_or(0, |data| this.record(data));
         let counted = size.saturating_sub(FREE_BODY_BYTES);
-        if this.framed.as_ref().is_some_and(|framed| framed.is_stream) && counted < this.held.bytes
+        if this.framing.as_ref().is_some_and(|framing| framing.is_stream)
+            && counted < this.permit.bytes
         {
-            this.held.release();
+            this.permit.release();
         }
-        if counted > this.held.bytes && !this.body.is_end_stream() {
-            let grown = this.held.grow(counted - this.held.bytes);
-            grown.map_err(|no_room| MeteredError::NoRoom(no_room.into()))?;
+        if counted > this.permit.bytes && !this.body.is_end_stream() {
+            let grown = this.permit.grow(counted - this.permit.bytes);
+            grown.map_err(|error| MeteredError::Exhausted(error.into()))?;
         }
         Poll::Ready(Some(Ok(frame)))
     }

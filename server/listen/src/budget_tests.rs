@@ -1,4 +1,4 @@
-//! What bodies hold while they arrive, and what is refused.
+//! Tests of body metering against the memory budget.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -10,9 +10,9 @@ use super::*;
 const FREE: &[u8] = &[0; FREE_BODY_BYTES];
 
 /// A body of pieces that says when it is at its end, as HTTP/2's does.
-struct Pieces(VecDeque<&'static [u8]>);
+struct Chunks(VecDeque<&'static [u8]>);
 
-impl Body for Pieces {
+impl Body for Chunks {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -20,7 +20,7 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        Poll::Ready(self.0.pop_front().map(|piece| Ok(Frame::data(Bytes::from_static(piece)))))
+        Poll::Ready(self.0.pop_front().map(|chunk| Ok(Frame::data(Bytes::from_static(chunk)))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -28,11 +28,14 @@ impl Body for Pieces {
     }
 }
 
-fn metered(pieces: &[&'static [u8]], budget: Budget) -> Metered<Pieces> {
-    Metered::new(Pieces(pieces.iter().copied().collect()), budget)
+fn metered(chunks: &[&'static [u8]], budget: MemoryBudget) -> MeteredBody<Chunks> {
+    MeteredBody::new(Chunks(chunks.iter().copied().collect()), budget)
 }
 
-fn next<T>(body: &mut Metered<Pieces>, read: impl FnOnce(Option<Result<usize, String>>) -> T) -> T {
+fn next<T>(
+    body: &mut MeteredBody<Chunks>,
+    read: impl FnOnce(Option<Result<usize, String>>) -> T,
+) -> T {
     let mut cx = Context::from_waker(std::task::Waker::noop());
     match Pin::new(body).poll_frame(&mut cx) {
         Poll::Ready(frame) => read(frame.map(|frame| match frame {
@@ -44,28 +47,28 @@ fn next<T>(body: &mut Metered<Pieces>, read: impl FnOnce(Option<Result<usize, St
 }
 
 #[test]
-fn what_is_held_is_given_back_when_it_is_dropped() {
-    let budget = Budget::new(10);
-    let held = budget.hold(7).unwrap();
-    assert_eq!((budget.held(), budget.hold(4).unwrap_err()), (7, NoRoom));
-    assert_eq!((budget.room_for(3), budget.room_for(4)), (Ok(()), Err(NoRoom)));
+fn permit_is_released_on_drop() {
+    let budget = MemoryBudget::new(10);
+    let held = budget.acquire(7).unwrap();
+    assert_eq!((budget.used(), budget.acquire(4).unwrap_err()), (7, BudgetError));
+    assert_eq!((budget.check_capacity(3), budget.check_capacity(4)), (Ok(()), Err(BudgetError)));
     drop(held);
-    assert_eq!(budget.held(), 0);
-    assert!(budget.hold(10).is_ok());
-    assert_eq!(budget.hold(usize::MAX).unwrap_err(), NoRoom);
+    assert_eq!(budget.used(), 0);
+    assert!(budget.acquire(10).is_ok());
+    assert_eq!(budget.acquire(usize::MAX).unwrap_err(), BudgetError);
 }
 
 #[test]
-fn a_body_that_comes_whole_is_not_counted() {
-    let budget = Budget::new(1);
+fn single_frame_body_is_not_counted() {
+    let budget = MemoryBudget::new(1);
     let mut body = metered(&[&[0; 2 * FREE_BODY_BYTES]], budget);
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(2 * FREE_BODY_BYTES)));
-    assert_eq!(budget.held(), 0);
+    assert_eq!(budget.used(), 0);
 }
 
 #[test]
-fn a_small_body_is_not_counted_however_it_comes() {
-    let budget = Budget::new(0);
+fn small_body_is_never_counted() {
+    let budget = MemoryBudget::new(0);
     let mut body = metered(&[b"1", FREE.split_at(1).1, b""], budget);
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(1)));
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(FREE_BODY_BYTES - 1)));
@@ -74,62 +77,62 @@ fn a_small_body_is_not_counted_however_it_comes() {
 }
 
 #[test]
-fn a_body_in_pieces_is_counted_until_it_is_dropped_and_refused_where_it_does_not_fit() {
-    let budget = Budget::new(8);
+fn chunked_body_counts_until_dropped() {
+    let budget = MemoryBudget::new(8);
     let mut one = metered(&[FREE, b"12345", b"6", b"7"], budget);
     assert_eq!(next(&mut one, |frame| frame), Some(Ok(FREE_BODY_BYTES)));
     assert_eq!(next(&mut one, |frame| frame), Some(Ok(5)));
     assert_eq!(next(&mut one, |frame| frame), Some(Ok(1)));
-    assert_eq!(budget.held(), 6);
+    assert_eq!(budget.used(), 6);
     let mut other = metered(&[FREE, b"123", b""], budget);
     assert_eq!(next(&mut other, |frame| frame), Some(Ok(FREE_BODY_BYTES)));
     let error = next(&mut other, |frame| frame).unwrap().unwrap_err();
-    assert_eq!(error, NoRoom.to_string());
-    assert_eq!(budget.held(), 6);
+    assert_eq!(error, BudgetError.to_string());
+    assert_eq!(budget.used(), 6);
     drop(one);
-    assert_eq!(budget.held(), 0);
+    assert_eq!(budget.used(), 0);
 }
 
 #[test]
-fn a_grpc_message_is_counted_by_the_length_that_it_declares() {
-    let budget = Budget::new(1 << 20);
+fn grpc_message_counts_declared_length() {
+    let budget = MemoryBudget::new(1 << 20);
     let mut body = metered(&[&[0, 0], &[1, 0, 0, 7], b"x"], budget);
-    body.framed = Some(Framed::default());
+    body.framing = Some(GrpcFraming::default());
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(2)));
-    assert_eq!(budget.held(), 0);
+    assert_eq!(budget.used(), 0);
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(4)));
-    assert_eq!(budget.held(), (1 << 16) - FREE_BODY_BYTES);
+    assert_eq!(budget.used(), (1 << 16) - FREE_BODY_BYTES);
     // Nothing that could be held: only what has arrived counts.
     let mut body = metered(&[&[0, 0xFF, 0xFF, 0xFF, 0xFF], b"x"], budget);
-    body.framed = Some(Framed::default());
+    body.framing = Some(GrpcFraming::default());
     assert_eq!(next(&mut body, |frame| frame), Some(Ok(5)));
-    assert_eq!(budget.held(), (1 << 16) - FREE_BODY_BYTES);
+    assert_eq!(budget.used(), (1 << 16) - FREE_BODY_BYTES);
 }
 
 #[test]
-fn a_stream_holds_of_each_message_only_what_is_not_whole() {
+fn stream_counts_only_incomplete_message() {
     let large: &[u8] = &[0; 1 << 16];
-    let pieces: &[&'static [u8]] =
+    let chunks: &[&'static [u8]] =
         &[&[0, 0, 0, 0, 2, 7, 7, 0, 0], &[1, 0, 0], large, &[0, 0, 0, 0, 0], &[0]];
-    let budget = Budget::new(1 << 20);
-    let mut body = metered(pieces, budget);
-    body.framed = Some(Framed { is_stream: true, ..Framed::default() });
+    let budget = MemoryBudget::new(1 << 20);
+    let mut body = metered(chunks, budget);
+    body.framing = Some(GrpcFraming { is_stream: true, ..GrpcFraming::default() });
     let mut held = Vec::new();
     while next(&mut body, |frame| frame.is_some()) {
-        held.push(budget.held());
+        held.push(budget.used());
     }
     let whole = (1 << 16) - FREE_BODY_BYTES;
     assert_eq!(held, [0, whole, 0, 0, 0]);
     let mut cut = metered(&[&[0, 0, 1, 0, 0, 1], b"2", large, b""], budget);
-    cut.framed = Some(Framed { is_stream: true, ..Framed::default() });
+    cut.framing = Some(GrpcFraming { is_stream: true, ..GrpcFraming::default() });
     let held: Vec<_> =
-        std::iter::from_fn(|| next(&mut cut, |frame| frame.map(|_| budget.held()))).collect();
+        std::iter::from_fn(|| next(&mut cut, |frame| frame.map(|_| budget.used()))).collect();
     assert_eq!(held, [whole, whole, 0, 0]);
 }
 
 #[test]
-fn a_refused_body_reads_as_resource_exhausted() {
-    let budget = Budget::new(1);
+fn refused_body_is_resource_exhausted() {
+    let budget = MemoryBudget::new(1);
     let body = metered(&[FREE, b"12", b"3"], budget);
     let mut collected = std::pin::pin!(body.collect());
     let mut cx = Context::from_waker(std::task::Waker::noop());
@@ -138,5 +141,5 @@ fn a_refused_body_reads_as_resource_exhausted() {
     };
     let status = Status::from_error(Box::new(error));
     assert_eq!(status.code(), tonic::Code::ResourceExhausted);
-    assert_eq!(status.message(), NoRoom.to_string());
+    assert_eq!(status.message(), BudgetError.to_string());
 }

@@ -2,8 +2,8 @@
 
 pub mod allow_from;
 pub mod budget;
-pub mod drained;
-pub mod exposed;
-pub mod source;
+pub mod call_peer;
+pub mod drain;
+pub mod secret_permissions;
 pub mod state;
 pub mod tls;

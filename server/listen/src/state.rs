@@ -1,26 +1,31 @@
-//! What the process tells health checks about itself.
+//! The process state that health checks report.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tollgate_runtime::drain::Draining;
+use tollgate_runtime::drain::DrainSignal;
 
 /// Shared by everything that answers a health check.
 #[derive(Clone, Debug)]
-pub struct State {
+pub struct HealthState {
     ready: Arc<AtomicBool>,
-    held_back: Arc<AtomicBool>,
+    forced_unhealthy: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
-    draining: Draining,
+    draining: DrainSignal,
 }
 
-impl State {
+impl HealthState {
     /// Starting: alive, not ready.
-    pub fn starting(draining: Draining) -> Self {
-        Self { ready: Arc::default(), held_back: Arc::default(), removed: Arc::default(), draining }
+    pub fn starting(draining: DrainSignal) -> Self {
+        Self {
+            ready: Arc::default(),
+            forced_unhealthy: Arc::default(),
+            removed: Arc::default(),
+            draining,
+        }
     }
 
-    /// Ready from now on; a latch, which nothing but the drain and a removal end.
+    /// Latches readiness; only a drain or removal overrides it.
     pub fn set_ready(&self) {
         self.ready.store(true, Ordering::Release);
     }
@@ -30,14 +35,14 @@ impl State {
         self.ready.load(Ordering::Acquire)
     }
 
-    /// Tells `/healthcheck` to keep traffic away, or not any more.
-    pub fn hold_back(&self, held_back: bool) {
-        self.held_back.store(held_back, Ordering::Release);
+    /// Sets whether `/healthcheck` fails to keep traffic away.
+    pub fn force_unhealthy(&self, forced_unhealthy: bool) {
+        self.forced_unhealthy.store(forced_unhealthy, Ordering::Release);
     }
 
     /// Whether traffic is kept away.
-    pub fn is_held_back(&self) -> bool {
-        self.held_back.load(Ordering::Acquire)
+    pub fn is_forced_unhealthy(&self) -> bool {
+        self.forced_unhealthy.load(Ordering::Acquire)
     }
 
     /// Notes that the node's cluster has removed it: it never answers again.

@@ -1,8 +1,8 @@
 //! The access log: a line of JSON about each request, written by a thread of its own.
 //!
-//! A core adds its lines to a buffer of its own, whose lock is taken by nobody else but every quarter of a second;
-//! no request wakes a thread or waits for a disk. Where the disk is slower than the clients, lines are lost and
-//! counted.
+//! A core adds its lines to a buffer of its own, which the writer locks only four times a second;
+//! no request wakes a thread or waits for a disk. Where the disk is slower than the clients, lines
+//! are lost and counted.
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
-use tollgate_config::LogTo;
+use tollgate_config::LogTarget;
 use tollgate_telemetry::metrics;
 
-/// How long a line waits.
-const WAIT: Duration = Duration::from_millis(250);
+/// How often buffers are flushed.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Bytes that a core keeps for the thread.
-const KEPT_MAX: usize = 4 << 20;
+/// Maximum bytes buffered per core.
+const BUFFER_BYTES_MAX: usize = 4 << 20;
 
 /// The thread that writes.
 pub(super) struct AccessLog {
@@ -33,47 +33,47 @@ pub(super) struct AccessLog {
 #[derive(Default)]
 struct Shared {
     cores: Mutex<Vec<Arc<Mutex<Vec<u8>>>>>,
-    has_ended: Mutex<bool>,
-    ending: Condvar,
+    is_shut_down: Mutex<bool>,
+    wakeup: Condvar,
 }
 
 /// Gives each core a buffer.
 #[derive(Clone)]
-pub(super) struct Lines(Arc<Shared>);
+pub(super) struct LogHandle(Arc<Shared>);
 
 /// The buffer of one core.
-pub(super) struct OfCore(Arc<Mutex<Vec<u8>>>);
+pub(super) struct CoreBuffer(Arc<Mutex<Vec<u8>>>);
 
 impl AccessLog {
     /// Opens the file, and starts to write.
-    pub(super) fn open(to: &LogTo) -> io::Result<Self> {
+    pub(super) fn open(to: &LogTarget) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
-        let mut out = Out::open(to.clone())?;
+        let mut sink = Sink::open(to.clone())?;
         let lines = Arc::clone(&shared);
         let thread =
             std::thread::Builder::new().name("access-log".to_owned()).spawn(move || {
-                let mut has_ended = false;
-                while !has_ended {
-                    let mut ended = lines.has_ended.lock();
+                let mut is_shut_down = false;
+                while !is_shut_down {
+                    let mut ended = lines.is_shut_down.lock();
                     if !*ended {
-                        lines.ending.wait_for(&mut ended, WAIT);
+                        lines.wakeup.wait_for(&mut ended, FLUSH_INTERVAL);
                     }
-                    has_ended = *ended;
+                    is_shut_down = *ended;
                     drop(ended);
-                    out.write(&lines.take());
+                    sink.write(&lines.take());
                 }
             })?;
         Ok(Self { shared, thread })
     }
 
-    pub(super) fn lines(&self) -> Lines {
-        Lines(Arc::clone(&self.shared))
+    pub(super) fn handle(&self) -> LogHandle {
+        LogHandle(Arc::clone(&self.shared))
     }
 
     /// Writes what is left.
-    pub(super) fn end(self) {
-        *self.shared.has_ended.lock() = true;
-        self.shared.ending.notify_all();
+    pub(super) fn shutdown(self) {
+        *self.shared.is_shut_down.lock() = true;
+        self.shared.wakeup.notify_all();
         let _ = self.thread.join();
     }
 }
@@ -84,19 +84,20 @@ impl Shared {
     }
 }
 
-impl Lines {
-    pub(super) fn of_core(&self) -> OfCore {
+impl LogHandle {
+    pub(super) fn core_buffer(&self) -> CoreBuffer {
         let buffer = Arc::default();
         self.0.cores.lock().push(Arc::clone(&buffer));
-        OfCore(buffer)
+        CoreBuffer(buffer)
     }
 }
 
-impl OfCore {
+impl CoreBuffer {
     pub(super) fn add(&self, line: &impl Serialize) {
         let mut buffer = self.0.lock();
         let before = buffer.len();
-        let is_written = before < KEPT_MAX && serde_json::to_writer(&mut *buffer, line).is_ok();
+        let is_written =
+            before < BUFFER_BYTES_MAX && serde_json::to_writer(&mut *buffer, line).is_ok();
         if is_written {
             buffer.push(b'\n');
         } else {
@@ -107,18 +108,18 @@ impl OfCore {
 }
 
 /// Where lines go.
-struct Out {
-    to: LogTo,
+struct Sink {
+    to: LogTarget,
     /// Nothing for standard output.
     file: Option<File>,
     is_failing: bool,
 }
 
-impl Out {
-    fn open(to: LogTo) -> io::Result<Self> {
+impl Sink {
+    fn open(to: LogTarget) -> io::Result<Self> {
         let file = match &to {
-            LogTo::Stdout => None,
-            LogTo::File { path, mode } => Some(append(path, *mode)?),
+            LogTarget::Stdout => None,
+            LogTarget::File { path, mode } => Some(append(path, *mode)?),
         };
         Ok(Self { to, file, is_failing: false })
     }
@@ -127,13 +128,13 @@ impl Out {
         if buffers.iter().all(Vec::is_empty) {
             return;
         }
-        let written = self.follow().and_then(|()| {
+        let written = self.reopen_if_rotated().and_then(|()| {
             buffers.iter().try_for_each(|lines| match &mut self.file {
                 Some(file) => file.write_all(lines),
                 None => io::stdout().write_all(lines),
             })
         });
-        // A full disk is told once, not four times a second.
+        // Log a full disk once, not four times a second.
         if let (Err(error), false) = (&written, self.is_failing) {
             tracing::error!(event = "access_log_failed", %error);
         }
@@ -144,30 +145,30 @@ impl Out {
         self.is_failing = written.is_err();
     }
 
-    /// Opens the file anew if somebody has moved it, as those do who keep logs short.
-    fn follow(&mut self) -> io::Result<()> {
-        let (LogTo::File { path, mode }, Some(file)) = (&self.to, &self.file) else {
+    /// Reopens the file if log rotation has moved it.
+    fn reopen_if_rotated(&mut self) -> io::Result<()> {
+        let (LogTarget::File { path, mode }, Some(file)) = (&self.to, &self.file) else {
             return Ok(());
         };
-        let place = |found: std::fs::Metadata| (found.dev(), found.ino());
-        if path.metadata().map(place).ok() != Some(place(file.metadata()?)) {
+        let file_id = |metadata: std::fs::Metadata| (metadata.dev(), metadata.ino());
+        if path.metadata().map(file_id).ok() != Some(file_id(file.metadata()?)) {
             self.file = Some(append(path, *mode)?);
         }
         Ok(())
     }
 }
 
-/// Opens the file, whose mode gives no more than `most`.
-fn append(path: &Path, most: Option<u32>) -> io::Result<File> {
+/// Opens the file for appending and restricts it to the given mode.
+fn append(path: &Path, max: Option<u32>) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.create(true).append(true);
-    let Some(most) = most else { return options.open(path) };
-    let file = options.mode(most).open(path)?;
-    let found = file.metadata()?;
-    let mode = found.mode() & 0o7777;
+    let Some(max) = max else { return options.open(path) };
+    let file = options.mode(max).open(path)?;
+    let metadata = file.metadata()?;
+    let mode = metadata.mode() & 0o7777;
     // Terminals and pipes belong to somebody else.
-    if found.is_file() && mode & !most != 0 {
-        let narrowed = file.set_permissions(Permissions::from_mode(mode & most));
+    if metadata.is_file() && mode & !max != 0 {
+        let narrowed = file.set_permissions(Permissions::from_mode(mode & max));
         if let Err(error) = narrowed {
             let path = path.display();
             tracing::warn!(event = "access_log_open", %path, %error, "its mode stays {mode:04o}");
@@ -185,39 +186,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_line_is_written_also_after_the_file_was_moved() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, moved) = (folder.path().join("log"), folder.path().join("moved"));
-        let to = LogTo::File { path: path.clone(), mode: None };
-        let mut out = Out::open(to.clone()).unwrap();
-        out.write(&[b"1\n".to_vec(), b"2\n".to_vec()]);
+    fn lines_survive_log_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, moved) = (dir.path().join("log"), dir.path().join("moved"));
+        let to = LogTarget::File { path: path.clone(), mode: None };
+        let mut sink = Sink::open(to.clone()).unwrap();
+        sink.write(&[b"1\n".to_vec(), b"2\n".to_vec()]);
         fs::rename(&path, &moved).unwrap();
-        out.write(&[b"3\n".to_vec()]);
+        sink.write(&[b"3\n".to_vec()]);
         assert_eq!(fs::read(&moved).unwrap(), b"1\n2\n");
         assert_eq!(fs::read(&path).unwrap(), b"3\n");
         let log = AccessLog::open(&to).unwrap();
-        let cores = [log.lines().of_core(), log.lines().of_core()];
+        let cores = [log.handle().core_buffer(), log.handle().core_buffer()];
         cores.iter().for_each(|core| core.add(&json!({"path": "/\n\u{1b}\""})));
-        log.end();
+        log.shutdown();
         let lines = fs::read_to_string(&path).unwrap();
         assert_eq!(lines, "3\n".to_owned() + &"{\"path\":\"/\\n\\u001b\\\"\"}\n".repeat(2));
     }
 
     #[test]
-    fn a_mode_narrows_new_files_and_old_ones() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
+    fn mode_restricts_new_and_existing_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
         let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o7777;
         fs::write(&path, "before\n").unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        let opened = |mode| Out::open(LogTo::File { path: path.clone(), mode }).unwrap();
-        // Without one, nobody loses what they read until now.
+        let opened = |mode| Sink::open(LogTarget::File { path: path.clone(), mode }).unwrap();
+        // Without a mode, existing readers keep their access.
         drop(opened(None));
         assert_eq!(mode(&path), 0o644);
-        let mut out = opened(Some(0o640));
+        let mut sink = opened(Some(0o640));
         assert_eq!(mode(&path), 0o640);
-        fs::rename(&path, folder.path().join("moved")).unwrap();
-        out.write(&[b"after\n".to_vec()]);
+        fs::rename(&path, dir.path().join("moved")).unwrap();
+        sink.write(&[b"after\n".to_vec()]);
         assert_eq!((fs::read(&path).unwrap(), mode(&path) & !0o640), (b"after\n".to_vec(), 0));
     }
 }

@@ -1,12 +1,12 @@
-//! The edge proxy in a node: connections through the door, decisions in this process, a line and a figure for
-//! each request.
+//! Runs the edge proxy in a node: accepts connections, gets decisions, and logs and counts each
+//! request.
 
 mod access_log;
-mod deciding;
-mod legs;
-mod proxied;
-mod remote;
-mod watching;
+mod leg_metrics;
+mod local_decider;
+mod proxy_protocol;
+mod recorder;
+mod remote_decider;
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -14,105 +14,110 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ipnet::IpNet;
-use tollgate_config::{Entrance, Manners};
-use tollgate_edge::{Client, Decide, Edge, Names, Protocol, Settings, ToHttps};
+use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
+use tollgate_edge::{
+    CertificateHosts, Decide, Downstream, Edge, HttpsRedirect, Protocol, Settings,
+};
 use tollgate_listen::allow_from::AllowFrom;
-use tollgate_listen::drained::in_time;
-use tollgate_listen::tls::Door;
+use tollgate_listen::drain::unless_drained;
+use tollgate_listen::tls::TlsAcceptor;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
-use tollgate_runtime::drain::Draining;
+use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::{Peer, Stream};
-use tollgate_service::authorize::Authorize;
+use tollgate_service::authorize::AuthzService;
 use tollgate_service::decide::Decider;
 
 use self::access_log::AccessLog;
-use self::deciding::Deciding;
-use self::remote::Remote;
-use self::watching::Watching;
+use self::local_decider::LocalDecider;
+use self::recorder::RequestRecorder;
+use self::remote_decider::RemoteDecider;
 
-/// Who decides about its requests.
+/// Where the edge's decisions are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecidedBy {
     /// This process.
-    Here,
+    Local,
     /// The nodes that its configuration names.
     Nodes,
 }
 
 /// What each of its addresses is called in the log, metrics and the status, in their order.
-pub const NAMES: [&str; 16] = [
+pub const LISTENER_NAMES: [&str; 16] = [
     "edge", "edge_2", "edge_3", "edge_4", "edge_5", "edge_6", "edge_7", "edge_8", "edge_9",
     "edge_10", "edge_11", "edge_12", "edge_13", "edge_14", "edge_15", "edge_16",
 ];
 
-/// One of its addresses.
+/// One address that the edge listens on.
 #[derive(Clone)]
-pub struct At {
+pub struct EdgeListener {
     /// Where clients connect.
     pub address: SocketAddr,
     /// Terminates TLS, if configured.
-    pub door: Door,
+    pub tls: TlsAcceptor,
     /// The listener's settings.
-    pub entrance: Entrance,
+    pub config: EdgeListenerConfig,
 }
 
 /// The running edge.
-pub struct Running {
+pub struct EdgeServer {
     cores: Cores,
     log: Option<AccessLog>,
 }
 
-impl Running {
+impl EdgeServer {
     /// Starts its cores, which all of its addresses share.
     pub fn start(
-        all: &[At],
-        manners: &Manners,
+        all: &[EdgeListener],
+        config: &EdgeConnectionConfig,
         options: Options,
         decider: &Arc<Decider>,
         decided_by: DecidedBy,
-        draining: &Draining,
+        draining: &DrainSignal,
     ) -> anyhow::Result<Self> {
-        let authorize = Authorize::new(Arc::clone(decider), "edge").patient();
+        let authorize = AuthzService::new(Arc::clone(decider), "edge").with_full_delay();
         let addresses = addresses(all, draining);
         match decided_by {
-            DecidedBy::Here => Self::with(addresses, manners, options, decider, move || {
-                Deciding(authorize.clone())
+            DecidedBy::Local => Self::start_with(addresses, config, options, decider, move || {
+                LocalDecider(authorize.clone())
             }),
             DecidedBy::Nodes => {
                 let clock = Arc::clone(decider.clock());
                 let name = host_name();
-                let remote =
-                    move || Remote::new(authorize.clone(), Arc::clone(&clock), Arc::clone(&name));
-                Self::with(addresses, manners, options, decider, remote)
+                let remote = move || {
+                    RemoteDecider::new(authorize.clone(), Arc::clone(&clock), Arc::clone(&name))
+                };
+                Self::start_with(addresses, config, options, decider, remote)
             }
         }
     }
 
-    /// `decide` makes what each core asks.
-    fn with<D: Decide>(
-        addresses: Vec<Address>,
-        manners: &Manners,
+    /// `decide` creates each core's decider.
+    fn start_with<D: Decide>(
+        addresses: Vec<ListenerState>,
+        config: &EdgeConnectionConfig,
         options: Options,
         decider: &Arc<Decider>,
         decide: impl Fn() -> D + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).context("no random bytes for request ids")?;
-        let log = manners.log.as_ref().map(AccessLog::open).transpose();
+        let log = config.log.as_ref().map(AccessLog::open).transpose();
         let log = log.context("listeners.edge.access_log")?;
-        let lines = log.as_ref().map(AccessLog::lines);
+        let lines = log.as_ref().map(AccessLog::handle);
         let (decider, count) = (Arc::clone(decider), addresses.len());
-        let settings = Settings { head_bytes_max: manners.head_bytes_max, ..Settings::default() };
+        let settings = Settings { head_bytes_max: config.head_bytes_max, ..Settings::default() };
         let serve = move |core: usize| {
-            // Another one on each core.
+            // A different secret for each core.
             let secret = (u128::from_ne_bytes(secret) ^ core as u128).to_ne_bytes();
             let clock = Arc::clone(decider.clock());
-            let watching =
-                Watching::new(decider.statistics(), lines.as_ref().map(|it| it.of_core()));
-            let edge = Rc::new(Edge::new(decide(), secret, clock, Rc::new(watching)));
-            let serve = |address: &Address| {
-                BoxServe::new(ServeEdge {
+            let observer = RequestRecorder::new(
+                decider.statistics(),
+                lines.as_ref().map(|it| it.core_buffer()),
+            );
+            let edge = Rc::new(Edge::new(decide(), secret, clock, Rc::new(observer)));
+            let serve = |address: &ListenerState| {
+                BoxServe::new(EdgeHandler {
                     edge: Rc::clone(&edge),
                     address: Rc::new(address.clone()),
                     settings,
@@ -123,7 +128,7 @@ impl Running {
         Ok(Self { cores: Cores::shared(options, count, Box::new(serve))?, log })
     }
 
-    /// What gives it connections, for each of its addresses.
+    /// The acceptor of each address.
     pub fn acceptors(&self) -> &[Arc<Acceptor>] {
         self.cores.acceptors()
     }
@@ -131,7 +136,7 @@ impl Running {
     /// Waits for every core to end, and for the last lines to be written.
     pub fn join(self) {
         self.cores.join();
-        self.log.into_iter().for_each(AccessLog::end);
+        self.log.into_iter().for_each(AccessLog::shutdown);
     }
 }
 
@@ -140,44 +145,46 @@ pub fn host_name() -> Arc<str> {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().into()
 }
 
-/// An address, as the connections to it are served.
+/// What is needed to serve connections on one address.
 #[derive(Clone)]
-struct Address {
-    door: Door,
-    /// Who says at the beginning of a connection whom it comes from, and who of those is let in; nothing: nobody
-    /// does.
-    proxied: Option<(Arc<[IpNet]>, AllowFrom)>,
-    /// What holds for all clients that connect to it.
-    client: Client,
-    draining: Draining,
+struct ListenerState {
+    tls: TlsAcceptor,
+    /// Peers trusted to send a PROXY header, and the clients allowed behind them; `None` if the
+    /// protocol is off.
+    proxy_protocol: Option<(Arc<[IpNet]>, AllowFrom)>,
+    /// The template for every client of this address.
+    client: Downstream,
+    draining: DrainSignal,
 }
 
-fn addresses(all: &[At], draining: &Draining) -> Vec<Address> {
-    let secure = all.iter().find(|at| at.entrance.tls.is_some()).map(|at| at.address.port());
-    let address = |(At { address, door, entrance }, name): (&At, _)| {
-        let to_https = entrance.to_https;
-        let client = Client {
-            // The port that clients connect to, as upstreams are told.
+fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState> {
+    let secure = all.iter().find(|at| at.config.tls.is_some()).map(|at| at.address.port());
+    let address = |(EdgeListener { address, tls, config }, name): (&EdgeListener, _)| {
+        let to_https = config.to_https;
+        let client = Downstream {
+            // The port that clients connect to, as reported to upstreams.
             port: address.port(),
-            trusted_proxies: entrance.trusted_proxies.clone().map(Arc::new),
-            to_https: to_https.map(|it| ToHttps { here: secure.unwrap_or(it.here), ..it }),
-            ..Client::default()
+            trusted_proxies: config.trusted_proxies.clone().map(Arc::new),
+            to_https: to_https
+                .map(|it| HttpsRedirect { local_port: secure.unwrap_or(it.local_port), ..it }),
+            ..Downstream::default()
         };
-        let allow_from = || AllowFrom::new(name, &entrance.allow_from);
-        let proxied = entrance.proxied.clone().map(|proxies| (proxies.into(), allow_from()));
-        Address { door: door.clone(), proxied, client, draining: draining.clone() }
+        let allow_from = || AllowFrom::new(name, &config.allow_from);
+        let proxy_protocol =
+            config.proxy_protocol.clone().map(|proxies| (proxies.into(), allow_from()));
+        ListenerState { tls: tls.clone(), proxy_protocol, client, draining: draining.clone() }
     };
-    all.iter().zip(NAMES).map(address).collect()
+    all.iter().zip(LISTENER_NAMES).map(address).collect()
 }
 
 /// Serves the connections to one address on one core.
-struct ServeEdge<D> {
+struct EdgeHandler<D> {
     edge: Rc<Edge<D>>,
-    address: Rc<Address>,
+    address: Rc<ListenerState>,
     settings: Settings,
 }
 
-impl<D: Decide> Serve for ServeEdge<D> {
+impl<D: Decide> Serve for EdgeHandler<D> {
     fn connection(
         &self,
         mut stream: Stream,
@@ -187,30 +194,33 @@ impl<D: Decide> Serve for ServeEdge<D> {
         let (edge, address) = (Rc::clone(&self.edge), Rc::clone(&self.address));
         let (settings, draining) = (self.settings, own.draining(&self.address.draining));
         async move {
-            let Address { door, proxied, client, .. } = &*address;
-            let entering = async {
-                let source = match proxied {
+            let ListenerState { tls, proxy_protocol, client, .. } = &*address;
+            let handshake = async {
+                let source = match proxy_protocol {
                     Some((trusted, allow_from)) => {
-                        let source = proxied::whom(&mut stream, peer, trusted).await?;
+                        let source =
+                            proxy_protocol::read_source(&mut stream, peer, trusted).await?;
                         own.set_peer(source);
-                        allow_from.has(source).then_some(source)?
+                        allow_from.allows(source).then_some(source)?
                     }
                     None => peer,
                 };
-                Some((door.clone().enter(stream, source).await?, source))
+                Some((tls.clone().accept(stream, source).await?, source))
             };
-            let Some((wire, peer)) = in_time(entering, &draining).await else { return };
+            let Some((io, peer)) = unless_drained(handshake, &draining).await else { return };
             let peer = match peer {
                 Peer::Address(address) => Some(address.ip()),
                 Peer::Local => None,
             };
-            let principal = wire.names().first().map(|name| name.to_string().into());
-            let names = wire.hosts().map(|(shown, all)| Names { shown, all });
-            let is_secure = wire.is_secure();
-            let client = Client { peer, is_secure, principal, names, own, ..client.clone() };
-            let agreed =
-                wire.agreed().map(|is_h2| if is_h2 { Protocol::Http2 } else { Protocol::Http1 });
-            tollgate_edge::serve(edge, wire, client, agreed, settings, draining).await;
+            let principal = io.peer_sans().first().map(|name| name.to_string().into());
+            let names = io.hosts().map(|(presented, all)| CertificateHosts { presented, all });
+            let is_secure = io.is_secure();
+            let client =
+                Downstream { peer, is_secure, principal, names, handle: own, ..client.clone() };
+            let alpn = io
+                .negotiated_h2()
+                .map(|is_h2| if is_h2 { Protocol::Http2 } else { Protocol::Http1 });
+            tollgate_edge::serve(edge, io, client, alpn, settings, draining).await;
         }
     }
 }

@@ -1,60 +1,60 @@
-//! Audit events: who changed what, and how it was before.
+//! Audit events: who changed what, and the previous value.
 //!
-//! Every administrative write goes through [`write()`], exactly once and after it has succeeded; a dry
-//! run and a refused call write none. One that has to wait for others goes through `awaited`, too: if
-//! it ends without anybody knowing what became of it, [`write_unknown`] logs it instead. Events are never
-//! sampled, and no log level leaves them out.
+//! Every administrative write goes through [`write()`], exactly once and after it has succeeded; a
+//! dry run and a refused call write none. An asynchronous write goes through `track`, too: if its
+//! outcome is unknown, [`write_unknown`] logs it instead. Events are never sampled, and no log
+//! level leaves them out.
 
 use std::fmt::Display;
 use std::future::Future;
 
 use tollgate_core::plan::is_unprintable;
-use tollgate_listen::source;
+use tollgate_listen::call_peer;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::metrics;
 
-use crate::access::Who;
+use crate::access::Actor;
 
-/// The filter of the log that lets every event through; `audit` is the target of their lines.
+/// The log directive that enables all audit events; their target is `audit`.
 pub const DIRECTIVE: &str = "audit=info";
 
 /// What was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A counter was forgotten.
+    /// A counter was reset.
     CounterReset,
-    /// Hits were given back.
+    /// Hits were refunded.
     Refund,
-    /// What a reservation held was given up.
+    /// A reservation was released.
     ReservationReleased,
-    /// A token was made.
+    /// A token was created.
     TokenCreated,
     /// A token was revoked.
     TokenRevoked,
-    /// Members or a leader of the cluster were changed, or a copy of its counters was written.
+    /// Cluster membership or leadership changed, or a backup was written.
     ClusterChanged,
-    /// A new start of a node took the place of the one before, or one that was invited came.
+    /// A node's new incarnation replaced the previous one, or an invited node joined.
     MemberAdmitted,
-    /// An API key was made.
+    /// An API key was created.
     ApiKeyCreated,
-    /// What is known of an API key was changed, or whether it counts.
+    /// An API key's attributes or validity changed.
     ApiKeyChanged,
     /// An API key got a new secret.
     ApiKeyRotated,
-    /// An API key was forgotten.
+    /// An API key was deleted.
     ApiKeyForgotten,
-    /// API keys that were made elsewhere were taken over.
+    /// External API keys were imported.
     ApiKeysImported,
-    /// Tokens of an issuer were taken back.
+    /// An issuer's JWTs were revoked.
     TokensRevoked,
-    /// Tokens of an issuer count again.
+    /// An issuer's JWTs are valid again.
     TokensRestored,
-    /// A new version of a service gets another part of the requests, or its rollout was paused or ended.
+    /// A rollout's traffic share changed, or it was paused or ended.
     RolloutChanged,
 }
 
 impl Action {
-    /// All there are.
+    /// All actions.
     pub const ALL: [Self; 15] = [
         Self::CounterReset,
         Self::Refund,
@@ -73,7 +73,7 @@ impl Action {
         Self::RolloutChanged,
     ];
 
-    /// Its word in the log and the metrics.
+    /// Its name in logs and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::CounterReset => "counter_reset",
@@ -96,89 +96,88 @@ impl Action {
 }
 
 /// One administrative write.
-pub struct Audit<'a> {
+pub struct AuditEvent<'a> {
     /// Who wrote.
-    pub who: &'a Who,
+    pub who: &'a Actor,
     /// What was done.
     pub action: Action,
     /// To what: a counter's key, a token's ID, a member's name.
     pub target: &'a str,
     /// What the target is in words: a counter's label, a token's name.
     pub label: &'a str,
-    /// What it was; `-` for nothing, `?` if nobody knows.
+    /// The previous value; `-` for none, `?` if unknown.
     pub before: &'a dyn Display,
-    /// What it is now; `-` for nothing, `?` if nobody knows.
+    /// The new value; `-` for none, `?` if unknown.
     pub after: &'a dyn Display,
 }
 
-/// Nothing was there, or is there now.
+/// Marks an absent value.
 pub const NOTHING: &str = "-";
 
-/// Nobody knows what was there, or is there now.
+/// Marks an unknown value.
 pub const UNKNOWN: &str = "?";
 
 /// Logs and counts a write that was made.
-pub fn write(audit: &Audit<'_>) {
+pub fn write(audit: &AuditEvent<'_>) {
     log(audit, "done");
 }
 
-/// Logs and counts a write of which nobody knows whether it was made, or will be. What it was to
-/// make stands in `after`, so that somebody can look.
-pub fn write_unknown(audit: &Audit<'_>) {
+/// Logs and counts a write whose outcome is unknown. `after` holds the intended value, so that an
+/// operator can check.
+pub fn write_unknown(audit: &AuditEvent<'_>) {
     log(audit, "unknown");
 }
 
-/// Waits for a write. `unknown` is called once if it is not known what became of it: `is_open` says so of
-/// its error, or whoever waits is gone before there is an answer, because the caller has left, the call
-/// has taken too long, or the node ends.
-pub async fn awaited<T, E>(
+/// Awaits a write and calls `on_unknown` once if its outcome is unknown: `is_in_doubt` says so of
+/// its error, or the future is dropped by a disconnect, a timeout or shutdown.
+pub async fn track<T, E>(
     write: impl Future<Output = Result<T, E>>,
-    is_open: impl FnOnce(&E) -> bool,
-    unknown: impl FnOnce(),
+    is_in_doubt: impl FnOnce(&E) -> bool,
+    on_unknown: impl FnOnce(),
 ) -> Result<T, E> {
-    let mut open = Open { unknown: Some(unknown), source: source::current() };
-    let answered = write.await;
-    if !answered.as_ref().err().is_some_and(is_open) {
-        open.unknown = None;
+    let mut guard = InDoubtGuard { on_unknown: Some(on_unknown), source: call_peer::current() };
+    let result = write.await;
+    if !result.as_ref().err().is_some_and(is_in_doubt) {
+        guard.on_unknown = None;
     }
-    answered
+    result
 }
 
-/// A write that may or may not be made, as long as it has something to log.
-struct Open<F: FnOnce()> {
-    unknown: Option<F>,
-    /// A call that is given up is no longer answered when this is dropped.
+/// Logs an unknown outcome on drop unless disarmed.
+struct InDoubtGuard<F: FnOnce()> {
+    on_unknown: Option<F>,
+    /// Saved because a cancelled call's task-local is gone when this is dropped.
     source: Option<Peer>,
 }
 
-impl<F: FnOnce()> Drop for Open<F> {
+impl<F: FnOnce()> Drop for InDoubtGuard<F> {
     fn drop(&mut self) {
-        if let Some(unknown) = self.unknown.take() {
-            source::within(self.source, unknown);
+        if let Some(on_unknown) = self.on_unknown.take() {
+            call_peer::sync_scope(self.source, on_unknown);
         }
     }
 }
 
-fn log(audit: &Audit<'_>, outcome: &'static str) {
-    let Audit { who, action, target, label, before, after } = audit;
+fn log(audit: &AuditEvent<'_>, outcome: &'static str) {
+    let AuditEvent { who, action, target, label, before, after } = audit;
     metrics::count_audit_event(action.name());
     tracing::info!(
         target: "audit",
         event = "audit",
         action = action.name(),
         outcome,
-        who = line(who),
-        source = source::current().map(tracing::field::display),
-        // `target` is the subscriber's own word in a JSON line.
-        resource = line(target),
-        label = line(label),
-        before = line(before),
-        after = line(after),
+        who = sanitize(who),
+        source = call_peer::current().map(tracing::field::display),
+        // The subscriber reserves `target` in JSON lines.
+        resource = sanitize(target),
+        label = sanitize(label),
+        before = sanitize(before),
+        after = sanitize(after),
     );
 }
 
-/// Values come from clients and certificates: a line of them stays one line.
-fn line(value: &dyn Display) -> String {
+/// Values come from clients and certificates, so keep them to one line.
+fn sanitize(value: &dyn Display) -> String {
     value.to_string().replace(is_unprintable, "\u{fffd}")
 }
 
@@ -188,15 +187,15 @@ mod tests {
 
     use serde_json::Value;
 
-    use tollgate_testing::logs::logged;
+    use tollgate_testing::logs::capture_logs;
 
     use super::*;
 
     #[test]
-    fn an_event_is_one_line_whatever_stands_in_it() {
-        let who = Who::Certificate { san: "a\nb".into() };
-        let ((), lines) = logged(|| {
-            write(&Audit {
+    fn event_stays_on_one_line() {
+        let who = Actor::Certificate { san: "a\nb".into() };
+        let ((), lines) = capture_logs(|| {
+            write(&AuditEvent {
                 who: &who,
                 action: Action::CounterReset,
                 target: "k\u{1b}[31m",
@@ -215,28 +214,28 @@ mod tests {
     }
 
     /// The outcomes of the events that are logged for `write`.
-    fn outcomes(write: impl Future<Output = Result<(), bool>>, is_given_up: bool) -> Vec<Value> {
-        let event = |log: fn(&Audit<'_>)| {
-            let (who, action) = (&Who::Anybody, Action::Refund);
-            log(&Audit { who, action, target: "t", label: "l", before: &1, after: &2 });
+    fn outcomes(write: impl Future<Output = Result<(), bool>>, is_cancelled: bool) -> Vec<Value> {
+        let event = |log: fn(&AuditEvent<'_>)| {
+            let (who, action) = (&Actor::Anonymous, Action::Refund);
+            log(&AuditEvent { who, action, target: "t", label: "l", before: &1, after: &2 });
         };
         let peer = Peer::Address(([192, 0, 2, 1], 9).into());
-        let ((), lines) = logged(|| {
+        let ((), lines) = capture_logs(|| {
             let waited = async {
-                if awaited(write, |is_open| *is_open, || event(write_unknown)).await.is_ok() {
+                if track(write, |is_in_doubt| *is_in_doubt, || event(write_unknown)).await.is_ok() {
                     event(super::write);
                 }
             };
-            let mut waited = Box::pin(source::answering(peer, waited));
+            let mut waited = Box::pin(call_peer::scope(peer, waited));
             let polled = waited.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-            assert_eq!(polled.is_pending(), is_given_up);
+            assert_eq!(polled.is_pending(), is_cancelled);
         });
         assert!(lines.iter().all(|line| line["source"] == "192.0.2.1:9"), "{lines:?}");
         lines.into_iter().map(|line| line["outcome"].clone()).collect()
     }
 
     #[test]
-    fn a_write_has_one_event_whatever_becomes_of_it() {
+    fn write_outcome_determines_its_event() {
         assert_eq!(outcomes(async { Ok(()) }, false), ["done"]);
         // Surely not made, and maybe made.
         assert_eq!(outcomes(async { Err(false) }, false), [""; 0]);
@@ -246,9 +245,9 @@ mod tests {
     }
 
     #[test]
-    fn actions_have_words_of_their_own() {
-        let words: std::collections::BTreeSet<_> =
+    fn action_names_are_unique() {
+        let names: std::collections::BTreeSet<_> =
             Action::ALL.iter().map(|one| one.name()).collect();
-        assert_eq!(words.len(), Action::ALL.len());
+        assert_eq!(names.len(), Action::ALL.len());
     }
 }

@@ -1,7 +1,7 @@
-//! The records of group 0 by their keys, for whoever must find one in every request.
+//! A hash index of group 0's records, for lookups on every request.
 //!
-//! Told of each entry as it is applied, before its author hears of it: whoever was told that a key is taken
-//! back finds it so on this node. Records are shared with the group's state, not copied.
+//! It is updated as each entry is applied, before the writer gets its reply, so an acknowledged
+//! revocation is visible on this node. Records are shared with the group's state, not copied.
 
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
@@ -11,23 +11,22 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use arc_swap::ArcSwap;
 use dashmap::{DashMap, Entry};
 use tollgate_core::key::Key;
-use tollgate_raft::machine::Watcher;
-use tollgate_raft::meta::{Record, Records, Write};
+use tollgate_raft::machine::ApplyWatcher;
+use tollgate_raft::meta::{Record, RecordWrite, Records};
 
-use super::place::Kind;
+use super::record_key::RecordKind;
 
 /// Enough shards that a writer, or a shard that grows, blocks few readers.
 const SHARDS: usize = 64;
 
-/// Records by their keys. Clones are the same.
+/// Records by key. Clones share the table.
 #[derive(Clone, Default)]
 pub(super) struct Index(Arc<ArcSwap<Table>>);
 
-/// What there is, and how many of each kind. Replaced as a whole where a leader's state takes the place of
-/// this node's.
+/// The records and their count by kind. Replaced whole when a leader's snapshot is installed.
 struct Table {
     records: DashMap<ByKey, ()>,
-    counts: [AtomicUsize; Kind::ALL.len()],
+    counts: [AtomicUsize; RecordKind::ALL.len()],
 }
 
 /// A record that hashes and compares as its key, so the map holds no second copy of the key.
@@ -60,7 +59,7 @@ impl Index {
     }
 
     /// How many records there are of a kind.
-    pub(super) fn count(&self, kind: Kind) -> usize {
+    pub(super) fn count(&self, kind: RecordKind) -> usize {
         self.0.load().counts[kind as usize].load(Ordering::Relaxed)
     }
 
@@ -72,13 +71,13 @@ impl Index {
 
 impl Default for Table {
     fn default() -> Self {
-        Self::for_some(0)
+        Self::with_capacity(0)
     }
 }
 
 impl Table {
-    /// An empty one with room for so many records: to grow would be to read all of them again.
-    fn for_some(records: usize) -> Self {
+    /// An empty, preallocated table: growing would rehash every record.
+    fn with_capacity(records: usize) -> Self {
         // Shards fill unevenly.
         let records =
             DashMap::with_capacity_and_shard_amount(records.saturating_mul(21) / 20, SHARDS);
@@ -89,9 +88,9 @@ impl Table {
         self.records.get(key).map(|entry| entry.key().0.clone())
     }
 
-    /// Nobody ever finds nothing in the place of a record that is replaced.
+    /// Replaces in place, so readers never find the record missing.
     fn put(&self, record: Record) {
-        let kind = Kind::of(record.key());
+        let kind = RecordKind::from_key(record.key());
         match self.records.entry(ByKey(record)) {
             // Replaces the stored key, which is the record, under the shard's lock.
             Entry::Occupied(entry) => drop(entry.replace_entry(())),
@@ -106,21 +105,21 @@ impl Table {
 
     fn remove(&self, key: &[u8]) {
         if self.records.remove(key).is_some() {
-            Kind::of(key).into_iter().for_each(|kind| {
+            RecordKind::from_key(key).into_iter().for_each(|kind| {
                 self.counts[kind as usize].fetch_sub(1, Ordering::Relaxed);
             });
         }
     }
 }
 
-impl Watcher for Index {
-    fn forgot(&self, _index: u64, _keys: &[Key]) {}
+impl ApplyWatcher for Index {
+    fn on_invalidated(&self, _index: u64, _keys: &[Key]) {}
 
-    fn installed(&self, _index: u64) {}
+    fn on_snapshot_installed(&self, _index: u64) {}
 
-    fn wrote(&self, _index: u64, records: &Records, writes: &[Write]) {
+    fn on_records_written(&self, _index: u64, records: &Records, writes: &[RecordWrite]) {
         let table = self.0.load();
-        for Write { key, .. } in writes {
+        for RecordWrite { key, .. } in writes {
             match records.get(key) {
                 Some(record) => table.put(record.clone()),
                 None => table.remove(key),
@@ -128,8 +127,8 @@ impl Watcher for Index {
         }
     }
 
-    fn restored(&self, records: &Records) {
-        let table = Table::for_some(records.len());
+    fn on_records_restored(&self, records: &Records) {
+        let table = Table::with_capacity(records.len());
         records.iter().for_each(|record| table.put(record.clone()));
         self.0.store(Arc::new(table));
     }

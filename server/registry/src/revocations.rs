@@ -1,26 +1,26 @@
-//! Tokens of others that were taken back before they ended.
+//! Revocations of JWTs before they expire.
 
 use prost::Message as _;
-use tollgate_auth::jwt::{Issued, Revocations};
+use tollgate_auth::jwt::{RevocationKey, Revocations};
 use tollgate_config::LEEWAY_MAX;
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_proto::records::revocation::Of;
-use tollgate_raft::meta::{Expects, Record, Write};
-use tollgate_raft::node::NotWritten;
+use tollgate_raft::meta::{Precondition, Record, RecordWrite};
+use tollgate_raft::node::WriteError;
 
-use super::keys::TRIES;
-use super::place::{self, About, Kind};
-use super::written::{of_seconds, seconds};
+use super::codec::{from_seconds, seconds};
+use super::keys::ATTEMPTS;
+use super::record_key::{self, RecordKind, RevocationTarget};
 use super::{KeyError, Registry};
 
-/// Records that are looked at beside each new one, whether they may go.
-const SWEPT: usize = 64;
+/// Records checked for expiry with each new revocation.
+const SWEEP_BATCH: usize = 64;
 
-/// What was taken back.
+/// A stored revocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revoked {
-    /// Its name: 64 hexadecimal digits, made of what it is about.
+pub struct RevocationRecord {
+    /// 64 hexadecimal digits, derived from its target.
     pub id: String,
     /// The `iss` of the revoked tokens.
     pub issuer: String,
@@ -28,7 +28,7 @@ pub struct Revoked {
     pub subject: Subject,
     /// When the revocation was recorded.
     pub created: Wall,
-    /// From then on there is no such token left.
+    /// By this time all affected tokens have expired.
     pub until: Option<Wall>,
 }
 
@@ -47,33 +47,33 @@ pub enum Subject {
 }
 
 impl Subject {
-    fn about(&self) -> About<'_> {
+    fn target(&self) -> RevocationTarget<'_> {
         match self {
-            Self::Token(id) => About::Token(id),
-            Self::User { user, .. } => About::User(user),
+            Self::Token(id) => RevocationTarget::Token(id),
+            Self::User { user, .. } => RevocationTarget::User(user),
         }
     }
 }
 
-impl Revoked {
+impl RevocationRecord {
     /// One that is made now.
     pub fn new(issuer: String, subject: Subject, created: Wall, until: Option<Wall>) -> Self {
-        let id = id(&place::revocation(&issuer, subject.about()));
+        let id = id(&record_key::revocation(&issuer, subject.target()));
         Self { id, issuer, subject, created, until }
     }
 
-    /// One that takes back what `known` does, too.
-    fn with(mut self, known: &Self) -> Self {
+    /// Extends this revocation to cover an existing one.
+    fn merge(mut self, existing: &Self) -> Self {
         if let (Subject::User { issued_before, .. }, Subject::User { issued_before: before, .. }) =
-            (&mut self.subject, &known.subject)
+            (&mut self.subject, &existing.subject)
         {
             *issued_before = (*issued_before).max(*before);
         }
-        self.until = self.until.zip(known.until).map(|(until, known)| until.max(known));
+        self.until = self.until.zip(existing.until).map(|(until, existing)| until.max(existing));
         self
     }
 
-    fn write(&self) -> Write {
+    fn write(&self) -> RecordWrite {
         let (of, issued_before) = match &self.subject {
             Subject::Token(id) => (Of::Token(id.clone()), 0),
             Subject::User { user, issued_before } => {
@@ -87,10 +87,10 @@ impl Revoked {
             created: seconds(self.created),
             until: self.until.map(seconds),
         };
-        Write {
-            key: place::revocation(&self.issuer, self.subject.about()),
+        RecordWrite {
+            key: record_key::revocation(&self.issuer, self.subject.target()),
             value: Some(value.encode_to_vec().into()),
-            expects: Expects::Anything,
+            precondition: Precondition::Any,
         }
     }
 
@@ -99,9 +99,9 @@ impl Revoked {
             message::Revocation::decode(record.value()).ok()?;
         let subject = match of? {
             Of::Token(id) => Subject::Token(id),
-            Of::User(user) => Subject::User { user, issued_before: of_seconds(issued_before) },
+            Of::User(user) => Subject::User { user, issued_before: from_seconds(issued_before) },
         };
-        let (created, until) = (of_seconds(created), until.map(of_seconds));
+        let (created, until) = (from_seconds(created), until.map(from_seconds));
         Some(Self { id: id(record.key()), issuer, subject, created, until })
     }
 }
@@ -117,84 +117,94 @@ fn key(id: &str) -> Option<Vec<u8>> {
     let is_whole = digits.remainder().is_empty() && id.is_ascii();
     let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
     let bytes: Option<Vec<_>> = bytes.collect();
-    let key = [Kind::Revocation.prefix(), &bytes?].concat();
+    let key = [RecordKind::Revocation.prefix(), &bytes?].concat();
     is_whole.then_some(key)
 }
 
 impl Registry {
-    /// Takes tokens back. Of one user the latest moment counts, and nothing ends earlier than it was told to.
-    pub async fn revoke(&self, revoked: Revoked, now: Wall) -> Result<Revoked, KeyError> {
-        let key = place::revocation(&revoked.issuer, revoked.subject.about());
-        for _ in 0..TRIES {
-            let known = self.index.find(&key);
-            let whole = match known.as_ref().and_then(Revoked::read) {
-                Some(known) => revoked.clone().with(&known),
+    /// Revokes tokens. For one user the latest cutoff wins, and a revocation is never shortened.
+    pub async fn revoke(
+        &self,
+        revoked: RevocationRecord,
+        now: Wall,
+    ) -> Result<RevocationRecord, KeyError> {
+        let key = record_key::revocation(&revoked.issuer, revoked.subject.target());
+        for _ in 0..ATTEMPTS {
+            let existing = self.index.find(&key);
+            let merged = match existing.as_ref().and_then(RevocationRecord::read) {
+                Some(existing) => revoked.clone().merge(&existing),
                 None => revoked.clone(),
             };
-            let expects =
-                known.map_or(Expects::Absent, |record| Expects::Revision(record.revision()));
-            let mut writes = vec![Write { expects, ..whole.write() }];
-            writes.extend(self.over_behind(&key, now));
+            let expects = existing
+                .map_or(Precondition::Absent, |record| Precondition::Revision(record.revision()));
+            let mut writes = vec![RecordWrite { precondition: expects, ..merged.write() }];
+            writes.extend(self.sweep_after(&key, now));
             if self.try_write(writes).await? {
-                return Ok(whole);
+                return Ok(merged);
             }
         }
         Err(KeyError::Busy)
     }
 
-    /// Forgets some of those that no token can need any more. Keys are hashes: whatever stands behind one is
-    /// as good as drawn by lot.
-    fn over_behind(&self, key: &[u8], now: Wall) -> Vec<Write> {
+    /// Deletes some expired revocations. Keys are hashes, so those after `key` are a random sample.
+    fn sweep_after(&self, key: &[u8], now: Wall) -> Vec<RecordWrite> {
         let records = self.records();
-        let behind = records.starting_at(key).filter(|record| record.key() != key);
-        let behind = behind.take_while(|record| Kind::of(record.key()) == Some(Kind::Revocation));
-        let is_over = |record: &&Record| {
-            let until = Revoked::read(record).and_then(|revoked| revoked.until);
+        let rest = records.starting_at(key).filter(|record| record.key() != key);
+        let rest = rest.take_while(|record| {
+            RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
+        });
+        let is_expired = |record: &&Record| {
+            let until = RevocationRecord::read(record).and_then(|revoked| revoked.until);
             until.is_some_and(|until| until.plus(LEEWAY_MAX) <= now)
         };
-        let forgotten = |record: &Record| Write {
+        let delete = |record: &Record| RecordWrite {
             key: record.key().to_vec().into(),
             value: None,
-            expects: Expects::Revision(record.revision()),
+            precondition: Precondition::Revision(record.revision()),
         };
-        behind.take(SWEPT).filter(is_over).map(forgotten).collect()
+        rest.take(SWEEP_BATCH).filter(is_expired).map(delete).collect()
     }
 
-    /// Lets the tokens of this revocation count again, if there is one.
-    pub async fn unrevoke(&self, id: &str) -> Result<Option<Revoked>, NotWritten> {
-        let Some(known) = self.find_revoked(id) else { return Ok(None) };
-        let key = place::revocation(&known.issuer, known.subject.about());
-        self.write(vec![Write { key, value: None, expects: Expects::Anything }]).await?;
-        Ok(Some(known))
+    /// Deletes this revocation, if it exists.
+    pub async fn unrevoke(&self, id: &str) -> Result<Option<RevocationRecord>, WriteError> {
+        let Some(existing) = self.find_revocation(id) else { return Ok(None) };
+        let key = record_key::revocation(&existing.issuer, existing.subject.target());
+        self.write(vec![RecordWrite { key, value: None, precondition: Precondition::Any }]).await?;
+        Ok(Some(existing))
     }
 
     /// The revocation of this ID.
-    pub fn find_revoked(&self, id: &str) -> Option<Revoked> {
-        Revoked::read(&self.index.find(&key(id)?)?)
+    pub fn find_revocation(&self, id: &str) -> Option<RevocationRecord> {
+        RevocationRecord::read(&self.index.find(&key(id)?)?)
     }
 
-    /// Up to `count` revocations that `fits`.
-    pub fn revocations(&self, count: usize, fits: impl Fn(&Revoked) -> bool) -> Vec<Revoked> {
+    /// Up to `count` matching revocations.
+    pub fn revocations(
+        &self,
+        count: usize,
+        filter: impl Fn(&RevocationRecord) -> bool,
+    ) -> Vec<RevocationRecord> {
         let records = self.records();
-        let all = records.with_prefix(Kind::Revocation.prefix()).filter_map(Revoked::read);
-        all.filter(fits).take(count).collect()
+        let all =
+            records.with_prefix(RecordKind::Revocation.prefix()).filter_map(RevocationRecord::read);
+        all.filter(filter).take(count).collect()
     }
 }
 
 impl Revocations for Registry {
-    fn is_revoked(&self, token: Issued<'_>) -> bool {
-        if self.index.count(Kind::Revocation) == 0 {
+    fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
+        if self.index.count(RecordKind::Revocation) == 0 {
             return false;
         }
-        let find = |about| self.index.find(&place::revocation(token.issuer, about));
-        let is_one = || token.id.is_some_and(|id| find(About::Token(id)).is_some());
-        let first_that_counts = || {
-            let record = find(About::User(token.user?))?;
-            match Revoked::read(&record)?.subject {
+        let find = |target| self.index.find(&record_key::revocation(token.issuer, target));
+        let is_one = || token.id.is_some_and(|id| find(RevocationTarget::Token(id)).is_some());
+        let valid_from = || {
+            let record = find(RevocationTarget::User(token.user?))?;
+            match RevocationRecord::read(&record)?.subject {
                 Subject::User { issued_before, .. } => Some(issued_before),
                 Subject::Token(_) => None,
             }
         };
-        is_one() || first_that_counts().is_some_and(|first| token.at.is_none_or(|at| at < first))
+        is_one() || valid_from().is_some_and(|first| token.at.is_none_or(|at| at < first))
     }
 }

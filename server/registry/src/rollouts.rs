@@ -1,4 +1,4 @@
-//! Rollouts of new versions: where each stands, and what nodes saw of it.
+//! Stores each rollout's state and the stats reported for it.
 
 use std::mem;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use tollgate_core::traffic::{
     Histogram, IntervalStats, Phase, Plan, Rollout, VersionStats, Weight,
 };
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{Expects, WRITES_MAX, Write};
-use tollgate_raft::node::NotWritten;
+use tollgate_raft::meta::{Precondition, RecordWrite, WRITES_MAX};
+use tollgate_raft::node::WriteError;
 
 use super::Registry;
-use super::place::{self, Kind};
-use super::written::{of_seconds, seconds};
+use super::codec::{from_seconds, seconds};
+use super::record_key::{self, RecordKind};
 
-/// Bytes of the words that say why a rollout stands where it does.
+/// Maximum length of the reason for a rollout's state.
 const REASON_BYTES_MAX: usize = 512;
 
-/// Another one after each change of rollouts.
+/// Changes with every change to rollouts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutsVersion {
     count: usize,
@@ -32,7 +32,7 @@ pub struct RolloutsVersion {
 
 /// A rollout as the cluster keeps it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Recorded {
+pub struct RolloutRecord {
     /// The rollout's name in the configuration.
     pub name: Arc<str>,
     /// Its phase, weight and epoch.
@@ -43,18 +43,18 @@ pub struct Recorded {
     pub from: Arc<str>,
     /// That of the new version.
     pub to: Arc<str>,
-    /// Why it stands there, in words.
+    /// The reason for the current state.
     pub reason: String,
     /// When it started.
     pub started: Wall,
     /// When its state last changed.
     pub changed: Wall,
-    /// Of the record that this was read from; zero for none.
+    /// The revision of the source record; zero if there is none.
     pub revision: u64,
 }
 
-impl Recorded {
-    /// One that nobody has written down.
+impl RolloutRecord {
+    /// A rollout that is not stored yet.
     pub fn new(
         name: Arc<str>,
         state: Rollout,
@@ -68,13 +68,13 @@ impl Recorded {
     }
 
     /// The same after a change.
-    pub fn with(&self, state: Rollout, reason: String, now: Wall) -> Self {
+    pub fn with_state(&self, state: Rollout, reason: String, now: Wall) -> Self {
         Self { state, reason, changed: now, ..self.clone() }
     }
 
     /// Reads a record of group 0.
     pub fn read(key: &[u8], value: &[u8], revision: u64) -> Option<Self> {
-        let name = std::str::from_utf8(key.strip_prefix(Kind::Rollout.prefix())?).ok()?;
+        let name = std::str::from_utf8(key.strip_prefix(RecordKind::Rollout.prefix())?).ok()?;
         let read = message::Rollout::decode(value).ok()?;
         let plan = read.plan?;
         let weight = |basis_points: u32| Weight::from_basis_points(u64::from(basis_points));
@@ -94,7 +94,7 @@ impl Recorded {
             },
             step: usize::try_from(read.step).ok()?,
             weight: weight(read.weight)?,
-            past: read.past.iter().map(of_interval).collect(),
+            past: read.past.iter().map(stats_from_wire).collect(),
         };
         Some(Self {
             name: name.into(),
@@ -103,13 +103,13 @@ impl Recorded {
             from: read.from.into(),
             to: read.to.into(),
             reason: read.reason,
-            started: of_seconds(read.started),
-            changed: of_seconds(read.changed),
+            started: from_seconds(read.started),
+            changed: from_seconds(read.changed),
             revision,
         })
     }
 
-    fn write(&self) -> Write {
+    fn write(&self) -> RecordWrite {
         let Self { state, plan, .. } = self;
         let points = |weight: &Weight| u32::from(weight.basis_points());
         let phase = match state.phase {
@@ -123,7 +123,7 @@ impl Recorded {
             phase: phase.into(),
             step: u32::try_from(state.step).unwrap_or(u32::MAX),
             weight: points(&state.weight),
-            past: state.past.iter().map(to_interval).collect(),
+            past: state.past.iter().map(stats_to_wire).collect(),
             plan: Some(message::RolloutPlan {
                 steps: plan.steps.iter().map(points).collect(),
                 interval_nanos: saturating_nanos(plan.interval),
@@ -136,12 +136,12 @@ impl Recorded {
             started: seconds(self.started),
             changed: seconds(self.changed),
         };
-        Write {
-            key: place::rollout(&self.name),
+        RecordWrite {
+            key: record_key::rollout(&self.name),
             value: Some(value.encode_to_vec().into()),
-            expects: match self.revision {
-                0 => Expects::Absent,
-                revision => Expects::Revision(revision),
+            precondition: match self.revision {
+                0 => Precondition::Absent,
+                revision => Precondition::Revision(revision),
             },
         }
     }
@@ -153,36 +153,36 @@ impl Recorded {
             .any(|one| (&self.name, &self.from, &self.to) == (&one.name, &one.from, &one.to))
     }
 
-    /// Whether nothing more comes of it by itself.
-    pub const fn is_over(&self) -> bool {
+    /// Whether it was promoted or rolled back.
+    pub const fn is_finished(&self) -> bool {
         matches!(self.state.phase, Phase::Promoted | Phase::RolledBack)
     }
 }
 
 impl Registry {
     /// All rollouts that ever began, in the order of their names.
-    pub fn rollouts(&self) -> Vec<Recorded> {
+    pub fn rollouts(&self) -> Vec<RolloutRecord> {
         if self.rollouts_count() == 0 {
             return Vec::new();
         }
         let records = self.records();
-        let all = records.with_prefix(Kind::Rollout.prefix());
-        all.filter_map(|one| Recorded::read(one.key(), one.value(), one.revision())).collect()
+        let all = records.with_prefix(RecordKind::Rollout.prefix());
+        all.filter_map(|one| RolloutRecord::read(one.key(), one.value(), one.revision())).collect()
     }
 
     /// How many there are.
     pub fn rollouts_count(&self) -> usize {
-        self.index.count(Kind::Rollout)
+        self.index.count(RecordKind::Rollout)
     }
 
-    /// Hears of each change of them. It is looked for once for all who follow, however many edges those are.
-    pub fn rollouts_changes(&self) -> watch::Receiver<Option<RolloutsVersion>> {
+    /// Subscribes to rollout changes. One poll serves all subscribed edges.
+    pub fn watch_rollouts(&self) -> watch::Receiver<Option<RolloutsVersion>> {
         self.rollouts.subscribe()
     }
 
-    pub(super) fn note_rollouts(&self) {
-        let version = self.is_complete().then(|| self.rollouts_version());
-        self.rollouts.send_if_modified(|known| mem::replace(known, version) != version);
+    pub(super) fn publish_rollouts(&self) {
+        let version = self.has_synced().then(|| self.rollouts_version());
+        self.rollouts.send_if_modified(|existing| mem::replace(existing, version) != version);
     }
 
     fn rollouts_version(&self) -> RolloutsVersion {
@@ -190,90 +190,91 @@ impl Registry {
             return RolloutsVersion::default();
         }
         let records = self.records();
-        let all = records.with_prefix(Kind::Rollout.prefix());
+        let all = records.with_prefix(RecordKind::Rollout.prefix());
         all.fold(RolloutsVersion::default(), |RolloutsVersion { count, latest }, one| {
             RolloutsVersion { count: count + 1, latest: latest.max(one.revision()) }
         })
     }
 
-    /// The same as they stand in the records.
+    /// The raw keys and values of all rollouts.
     pub fn rollout_records(&self) -> Vec<(Bytes, Bytes)> {
         let records = self.records();
         let copied = |bytes: &[u8]| Bytes::copy_from_slice(bytes);
-        let all = records.with_prefix(Kind::Rollout.prefix());
+        let all = records.with_prefix(RecordKind::Rollout.prefix());
         all.map(|one| (copied(one.key()), copied(one.value()))).collect()
     }
 
     /// One of them.
-    pub fn rollout(&self, name: &str) -> Option<Recorded> {
-        let record = self.index.find(&place::rollout(name))?;
-        Recorded::read(record.key(), record.value(), record.revision())
+    pub fn rollout(&self, name: &str) -> Option<RolloutRecord> {
+        let record = self.index.find(&record_key::rollout(name))?;
+        RolloutRecord::read(record.key(), record.value(), record.revision())
     }
 
-    /// Writes a rollout down in the place of the one that it was made of, or of none; false, if somebody else was
-    /// faster. What edges saw until now was of the epoch before, and goes.
-    pub async fn write_rollout(&self, next: &Recorded) -> Result<bool, NotWritten> {
-        let (records, reports) = (self.records(), place::reports(&next.name));
+    /// Writes a rollout by compare-and-swap; false if another write came first. Deletes its
+    /// reports, which belong to the previous epoch.
+    pub async fn write_rollout(&self, next: &RolloutRecord) -> Result<bool, WriteError> {
+        let (records, reports) = (self.records(), record_key::reports(&next.name));
         let gone = records.with_prefix(&reports).map(|report| removal(report.key()));
         let writes = std::iter::once(next.write()).chain(gone).take(WRITES_MAX);
         self.try_write(writes.collect()).await
     }
 
     /// Forgets rollouts that are over and that no configuration has, by their names.
-    pub async fn forget_rollouts(&self, names: &[Arc<str>]) -> Result<(), NotWritten> {
+    pub async fn delete_rollouts(&self, names: &[Arc<str>]) -> Result<(), WriteError> {
         let records = self.records();
         let mut writes = Vec::new();
         for name in names {
-            writes.push(removal(&place::rollout(name)));
+            writes.push(removal(&record_key::rollout(name)));
             // A node may have reported after its end.
-            let reports = place::reports(name);
+            let reports = record_key::reports(name);
             writes.extend(records.with_prefix(&reports).map(|report| removal(report.key())));
         }
         writes.truncate(WRITES_MAX);
         self.write(writes).await.map(drop)
     }
 
-    /// Writes down what edges saw.
-    pub async fn report(&self, reports: &[Seen]) -> Result<(), NotWritten> {
-        let write = |report: &Seen| {
-            let stats = Some(to_interval(&report.stats));
+    /// Stores the edges' reports.
+    pub async fn report(&self, reports: &[EdgeReport]) -> Result<(), WriteError> {
+        let write = |report: &EdgeReport| {
+            let stats = Some(stats_to_wire(&report.stats));
             let value = message::RolloutReport { epoch: report.epoch, stats };
-            let key = [&place::reports(&report.rollout), report.edge.as_bytes()].concat().into();
+            let key =
+                [&record_key::reports(&report.rollout), report.edge.as_bytes()].concat().into();
             let value = Some(value.encode_to_vec().into());
-            Write { key, value, expects: Expects::Anything }
+            RecordWrite { key, value, precondition: Precondition::Any }
         };
         self.write(reports.iter().map(write).collect()).await.map(drop)
     }
 
-    /// What all edges saw of a rollout since its record has this epoch.
-    pub fn reported(&self, name: &str, epoch: u64) -> IntervalStats {
-        let (records, prefix) = (self.records(), place::reports(name));
+    /// The sum of all edges' stats for a rollout in this epoch.
+    pub fn reported_stats(&self, name: &str, epoch: u64) -> IntervalStats {
+        let (records, prefix) = (self.records(), record_key::reports(name));
         let mut sum = IntervalStats::default();
         for record in records.with_prefix(&prefix) {
             let report = message::RolloutReport::decode(record.value()).unwrap_or_default();
             if let Some(stats) = report.stats.filter(|_| report.epoch == epoch) {
-                sum.add(&of_interval(&stats));
+                sum.add(&stats_from_wire(&stats));
             }
         }
         sum
     }
 }
 
-fn removal(key: &[u8]) -> Write {
-    Write { key: Bytes::copy_from_slice(key), value: None, expects: Expects::Anything }
+fn removal(key: &[u8]) -> RecordWrite {
+    RecordWrite { key: Bytes::copy_from_slice(key), value: None, precondition: Precondition::Any }
 }
 
-/// Reads figures that an edge or a node sent.
-pub fn read_stats(bytes: &[u8]) -> Option<IntervalStats> {
-    message::IntervalStats::decode(bytes).ok().map(|stats| of_interval(&stats))
+/// Decodes stats that an edge or a node sent.
+pub fn decode_stats(bytes: &[u8]) -> Option<IntervalStats> {
+    message::IntervalStats::decode(bytes).ok().map(|stats| stats_from_wire(&stats))
 }
 
-/// Writes them for a node.
-pub fn write_stats(stats: &IntervalStats) -> Vec<u8> {
-    to_interval(stats).encode_to_vec()
+/// Encodes stats for a node.
+pub fn encode_stats(stats: &IntervalStats) -> Vec<u8> {
+    stats_to_wire(stats).encode_to_vec()
 }
 
-fn of_interval(read: &message::IntervalStats) -> IntervalStats {
+fn stats_from_wire(read: &message::IntervalStats) -> IntervalStats {
     let version = |read: &Option<message::VersionStats>| {
         let read = read.clone().unwrap_or_default();
         VersionStats {
@@ -286,7 +287,7 @@ fn of_interval(read: &message::IntervalStats) -> IntervalStats {
     IntervalStats { stable: version(&read.stable), canary: version(&read.canary) }
 }
 
-fn to_interval(stats: &IntervalStats) -> message::IntervalStats {
+fn stats_to_wire(stats: &IntervalStats) -> message::IntervalStats {
     let version = |stats: &VersionStats| {
         let counts = stats.latency.counts();
         let used = counts.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1);
@@ -300,18 +301,18 @@ fn to_interval(stats: &IntervalStats) -> message::IntervalStats {
     message::IntervalStats { stable: version(&stats.stable), canary: version(&stats.canary) }
 }
 
-/// What an edge saw of a rollout that is under way.
+/// An edge's stats for a running rollout.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Seen {
-    /// Who it is: a node's name, or the instance of an edge apart.
+pub struct EdgeReport {
+    /// A node's name, or the instance id of a standalone edge.
     pub edge: Arc<str>,
     /// The rollout's name.
     pub rollout: Arc<str>,
-    /// Since its record has this epoch.
+    /// The epoch that the stats cover.
     pub epoch: u64,
     /// The requests observed for both versions.
     pub stats: IntervalStats,
-    /// Whether it sends the new version nothing more, because that is broken.
+    /// Whether the emergency brake has cut off the canary.
     pub is_braked: bool,
 }
 
@@ -323,14 +324,14 @@ mod tests {
 
     use super::*;
 
-    fn recorded() -> Recorded {
+    fn recorded() -> RolloutRecord {
         let plan = Plan::default();
         let mut stats = IntervalStats::default();
         stats.canary.requests = 300;
         stats.canary.errors = 7;
         (0..300).for_each(|millis| stats.canary.latency.record(Duration::from_millis(millis)));
-        let state = Rollout { past: vec![stats; 3], ..Rollout::started(&plan, 77) };
-        Recorded::new(
+        let state = Rollout { past: vec![stats; 3], ..Rollout::start(&plan, 77) };
+        RolloutRecord::new(
             "orders-2".into(),
             state,
             plan,
@@ -347,48 +348,48 @@ mod tests {
         let first = recorded();
         assert!(registry.write_rollout(&first).await.unwrap());
         let read = registry.rollout("orders-2").unwrap();
-        assert_eq!(Recorded { revision: 0, ..read.clone() }, first);
+        assert_eq!(RolloutRecord { revision: 0, ..read.clone() }, first);
         assert_eq!(registry.rollouts(), std::slice::from_ref(&read));
         let (key, value) = registry.rollout_records().remove(0);
-        assert_eq!(Recorded::read(&key, &value, read.revision), Some(read.clone()));
-        // Whoever has seen an older state changes nothing.
+        assert_eq!(RolloutRecord::read(&key, &value, read.revision), Some(read.clone()));
+        // A write based on an older revision changes nothing.
         assert!(!registry.write_rollout(&first).await.unwrap());
         assert!(registry.write_rollout(&read).await.unwrap());
         assert!(!registry.write_rollout(&read).await.unwrap());
     }
 
     #[tokio::test]
-    async fn figures_of_the_same_epoch_are_added() {
+    async fn stats_of_one_epoch_are_summed() {
         let registry = Registry::in_memory(Arc::new(ManualClock::default()));
         let mut rollout = recorded();
         registry.write_rollout(&rollout).await.unwrap();
         let stats = rollout.state.past[0].clone();
-        let report = |(edge, epoch): (&str, u64)| Seen {
+        let report = |(edge, epoch): (&str, u64)| EdgeReport {
             edge: edge.into(),
             rollout: "orders-2".into(),
             epoch,
             stats: stats.clone(),
             is_braked: false,
         };
-        // One comes from another node, and tells all again.
+        // One edge reattaches from another node and resends everything.
         for seen in [("a", 77), ("b", 77), ("c", 76), ("a", 77)] {
             registry.report(&[report(seen)]).await.unwrap();
         }
-        let sum = registry.reported("orders-2", 77);
+        let sum = registry.reported_stats("orders-2", 77);
         assert_eq!((sum.canary.requests, sum.canary.errors), (600, 14));
-        assert_eq!(registry.reported("orders", 77), IntervalStats::default());
+        assert_eq!(registry.reported_stats("orders", 77), IntervalStats::default());
         rollout = registry.rollout("orders-2").unwrap();
         rollout.state.phase = Phase::RolledBack;
         registry.write_rollout(&rollout).await.unwrap();
-        assert_eq!(registry.reported("orders-2", 77), IntervalStats::default());
+        assert_eq!(registry.reported_stats("orders-2", 77), IntervalStats::default());
     }
 
     #[test]
-    fn what_no_version_wrote_is_no_rollout() {
-        let (key, value) = (place::rollout("x"), recorded().write().value.unwrap());
-        assert!(Recorded::read(&key, &value, 1).is_some());
-        assert!(Recorded::read(b"k123", &value, 1).is_none());
-        assert!(Recorded::read(&key, b"\xff\xff", 1).is_none());
-        assert!(Recorded::read(&key, b"", 1).is_none(), "without a plan");
+    fn malformed_record_is_not_a_rollout() {
+        let (key, value) = (record_key::rollout("x"), recorded().write().value.unwrap());
+        assert!(RolloutRecord::read(&key, &value, 1).is_some());
+        assert!(RolloutRecord::read(b"k123", &value, 1).is_none());
+        assert!(RolloutRecord::read(&key, b"\xff\xff", 1).is_none());
+        assert!(RolloutRecord::read(&key, b"", 1).is_none(), "without a plan");
     }
 }

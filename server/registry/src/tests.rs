@@ -1,138 +1,150 @@
-//! Keys and revocations, from what operators do to what requests find.
+//! Tests of API keys and revocations, from operator writes to request lookups.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use futures_util::future::BoxFuture;
-use tollgate_auth::jwt::{Issued as Token, Revocations as _};
-use tollgate_auth::minted::Minted;
+use tollgate_auth::jwt::{RevocationKey as Token, Revocations as _};
+use tollgate_auth::minted::MintedToken;
 use tollgate_auth::{
-    ApiKeySettings, ApiKeys, Invalid, KeyStatus, Number, Peppers, Tried, Unavailable,
+    ApiKeySettings, ApiKeys, AuthnResult, CredentialError, KeyStatus, Peppers, QuotaOverride,
+    Unavailable,
 };
-use tollgate_config::Issuing;
+use tollgate_config::IssueSettings;
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_runtime::clock::SystemClock;
-use tollgate_testing::done::Done as _;
+use tollgate_testing::block_on::BlockOn as _;
 
-use super::keys::Imported;
+use super::keys::ImportSummary;
 use super::*;
 
 const NOW: Wall = Wall::from_nanos(1_700_000_000_000_000_000);
 
-fn issuing() -> Issuing {
+fn issuing() -> IssueSettings {
     let peppers = Arc::new(Peppers::new(&[vec![7; 32]]));
-    Issuing { prefix: "acme_live".into(), peppers }
+    IssueSettings { prefix: "acme_live".into(), peppers }
 }
 
-fn wanted(client: &str) -> Wanted {
-    let numbers = vec![Number { limit: "plan".into(), hits: 5, per: Duration::from_secs(60) }];
-    Wanted { client: client.into(), tier: Some("pro".into()), numbers, ..Wanted::default() }
+fn key_spec(client: &str) -> KeySpec {
+    let numbers =
+        vec![QuotaOverride { limit: "plan".into(), hits: 5, per: Duration::from_secs(60) }];
+    KeySpec { client: client.into(), tier: Some("pro".into()), numbers, ..KeySpec::default() }
 }
 
 fn registry() -> Arc<Registry> {
     Registry::in_memory(Arc::new(ManualClock::default()))
 }
 
-fn judge(registry: &Arc<Registry>, text: &str, now: Wall) -> Tried {
+fn verify(registry: &Arc<Registry>, text: &str, now: Wall) -> AuthnResult {
     let settings = ApiKeySettings {
         provider: "keys".into(),
         peppers: issuing().peppers,
         staleness_max: Some(Duration::from_secs(10)),
         is_revoked_unknown: false,
     };
-    ApiKeys::new(settings, Arc::clone(registry) as _).identify(text, now).tried
+    ApiKeys::new(settings, Arc::clone(registry) as _).identify(text, now).result
 }
 
 fn status(registry: &Registry, id: &str, status: KeyStatus) -> Result<(), KeyError> {
-    let change = Change { status: Some(status), ..Change::default() };
-    registry.change_key(id, change).done().map(drop)
+    let change = KeyUpdate { status: Some(status), ..KeyUpdate::default() };
+    registry.change_key(id, change).block_on().map(drop)
 }
 
 #[test]
-fn a_key_counts_from_its_answer_on_and_no_more_when_it_is_taken_back() {
+fn key_is_valid_until_revoked() {
     let registry = registry();
-    let Issued { key, text } = registry.create_key(&issuing(), wanted("acme"), NOW).done().unwrap();
-    assert!(text.starts_with("acme_live_") && Minted::read(&text).unwrap().id == &*key.id);
-    let Tried::Known(identity) = judge(&registry, &text, NOW) else { panic!("it is right") };
+    let IssuedKey { key, text } =
+        registry.create_key(&issuing(), key_spec("acme"), NOW).block_on().unwrap();
+    assert!(text.starts_with("acme_live_") && MintedToken::parse(&text).unwrap().id == &*key.id);
+    let AuthnResult::Verified(identity) = verify(&registry, &text, NOW) else {
+        panic!("it is right")
+    };
     assert_eq!(identity.client.as_deref(), Some("acme"));
-    assert_eq!(identity.numbers, key.numbers);
-    for (next, due) in [
+    assert_eq!(identity.overrides, key.overrides);
+    for (next, expected) in [
         (KeyStatus::Suspended, Some("suspended_key")),
         (KeyStatus::Active, None),
         (KeyStatus::Revoked, Some("revoked_key")),
     ] {
         status(&registry, &key.id, next).unwrap();
-        let told = judge(&registry, &text, NOW);
-        match due {
-            Some(reason) => assert_eq!(told, Tried::Invalid(Invalid::Suspended(reason))),
-            None => assert!(matches!(told, Tried::Known(_))),
+        let outcome = verify(&registry, &text, NOW);
+        match expected {
+            Some(reason) => {
+                assert_eq!(outcome, AuthnResult::Invalid(CredentialError::Suspended(reason)))
+            }
+            None => assert!(matches!(outcome, AuthnResult::Verified(_))),
         }
     }
     let back = status(&registry, &key.id, KeyStatus::Active);
     assert!(matches!(back, Err(KeyError::Revoked(_))), "{back:?}");
-    registry.forget_key(&key.id).done().unwrap();
-    let unknown = Tried::Invalid(Invalid::Key("unknown_key"));
-    assert_eq!(judge(&registry, &text, NOW), unknown);
-    assert!(matches!(registry.forget_key(&key.id).done(), Err(KeyError::Unknown(_))));
+    registry.delete_key(&key.id).block_on().unwrap();
+    let unknown = AuthnResult::Invalid(CredentialError::Key("unknown_key"));
+    assert_eq!(verify(&registry, &text, NOW), unknown);
+    assert!(matches!(registry.delete_key(&key.id).block_on(), Err(KeyError::Unknown(_))));
     assert_eq!(registry.key_count(), 0);
 }
 
 #[test]
-fn a_new_secret_takes_the_place_of_the_one_before_in_its_time() {
+fn rotated_secret_expires_after_overlap() {
     let registry = registry();
     let issuing = issuing();
-    let Issued { key, text: first } =
-        registry.create_key(&issuing, wanted("acme"), NOW).done().unwrap();
+    let IssuedKey { key, text: first } =
+        registry.create_key(&issuing, key_spec("acme"), NOW).block_on().unwrap();
     let hour = Duration::from_secs(3_600);
-    let rotate =
-        |overlap, now| registry.rotate_key(&issuing, &key.id, overlap, now).done().unwrap().text;
+    let rotate = |overlap, now| {
+        registry.rotate_key(&issuing, &key.id, overlap, now).block_on().unwrap().text
+    };
     let second = rotate(hour, NOW);
-    let is_known = |text: &str, now| matches!(judge(&registry, text, now), Tried::Known(_));
-    assert!(is_known(&first, NOW) && is_known(&second, NOW));
-    assert!(!is_known(&first, NOW.plus(hour)) && is_known(&second, NOW.plus(hour)));
-    // Its owner may show either: none of them is ended by one more.
-    let again = registry.rotate_key(&issuing, &key.id, hour, NOW).done();
+    let is_valid =
+        |text: &str, now| matches!(verify(&registry, text, now), AuthnResult::Verified(_));
+    assert!(is_valid(&first, NOW) && is_valid(&second, NOW));
+    assert!(!is_valid(&first, NOW.plus(hour)) && is_valid(&second, NOW.plus(hour)));
+    // The owner may still use either secret, so another rotation must not expire one.
+    let again = registry.rotate_key(&issuing, &key.id, hour, NOW).block_on();
     assert!(matches!(again, Err(KeyError::Rotating(_))));
     let third = rotate(hour, NOW.plus(hour));
-    assert!(is_known(&second, NOW.plus(hour)) && is_known(&third, NOW.plus(hour)));
+    assert!(is_valid(&second, NOW.plus(hour)) && is_valid(&third, NOW.plus(hour)));
     let last = rotate(Duration::ZERO, NOW.plus(hour));
     let later = NOW.plus(hour);
-    assert!(!is_known(&second, later) && !is_known(&third, later) && is_known(&last, later));
+    assert!(!is_valid(&second, later) && !is_valid(&third, later) && is_valid(&last, later));
 }
 
 #[test]
-fn keys_of_others_are_taken_over_once_and_go_with_their_last_secret() {
+fn imported_keys_deduplicate_and_rotate() {
     let registry = registry();
     let issuing = issuing();
-    let foreign = |text: &str| Foreign { text: text.to_owned(), wanted: wanted("acme") };
+    let foreign = |text: &str| ExternalKey { text: text.to_owned(), spec: key_spec("acme") };
     let keys = [foreign("sk-first-key"), foreign("sk-second-key"), foreign("sk-first-key")];
-    let unsafe_one = registry.import_keys(&Issuing::default(), &keys, NOW).done();
+    let unsafe_one = registry.import_keys(&IssueSettings::default(), &keys, NOW).block_on();
     assert!(matches!(unsafe_one, Err(KeyError::NoPepper)));
-    let imported = |made: &[usize], known| {
-        let made = made.iter().map(|count| ("acme".into(), *count)).collect();
-        Imported { made, known }
+    let imported = |created: &[usize], existing| {
+        let created = created.iter().map(|count| ("acme".into(), *count)).collect();
+        ImportSummary { created, existing }
     };
     assert_eq!(registry.preview_import(&issuing, &keys).unwrap(), imported(&[2], 1));
-    let import = || registry.import_keys(&issuing, &keys, NOW).done().unwrap();
+    let import = || registry.import_keys(&issuing, &keys, NOW).block_on().unwrap();
     assert_eq!(import(), imported(&[2], 1));
     assert_eq!(import(), imported(&[], 3));
-    let Tried::Known(_) = judge(&registry, "sk-first-key", NOW) else { panic!("it is right") };
+    let AuthnResult::Verified(_) = verify(&registry, "sk-first-key", NOW) else {
+        panic!("it is right")
+    };
     let (all, _) = registry.list_keys(None, 10, |_| true);
     for key in &all {
-        let rotated = registry.rotate_key(&issuing, &key.id, Duration::ZERO, NOW).done().unwrap();
-        assert!(matches!(judge(&registry, &rotated.text, NOW), Tried::Known(_)));
+        let rotated =
+            registry.rotate_key(&issuing, &key.id, Duration::ZERO, NOW).block_on().unwrap();
+        assert!(matches!(verify(&registry, &rotated.text, NOW), AuthnResult::Verified(_)));
     }
-    let gone = judge(&registry, "sk-first-key", NOW);
-    assert_eq!(gone, Tried::Invalid(Invalid::Key("unknown_key")));
+    let gone = verify(&registry, "sk-first-key", NOW);
+    assert_eq!(gone, AuthnResult::Invalid(CredentialError::Key("unknown_key")));
     assert!(!registry.has_imported());
 }
 
 #[test]
-fn keys_are_listed_in_pages_of_those_that_fit() {
+fn key_listing_is_filtered_and_paginated() {
     let registry = registry();
     for number in 0..10 {
         let client = if number % 2 == 0 { "even" } else { "odd" };
-        registry.create_key(&issuing(), wanted(client), NOW).done().unwrap();
+        registry.create_key(&issuing(), key_spec(client), NOW).block_on().unwrap();
     }
     let (mut after, mut seen) = (None, Vec::new());
     loop {
@@ -144,20 +156,23 @@ fn keys_are_listed_in_pages_of_those_that_fit() {
             break;
         }
     }
-    let mut due = seen.clone();
-    due.sort();
-    due.dedup();
-    assert_eq!((seen.len(), &seen), (5, &due));
+    let mut expected = seen.clone();
+    expected.sort();
+    expected.dedup();
+    assert_eq!((seen.len(), &seen), (5, &expected));
 }
 
-/// J21: a token is known by what its issuer signed, whatever its text is.
+/// J21: a token is identified by its signed claims, not by its text.
 #[test]
-fn tokens_are_taken_back_one_by_one_or_all_of_a_user() {
+fn revokes_tokens_by_id_or_user() {
     let registry = registry();
     let token = Token { issuer: "idp", id: Some("t1"), user: Some("ann"), at: Some(NOW) };
     let other = Token { id: Some("t2"), ..token };
     let revoke = |subject| {
-        registry.revoke(Revoked::new("idp".into(), subject, NOW, None), NOW).done().unwrap()
+        registry
+            .revoke(RevocationRecord::new("idp".into(), subject, NOW, None), NOW)
+            .block_on()
+            .unwrap()
     };
     assert!(!registry.is_revoked(token));
     let one = revoke(Subject::Token("t1".into()));
@@ -168,32 +183,32 @@ fn tokens_are_taken_back_one_by_one_or_all_of_a_user() {
     revoke(of_ann(later));
     assert!(registry.is_revoked(other) && !registry.is_revoked(Token { at: Some(later), ..other }));
     assert!(registry.is_revoked(Token { at: None, ..other }), "nobody knows how old it is");
-    let kept = revoke(of_ann(NOW));
-    assert_eq!(kept.subject, of_ann(later), "the latest moment counts");
+    let stored = revoke(of_ann(NOW));
+    assert_eq!(stored.subject, of_ann(later), "the latest moment counts");
     let soon = Some(later);
-    let again = Revoked::new("idp".into(), of_ann(NOW), NOW, soon);
-    let again = registry.revoke(again, NOW).done().unwrap();
+    let again = RevocationRecord::new("idp".into(), of_ann(NOW), NOW, soon);
+    let again = registry.revoke(again, NOW).block_on().unwrap();
     assert_eq!((again.subject, again.until), (of_ann(later), None), "and the longest time");
-    assert_eq!(registry.unrevoke(&kept.id).done(), Ok(Some(kept)));
-    registry.unrevoke(&one.id).done().unwrap().unwrap();
+    assert_eq!(registry.unrevoke(&stored.id).block_on(), Ok(Some(stored)));
+    registry.unrevoke(&one.id).block_on().unwrap().unwrap();
     assert!(!registry.is_revoked(token));
     for gone in [&*one.id, "", "0", "ä", "zz", &"0".repeat(64)] {
-        assert_eq!(registry.unrevoke(gone).done(), Ok(None), "{gone}");
+        assert_eq!(registry.unrevoke(gone).block_on(), Ok(None), "{gone}");
     }
 }
 
 #[test]
-fn revocations_go_when_no_such_token_is_left() {
+fn expired_revocations_are_pruned() {
     let registry = registry();
     let revoke = |number: u32, now| {
         let subject = Subject::Token(number.to_string());
         let until = Some(NOW.plus(Duration::from_secs(60)));
-        let revoked = Revoked::new("idp".into(), subject, now, until);
-        registry.revoke(revoked, now).done().unwrap();
+        let revoked = RevocationRecord::new("idp".into(), subject, now, until);
+        registry.revoke(revoked, now).block_on().unwrap();
     };
     (0..500).for_each(|number| revoke(number, NOW));
     assert_eq!(registry.revocations(1_000, |_| true).len(), 500);
-    // Providers may let a token count some minutes longer.
+    // Providers may accept a token a few minutes longer.
     let after = NOW.plus(Duration::from_secs(61 + 600));
     (500..600).for_each(|number| revoke(number, after));
     let left = registry.revocations(1_000, |revoked| revoked.created == NOW).len();
@@ -201,32 +216,33 @@ fn revocations_go_when_no_such_token_is_left() {
 }
 
 #[test]
-fn what_cannot_be_read_counts_for_nobody() {
+fn corrupt_key_record_is_unknown() {
     let registry = registry();
-    let Issued { key, text } = registry.create_key(&issuing(), wanted("a"), NOW).done().unwrap();
-    let write = Write {
-        key: place::api_key(&key.id),
+    let IssuedKey { key, text } =
+        registry.create_key(&issuing(), key_spec("a"), NOW).block_on().unwrap();
+    let write = RecordWrite {
+        key: record_key::api_key(&key.id),
         value: Some(vec![0xff; 9].into()),
-        expects: tollgate_raft::meta::Expects::Anything,
+        precondition: tollgate_raft::meta::Precondition::Any,
     };
-    registry.write(vec![write]).done().unwrap();
-    let unknown = Tried::Invalid(Invalid::Key("unknown_key"));
-    assert_eq!(judge(&registry, &text, NOW), unknown);
+    registry.write(vec![write]).block_on().unwrap();
+    let unknown = AuthnResult::Invalid(CredentialError::Key("unknown_key"));
+    assert_eq!(verify(&registry, &text, NOW), unknown);
 }
 
 #[test]
-fn without_a_group_nothing_is_known_and_nothing_is_taken() {
+fn registry_without_group_is_unavailable() {
     let none = Registry::none();
     let text = tollgate_auth::minted::mint("tg").unwrap();
-    assert_eq!(judge(&none, &text, NOW), Tried::Unavailable(Unavailable("stale_keys")));
-    let made = none.create_key(&issuing(), wanted("acme"), NOW).done();
-    assert!(matches!(made, Err(KeyError::NotWritten(NotWritten::Unheard))));
+    assert_eq!(verify(&none, &text, NOW), AuthnResult::Unavailable(Unavailable("stale_keys")));
+    let created = none.create_key(&issuing(), key_spec("acme"), NOW).block_on();
+    assert!(matches!(created, Err(KeyError::NotWritten(WriteError::NoResponse))));
 }
 
-/// Records of a node that its cluster removes at some time.
-struct Left(Memory, Arc<AtomicBool>);
+/// Record store of a node that can be removed from its cluster.
+struct RemovableStore(MemoryStore, Arc<AtomicBool>);
 
-impl Kept for Left {
+impl RecordStore for RemovableStore {
     fn records(&self) -> Records {
         self.0.records()
     }
@@ -239,26 +255,30 @@ impl Kept for Left {
         self.1.load(Ordering::Relaxed)
     }
 
-    fn write(&self, writes: Vec<Write>) -> BoxFuture<'_, Result<u64, NotWritten>> {
+    fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>> {
         self.0.write(writes)
     }
 }
 
 impl Registry {
-    /// One in memory, of a member until `removed` says that it is none any more.
-    pub(crate) fn of_member(removed: &Arc<AtomicBool>) -> Arc<Self> {
+    /// An in-memory registry whose node is a member until `removed` is set.
+    pub(crate) fn for_member(removed: &Arc<AtomicBool>) -> Arc<Self> {
         let registry = Self::new(Arc::new(ManualClock::default()), false);
-        registry.join(Left(Memory::new(registry.watchers()()), Arc::clone(removed)));
-        registry.note_age();
+        registry.set_store(RemovableStore(
+            MemoryStore::new(registry.watcher_factory()()),
+            Arc::clone(removed),
+        ));
+        registry.update_age();
         Arc::new(registry)
     }
 }
 
 #[test]
-fn no_key_counts_on_a_node_that_was_removed_however_old_keys_may_be() {
+fn removed_node_accepts_no_keys() {
     let removed = Arc::<AtomicBool>::default();
-    let registry = Registry::of_member(&removed);
-    let Issued { text, .. } = registry.create_key(&issuing(), wanted("acme"), NOW).done().unwrap();
+    let registry = Registry::for_member(&removed);
+    let IssuedKey { text, .. } =
+        registry.create_key(&issuing(), key_spec("acme"), NOW).block_on().unwrap();
     let settings = ApiKeySettings {
         provider: "keys".into(),
         peppers: issuing().peppers,
@@ -266,15 +286,18 @@ fn no_key_counts_on_a_node_that_was_removed_however_old_keys_may_be() {
         is_revoked_unknown: false,
     };
     let keys = ApiKeys::new(settings, Arc::clone(&registry) as _);
-    assert!(matches!(keys.identify(&text, NOW).tried, Tried::Known(_)));
+    assert!(matches!(keys.identify(&text, NOW).result, AuthnResult::Verified(_)));
     removed.store(true, Ordering::Relaxed);
-    assert_eq!(keys.identify(&text, NOW).tried, Tried::Unavailable(Unavailable("stale_keys")));
+    assert_eq!(
+        keys.identify(&text, NOW).result,
+        AuthnResult::Unavailable(Unavailable("stale_keys"))
+    );
 }
 
-/// Records with as many keys as there may be.
-struct Full(Memory);
+/// A record store at its key capacity.
+struct FullStore(MemoryStore);
 
-impl Kept for Full {
+impl RecordStore for FullStore {
     fn records(&self) -> Records {
         self.0.records()
     }
@@ -287,99 +310,104 @@ impl Kept for Full {
         self.0.age()
     }
 
-    fn write(&self, writes: Vec<Write>) -> BoxFuture<'_, Result<u64, NotWritten>> {
+    fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>> {
         self.0.write(writes)
     }
 }
 
 #[test]
-fn full_records_take_no_key_but_revocations() {
+fn full_store_accepts_only_revocations() {
     let registry = Registry::new(Arc::new(ManualClock::default()), false);
-    registry.join(Full(Memory::new(registry.watchers()())));
-    let made = registry.create_key(&issuing(), wanted("acme"), NOW).done();
-    assert!(matches!(made, Err(KeyError::NotWritten(NotWritten::Full))), "{made:?}");
-    let foreign = Foreign { text: "somebody else's key".into(), wanted: wanted("acme") };
-    let taken = registry.import_keys(&issuing(), &[foreign], NOW).done();
-    assert!(matches!(taken, Err(KeyError::NotWritten(NotWritten::Full))), "{taken:?}");
-    let revoked = Revoked::new("https://idp".into(), Subject::Token("one".into()), NOW, None);
-    registry.revoke(revoked, NOW).done().unwrap();
+    registry.set_store(FullStore(MemoryStore::new(registry.watcher_factory()())));
+    let created = registry.create_key(&issuing(), key_spec("acme"), NOW).block_on();
+    assert!(matches!(created, Err(KeyError::NotWritten(WriteError::Full))), "{created:?}");
+    let foreign = ExternalKey { text: "somebody else's key".into(), spec: key_spec("acme") };
+    let taken = registry.import_keys(&issuing(), &[foreign], NOW).block_on();
+    assert!(matches!(taken, Err(KeyError::NotWritten(WriteError::Full))), "{taken:?}");
+    let revoked =
+        RevocationRecord::new("https://idp".into(), Subject::Token("one".into()), NOW, None);
+    registry.revoke(revoked, NOW).block_on().unwrap();
     let token = Token { issuer: "https://idp", id: Some("one"), user: None, at: None };
     assert!(registry.is_revoked(token));
 }
 
-/// What a node alone has, from one start to the next.
-struct Started {
+/// A running single node.
+struct StartedNode {
     registry: Arc<Registry>,
-    alone: Alone,
+    node: SingleNode,
 }
 
-fn start(folder: Option<&Path>) -> Started {
+fn start(dir: Option<&Path>) -> StartedNode {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
-    let registry = Arc::new(Registry::new(Arc::clone(&clock), folder.is_some()));
-    let alone = Alone::start(folder.map(Path::to_owned), None, &registry, &clock).unwrap();
-    Started { registry, alone }
+    let registry = Arc::new(Registry::new(Arc::clone(&clock), dir.is_some()));
+    let node = SingleNode::start(dir.map(Path::to_owned), None, &registry, &clock).unwrap();
+    StartedNode { registry, node }
 }
 
 #[test]
-fn a_node_alone_writes_what_an_older_version_reads_if_it_is_told_to() {
-    let begin = |folder: &Path, level_max| {
+fn single_node_honours_feature_level_max() {
+    let start_and_stop = |dir: &Path, level_max| {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
         let registry = Arc::new(Registry::new(Arc::clone(&clock), true));
-        Alone::start(Some(folder.to_owned()), level_max, &registry, &clock).map(Alone::end)
+        SingleNode::start(Some(dir.to_owned()), level_max, &registry, &clock)
+            .map(SingleNode::shutdown)
     };
     let (held, free) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    begin(held.path(), Some(3)).unwrap();
-    begin(free.path(), None).unwrap();
+    start_and_stop(held.path(), Some(3)).unwrap();
+    start_and_stop(free.path(), None).unwrap();
     // As a version that knows three levels.
-    begin(held.path(), Some(3)).unwrap();
-    let refused = format!("{:#}", begin(free.path(), Some(3)).unwrap_err());
+    start_and_stop(held.path(), Some(3)).unwrap();
+    let refused = format!("{:#}", start_and_stop(free.path(), Some(3)).unwrap_err());
     assert!(refused.contains("cluster.feature_level_max"), "{refused}");
 }
 
 #[test]
-fn a_node_alone_keeps_its_keys_in_its_folder() {
-    let folder = tempfile::tempdir().unwrap();
+fn single_node_persists_keys() {
+    let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut texts: Vec<String> = Vec::new();
     for round in 0..3 {
-        let Started { registry, alone } = start(Some(folder.path()));
+        let StartedNode { registry, node } = start(Some(dir.path()));
         for text in &texts {
-            assert!(matches!(judge(&registry, text, NOW), Tried::Known(_)), "round {round}");
+            assert!(
+                matches!(verify(&registry, text, NOW), AuthnResult::Verified(_)),
+                "round {round}"
+            );
         }
         let issuing = issuing();
-        let made = registry.create_key(&issuing, wanted("acme"), NOW);
-        texts.push(runtime.block_on(made).unwrap().text);
-        alone.end();
+        let created = registry.create_key(&issuing, key_spec("acme"), NOW);
+        texts.push(runtime.block_on(created).unwrap().text);
+        node.shutdown();
     }
-    let Started { registry, alone } = start(None);
+    let StartedNode { registry, node } = start(None);
     assert_eq!(registry.key_count(), 0);
-    alone.end();
+    node.shutdown();
 }
 
 #[test]
-fn an_orderly_end_leaves_no_long_log() {
-    let folder = tempfile::tempdir().unwrap();
+fn graceful_shutdown_snapshots_long_log() {
+    let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let Started { registry, alone } = start(Some(folder.path()));
+    let StartedNode { registry, node } = start(Some(dir.path()));
     for batch in 0..2 {
-        let write = |number| Write {
+        let write = |number| RecordWrite {
             key: vec![b'x', batch, number].into(),
             value: Some(vec![7; 4_000].into()),
-            expects: tollgate_raft::meta::Expects::Absent,
+            precondition: tollgate_raft::meta::Precondition::Absent,
         };
         runtime.block_on(registry.write((0..250).map(write).collect())).unwrap();
     }
-    let states = || {
-        let files = folder.path().join("groups/0").read_dir().unwrap();
-        let is_state = |name: std::ffi::OsString| name.to_string_lossy().ends_with(".snapshot");
-        files.filter(|file| is_state(file.as_ref().unwrap().file_name())).count()
+    let snapshots = || {
+        let files = dir.path().join("groups/0").read_dir().unwrap();
+        let is_snapshot = |name: std::ffi::OsString| name.to_string_lossy().ends_with(".snapshot");
+        files.filter(|file| is_snapshot(file.as_ref().unwrap().file_name())).count()
     };
-    assert_eq!(states(), 0);
-    alone.end();
-    assert_eq!(states(), 1);
-    // It has a hold on the folder.
+    assert_eq!(snapshots(), 0);
+    node.shutdown();
+    assert_eq!(snapshots(), 1);
+    // The registry holds the directory's lock.
     drop(registry);
-    let Started { registry, alone } = start(Some(folder.path()));
+    let StartedNode { registry, node } = start(Some(dir.path()));
     assert_eq!(registry.records().len(), 500);
-    alone.end();
+    node.shutdown();
 }

@@ -1,17 +1,16 @@
-//! Reload: watches the configuration and replaces what decides.
+//! Hot reload: watches the configuration and swaps the active one.
 //!
-//! Events of the file system, SIGHUP, and a look every 30 seconds lead to one reload: everything is
-//! read anew on a thread beside those that decide, and replaces what decides as a whole or not at
-//! all. Counts are untouched: a bucket's identity is independent of the configuration. Roles that
-//! certificates give operators are replaced with it. What the process was built around (listeners, bounds,
-//! ledger, telemetry) changes with a restart only.
+//! File system events, SIGHUP and a poll every 30 seconds trigger a reload. It re-reads everything
+//! off the decision threads and replaces the active configuration atomically, including the
+//! operator roles of certificates. Counts are untouched: a bucket's identity is independent of the
+//! configuration. Listeners, bounds, ledger and telemetry change only with a restart.
 
+mod content_hash;
+mod fingerprint;
 mod load;
 mod reloader;
-mod restart;
+mod restart_required;
 mod schedule;
-mod sight;
-mod sources;
 mod status;
 mod watch;
 pub mod xds;
@@ -21,26 +20,26 @@ use std::sync::Arc;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tollgate_config::{Config, ratelimit};
 use tollgate_core::time::Clock;
-use tollgate_registry::access::Access;
-use tollgate_service::authorize::Sources;
+use tollgate_registry::access::AccessControl;
+use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
 
+use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
-pub use self::load::{Loaded, NoEdge, Origin, Role, load};
-use self::reloader::{Reloaded, Reloader, Started};
-use self::schedule::{Due, Schedule};
-use self::sight::Sight;
+pub use self::load::{EdgeConfigError, LoadedConfig, Origin, Role, load};
+use self::reloader::{ReloadContext, ReloadOutcome, Reloader};
+use self::schedule::{Action, Schedule};
 pub use self::status::{ConfigStatus, FailedLoad, ServerState, StatusSnapshot};
-use self::watch::{Changes, Watch};
+use self::watch::{ChangeSignal, ConfigWatcher};
 
 impl Origin {
-    /// Says that it decides from now on, or why it does not, and gives what is told about it.
-    fn announce(&self, decider: &Decider, clock: &dyn Clock) -> ConfigStatus {
+    /// Logs the result of the first load and returns the initial status.
+    fn report_load(&self, decider: &Decider, clock: &dyn Clock) -> ConfigStatus {
         let source = self.source.to_string();
         if let Some(report) = &self.failure {
             let (issues, text) = (report.issues().len() + report.omitted(), report.to_string());
-            reloader::announce_refusal(issues, &text, false);
+            reloader::log_rejected(issues, &text, false);
             metrics::config_rejected();
             return ConfigStatus::unloaded(source, &text, clock.wall());
         }
@@ -49,30 +48,30 @@ impl Origin {
         }
         let active = decider.active();
         let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
-        reloader::announce(self.content, domains, limits);
+        reloader::log_loaded(self.content, domains, limits);
         let now = clock.wall();
         metrics::config_accepted(now);
         ConfigStatus::new(source, self.content.hash(), now)
     }
 }
 
-/// Keeps what decides in step with its files; nothing to do for a configuration without one.
+/// Syncs the active configuration with its files; a no-op if there are none.
 pub struct Reload {
     status: ConfigStatus,
-    keeper: Option<Keeper>,
-    /// In place of a keeper, where a server has the limits.
+    reload_loop: Option<ReloadLoop>,
+    /// Replaces the reload loop when limits come over xDS.
     client: Option<(xds::Client, Signal)>,
 }
 
-struct Keeper {
-    desk: Desk,
-    changes: Arc<Changes>,
+struct ReloadLoop {
+    worker: ReloadWorker,
+    changes: Arc<ChangeSignal>,
     clock: Arc<dyn Clock>,
     hangup: Signal,
 }
 
 impl Reload {
-    /// Prepares it, for a node that was started with `config`. To be called in a runtime.
+    /// Prepares reloading for a node started with `config`. Must be called in a runtime.
     ///
     /// # Errors
     /// If the process cannot install a handler for SIGHUP.
@@ -80,31 +79,31 @@ impl Reload {
         origin: Origin,
         config: &Config,
         decider: &Arc<Decider>,
-        access: &Arc<Access>,
-        sources: Arc<Sources>,
+        access: &Arc<AccessControl>,
+        sources: Arc<SharedAuthState>,
         clock: Arc<dyn Clock>,
     ) -> std::io::Result<Self> {
-        let status = origin.announce(decider, &*clock);
+        let status = origin.report_load(decider, &*clock);
         if origin.source == Source::Embedded {
-            return Ok(Self { status, keeper: None, client: None });
+            return Ok(Self { status, reload_loop: None, client: None });
         }
         let hangup = signal(SignalKind::hangup())?;
         if let Source::Xds(settings) = origin.source {
-            let client = xds::Client::new(xds::Parts {
+            let client = xds::Client::new(xds::ClientParams {
                 settings: *settings,
                 options: ratelimit::Options { merge_domains: config.merge_domains },
-                answers: config.answers.clone(),
+                answers: config.responses.clone(),
                 decider: Arc::clone(decider),
                 clock,
                 status: status.clone(),
             });
-            return Ok(Self { status, keeper: None, client: Some((client, hangup)) });
+            return Ok(Self { status, reload_loop: None, client: Some((client, hangup)) });
         }
-        let changes = Arc::<Changes>::default();
-        let watch = Watch::new(Arc::clone(&changes), Arc::clone(&clock));
-        let reloader = Reloader::new(Started {
+        let changes = Arc::<ChangeSignal>::default();
+        let watch = ConfigWatcher::new(Arc::clone(&changes), Arc::clone(&clock));
+        let reloader = Reloader::new(ReloadContext {
             config: config.clone(),
-            content: (origin.is_settled && origin.is_loaded()).then_some(origin.content),
+            content: (origin.is_stable && origin.is_loaded()).then_some(origin.content),
             refused: origin.failure.map(|report| (origin.content, report.to_string())),
             source: origin.source,
             decider: Arc::clone(decider),
@@ -113,12 +112,12 @@ impl Reload {
             clock: Arc::clone(&clock),
             status: status.clone(),
         });
-        let desk = Desk { reloader, watch, sight: Sight::default() };
-        let keeper = Some(Keeper { desk, changes, clock, hangup });
-        Ok(Self { status, keeper, client: None })
+        let worker = ReloadWorker { reloader, watch, fingerprints: FileFingerprints::default() };
+        let reload_loop = Some(ReloadLoop { worker, changes, clock, hangup });
+        Ok(Self { status, reload_loop, client: None })
     }
 
-    /// What is told about the configuration.
+    /// The shared configuration status.
     pub fn status(&self) -> ConfigStatus {
         self.status.clone()
     }
@@ -128,8 +127,8 @@ impl Reload {
         if let Some((client, hangup)) = self.client {
             client.run(hangup).await;
         }
-        if let Some(keeper) = self.keeper
-            && let Err(error) = keeper.run().await
+        if let Some(reload_loop) = self.reload_loop
+            && let Err(error) = reload_loop.run().await
         {
             tracing::error!(event = "reload_ended", %error, "the active configuration stays");
         }
@@ -137,58 +136,59 @@ impl Reload {
     }
 }
 
-impl Keeper {
+impl ReloadLoop {
     async fn run(self) -> Result<(), tokio::task::JoinError> {
-        let Self { mut desk, changes, clock, mut hangup } = self;
+        let Self { mut worker, changes, clock, mut hangup } = self;
         let mut schedule = Schedule::new(clock.monotonic());
         // Nothing was watched since the files were read.
-        schedule.ask();
+        schedule.request_reload();
         loop {
             tokio::select! {
-                // While a burst lasts, its newest change is asked for when it may be over: events
-                // of a busy folder must not keep the thread busy that accepts connections.
-                () = changes.arrived(), if !schedule.is_settling() => {}
-                Some(()) = hangup.recv() => schedule.ask(),
+                // During a burst, check for the newest change only when the timer fires: events
+                // from a busy directory must not occupy the accept thread.
+                () = changes.notified(), if !schedule.is_debouncing() => {}
+                Some(()) = hangup.recv() => schedule.request_reload(),
                 () = tokio::time::sleep(schedule.wait(clock.monotonic())) => {}
             }
-            schedule.note(changes.newest());
+            schedule.record_change(changes.newest());
             let Some(due) = schedule.take(clock.monotonic()) else { continue };
             let reloaded = tokio::task::spawn_blocking(move || {
-                let reloaded = desk.attend(due);
-                (desk, reloaded)
+                let reloaded = worker.handle(due);
+                (worker, reloaded)
             });
             let (returned, reloaded) = reloaded.await?;
-            desk = returned;
-            if reloaded == Reloaded::Unsettled {
-                schedule.note(clock.monotonic());
+            worker = returned;
+            if reloaded == ReloadOutcome::Unstable {
+                schedule.record_change(clock.monotonic());
             }
         }
     }
 }
 
-/// What a reload works with; it lies on the blocking thread while that works.
-struct Desk {
+/// Reload state, moved to the blocking thread for each reload.
+struct ReloadWorker {
     reloader: Reloader,
-    watch: Watch,
-    sight: Sight,
+    watch: ConfigWatcher,
+    fingerprints: FileFingerprints,
 }
 
-impl Desk {
-    fn attend(&mut self, due: Due) -> Reloaded {
-        // Watched first and read then: what changes in between is noticed.
-        let is_new = self.follow(due == Due::Look);
-        let sight = Sight::of(self.reloader.file(), self.reloader.listed());
-        let is_seen = sight == self.sight && !is_new && !self.reloader.is_refused();
-        self.sight = sight;
-        if due == Due::Look && is_seen {
-            return Reloaded::Settled;
+impl ReloadWorker {
+    fn handle(&mut self, due: Action) -> ReloadOutcome {
+        // Watch before reading, so no change in between is missed.
+        let is_new = self.update_watch(due == Action::Poll);
+        let fingerprints = FileFingerprints::capture(self.reloader.file(), self.reloader.listed());
+        let is_unchanged =
+            fingerprints == self.fingerprints && !is_new && !self.reloader.is_refused();
+        self.fingerprints = fingerprints;
+        if due == Action::Poll && is_unchanged {
+            return ReloadOutcome::Stable;
         }
         let reloaded = self.reloader.reload();
         // The new configuration may list other files, which nobody has watched yet.
-        if self.follow(false) { Reloaded::Unsettled } else { reloaded }
+        if self.update_watch(false) { ReloadOutcome::Unstable } else { reloaded }
     }
 
-    fn follow(&mut self, retry: bool) -> bool {
-        self.watch.follow(self.reloader.file(), self.reloader.listed(), retry)
+    fn update_watch(&mut self, retry: bool) -> bool {
+        self.watch.update(self.reloader.file(), self.reloader.listed(), retry)
     }
 }

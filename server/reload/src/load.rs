@@ -1,56 +1,56 @@
-//! One load of everything: the configuration, the files it lists, and what they held.
+//! Loads the configuration and the files it lists, and hashes their content.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use tollgate_config::cluster::NotAMember;
-use tollgate_config::{Config, Domains, EMBEDDED, HealthRule, Report, xds};
+use tollgate_config::cluster::MemberError;
+use tollgate_config::{Config, Domains, EMBEDDED, HealthPolicy, Report, xds};
 
-use super::sources::Content;
+use super::content_hash::ContentHash;
 
-/// A configuration with all that decides, as it stood in its files.
+/// A configuration and its domains, as read from the files.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The configuration.
     pub config: Config,
     /// Every domain with its rules.
     pub domains: Domains,
     /// Where both came from.
     pub origin: Origin,
-    /// What health checks are told meanwhile.
-    pub health: HealthRule,
-    /// Which member of the cluster the node is, where it was told.
+    /// When health checks report serving.
+    pub health: HealthPolicy,
+    /// The node's cluster member name, if given.
     pub member: Option<String>,
-    /// What a new cluster of this node is to go on from.
+    /// The backup from which to restore a new cluster.
     pub recover_from: Option<PathBuf>,
-    /// What the process is.
+    /// The process's role.
     pub role: Role,
 }
 
-/// What a process is.
+/// The role of a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     /// A node, which decides.
     #[default]
     Node,
-    /// An edge alone, which asks nodes.
+    /// A standalone edge, which calls nodes.
     Edge {
-        /// Whether it takes the sockets of the one that runs here, and has that one end.
+        /// Whether to hot restart: take the running edge's sockets and shut it down.
         takes_over: bool,
     },
 }
 
-/// Why a file is none for an edge alone.
+/// Why a configuration cannot run a standalone edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoEdge {
+pub enum EdgeConfigError {
     /// It has no address.
     #[error("listeners.edge.address is not set: no client could connect")]
     NoAddress,
-    /// It has nobody who decides.
+    /// It has no node to call.
     #[error(
         "listeners.edge.decided_by is not set, and there are no members of a cluster that can be called without TLS"
     )]
-    NobodyDecides,
+    NoDecider,
 }
 
 /// What a configuration is read from.
@@ -62,7 +62,7 @@ pub(crate) enum Source {
     Environment,
     /// A file, as it was named.
     File(PathBuf),
-    /// The environment, and for the limits a server.
+    /// The environment, with limits from an xDS server.
     Xds(Box<xds::Settings>),
 }
 
@@ -92,11 +92,11 @@ impl fmt::Display for Source {
 pub struct Origin {
     /// What was read.
     pub(super) source: Source,
-    /// What the files held.
-    pub(super) content: Content,
-    /// Whether the files held it before and after they were read.
-    pub(super) is_settled: bool,
-    /// What is wrong with it; there are no domains then.
+    /// Hash of the files.
+    pub(super) content: ContentHash,
+    /// Whether the hash was the same before and after reading.
+    pub(super) is_stable: bool,
+    /// Load errors; if set, there are no domains.
     pub(super) failure: Option<Report>,
 }
 
@@ -107,72 +107,72 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
-    /// Whether there may be routes, now or after a reload: the environment spells none.
+    /// Whether there may be routes, now or after a reload: the environment defines none.
     pub fn may_authorize(&self) -> bool {
         matches!(self.source, Source::Embedded | Source::File(_))
     }
 
-    /// Whether there are limits, and they were right.
+    /// Whether valid limits were loaded.
     pub fn is_loaded(&self) -> bool {
         self.failure.is_none() && !matches!(self.source, Source::Xds(_))
     }
 }
 
-impl Loaded {
-    /// The same for the node that is this member of the cluster: `told` by its command line or its
-    /// environment, else by the file.
+impl LoadedConfig {
+    /// Selects this node's member name: from the command line or environment if given, else from
+    /// the file.
     ///
     /// # Errors
-    /// [`NotAMember`].
-    pub fn as_member(self, told: Option<String>) -> Result<Self, NotAMember> {
+    /// [`MemberError`].
+    pub fn as_member(self, requested: Option<String>) -> Result<Self, MemberError> {
         let member = match &self.config.cluster {
-            Some(cluster) => Some(cluster.own(told.as_deref())?.0.to_owned()),
-            None => told.map_or(Ok(None), |name| Err(NotAMember::NoCluster(name)))?,
+            Some(cluster) => Some(cluster.local_member(requested.as_deref())?.0.to_owned()),
+            None => requested.map_or(Ok(None), |name| Err(MemberError::NoCluster(name)))?,
         };
         Ok(Self { member, ..self })
     }
 
-    /// For an edge alone, whatever else the file is about.
+    /// Selects the standalone edge role, whatever else the file configures.
     ///
     /// # Errors
-    /// [`NoEdge`].
-    pub fn as_edge(mut self, takes_over: bool) -> Result<Self, NoEdge> {
-        self.config.listeners.edge.ok_or(NoEdge::NoAddress)?;
+    /// [`EdgeConfigError`].
+    pub fn as_edge(mut self, takes_over: bool) -> Result<Self, EdgeConfigError> {
+        self.config.listeners.edge.ok_or(EdgeConfigError::NoAddress)?;
         if self.config.authorization.table.decided_by.is_none() {
-            return Err(NoEdge::NobodyDecides);
+            return Err(EdgeConfigError::NoDecider);
         }
         self.role = Role::Edge { takes_over };
         Ok(self)
     }
 
-    /// `config`, which is the embedded one, to which a command line may have added.
+    /// Loads the embedded `config`, which the command line may have extended.
     ///
     /// # Errors
     /// Everything that is wrong in files that it lists; it lists none.
     pub fn embedded(config: Config) -> Result<Self, Report> {
         let domains = config.domains()?;
-        let content = Content::of_text(EMBEDDED);
+        let content = ContentHash::from_text(EMBEDDED);
         let source = Source::Embedded;
-        let origin = Origin { source, content, is_settled: true, failure: None };
+        let origin = Origin { source, content, is_stable: true, failure: None };
         Ok(Self {
             config,
             domains,
             origin,
-            health: HealthRule::default(),
+            health: HealthPolicy::default(),
             member: None,
             recover_from: None,
             role: Role::Node,
         })
     }
 
-    /// `config`, which the environment spells, with the files of limits as they stand now. Where
-    /// something is wrong with those, there are no domains yet, and [`Origin`] knows why.
-    pub fn environment(config: Config, health: HealthRule) -> Self {
+    /// Loads the limit files of a `config` built from the environment. If they are invalid, there
+    /// are no domains yet and [`Origin`] holds the errors.
+    pub fn environment(config: Config, health: HealthPolicy) -> Self {
         match read_listed(&config) {
             Ok(loaded) => Self { health, ..loaded },
-            Err(Refused { report, content, is_settled }) => {
+            Err(LoadError { report, content, is_stable }) => {
                 let source = Source::Environment;
-                let origin = Origin { source, content, is_settled, failure: Some(report) };
+                let origin = Origin { source, content, is_stable, failure: Some(report) };
                 Self {
                     config,
                     domains: Vec::new(),
@@ -187,66 +187,66 @@ impl Loaded {
     }
 }
 
-impl Loaded {
-    /// `config`, which the environment spells, before the server of `settings` has said anything.
-    pub fn xds(config: Config, settings: xds::Settings, health: HealthRule) -> Self {
+impl LoadedConfig {
+    /// Wraps a `config` built from the environment, before the first xDS response.
+    pub fn xds(config: Config, settings: xds::Settings, health: HealthPolicy) -> Self {
         let source = Source::Xds(Box::new(settings));
-        let content = Content::default();
-        let origin = Origin { source, content, is_settled: true, failure: None };
+        let content = ContentHash::default();
+        let origin = Origin { source, content, is_stable: true, failure: None };
         let role = Role::Node;
         Self { config, domains: Vec::new(), origin, health, member: None, recover_from: None, role }
     }
 }
 
-/// A content that is not right.
+/// A failed load.
 #[derive(Debug)]
-pub(super) struct Refused {
+pub(super) struct LoadError {
     /// Everything that is wrong.
     pub(super) report: Report,
-    /// What the files held.
-    pub(super) content: Content,
-    /// Whether the files held it before and after they were read.
-    pub(super) is_settled: bool,
+    /// Hash of the files.
+    pub(super) content: ContentHash,
+    /// Whether the hash was the same before and after reading.
+    pub(super) is_stable: bool,
 }
 
 /// Reads the configuration in `file` and the files that it lists.
 ///
 /// # Errors
-/// A file cannot be read, or everything that is wrong.
-pub fn load(file: &Path) -> Result<Loaded, Report> {
+/// A file is unreadable or invalid; all issues are reported.
+pub fn load(file: &Path) -> Result<LoadedConfig, Report> {
     read_file(file).map_err(|refused| refused.report)
 }
 
 /// Reads `source` anew, for a node that was started with `config`.
-pub(super) fn read(source: &Source, config: &Config) -> Result<Loaded, Refused> {
+pub(super) fn read(source: &Source, config: &Config) -> Result<LoadedConfig, LoadError> {
     match source {
         Source::File(file) => read_file(file),
         Source::Environment | Source::Embedded | Source::Xds(_) => read_listed(config),
     }
 }
 
-/// As [`load`], with what was refused.
-fn read_file(file: &Path) -> Result<Loaded, Refused> {
+/// Like [`load`], with the full error.
+fn read_file(file: &Path) -> Result<LoadedConfig, LoadError> {
     let path = Some(file);
-    let alone = Content::of(path, &[]);
+    let config_only = ContentHash::from_files(path, &[]);
     let config = match Config::load(file) {
         Ok(config) => config,
         Err(report) => {
-            let is_settled = Content::of(path, &[]) == alone;
-            return Err(Refused { report, content: alone, is_settled });
+            let is_stable = ContentHash::from_files(path, &[]) == config_only;
+            return Err(LoadError { report, content: config_only, is_stable });
         }
     };
-    let content = Content::of(path, &config.listed());
+    let content = ContentHash::from_files(path, &config.watched_paths());
     let domains = config.domains();
-    // Whoever writes does not wait for us: what was read may be a mixture.
-    let after = Content::of(path, &config.listed());
-    let is_settled = after == content && content.is_same_config(alone);
+    // A concurrent writer may have left us a mix of old and new files.
+    let after = ContentHash::from_files(path, &config.watched_paths());
+    let is_stable = after == content && content.is_same_config(config_only);
     match domains {
         Ok(domains) => {
             let source = Source::File(file.to_owned());
-            let origin = Origin { source, content, is_settled, failure: None };
-            let health = HealthRule::default();
-            Ok(Loaded {
+            let origin = Origin { source, content, is_stable, failure: None };
+            let health = HealthPolicy::default();
+            Ok(LoadedConfig {
                 config,
                 domains,
                 origin,
@@ -256,21 +256,21 @@ fn read_file(file: &Path) -> Result<Loaded, Refused> {
                 role: Role::Node,
             })
         }
-        Err(report) => Err(Refused { report, content, is_settled }),
+        Err(report) => Err(LoadError { report, content, is_stable }),
     }
 }
 
 /// Reads the files that `config`, which is in no file, lists.
-fn read_listed(config: &Config) -> Result<Loaded, Refused> {
-    let content = Content::of(None, &config.listed());
+fn read_listed(config: &Config) -> Result<LoadedConfig, LoadError> {
+    let content = ContentHash::from_files(None, &config.watched_paths());
     let domains = config.domains();
-    let is_settled = Content::of(None, &config.listed()) == content;
+    let is_stable = ContentHash::from_files(None, &config.watched_paths()) == content;
     match domains {
         Ok(domains) => {
             let source = Source::Environment;
-            let origin = Origin { source, content, is_settled, failure: None };
-            let (config, health) = (config.clone(), HealthRule::default());
-            Ok(Loaded {
+            let origin = Origin { source, content, is_stable, failure: None };
+            let (config, health) = (config.clone(), HealthPolicy::default());
+            Ok(LoadedConfig {
                 config,
                 domains,
                 origin,
@@ -280,6 +280,6 @@ fn read_listed(config: &Config) -> Result<Loaded, Refused> {
                 role: Role::Node,
             })
         }
-        Err(report) => Err(Refused { report, content, is_settled }),
+        Err(report) => Err(LoadError { report, content, is_stable }),
     }
 }

@@ -1,78 +1,78 @@
-//! Reads the files anew and replaces what decides, or leaves everything as it is.
+//! Re-reads the files and swaps the active configuration, or changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tollgate_config::Config;
 use tollgate_core::time::Clock;
-use tollgate_registry::access::Access;
-use tollgate_service::authorize::{Sources, authorization};
-use tollgate_service::decide::{Active, Decider};
+use tollgate_registry::access::AccessControl;
+use tollgate_service::authorize::{SharedAuthState, authorization};
+use tollgate_service::decide::{ActiveConfig, Decider};
 
-use super::load::{self, Loaded, Origin, Refused, Source};
-use super::restart;
-use super::sources::Content;
+use super::content_hash::ContentHash;
+use super::load::{self, LoadError, LoadedConfig, Origin, Source};
+use super::restart_required;
 use super::status::ConfigStatus;
 
-/// Times in a row that a content which changes while it is read, and is not right, is read again
-/// before it counts as refused: somebody is still writing it.
-const UNSETTLED_MAX: u32 = 5;
+/// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
+/// is still being written.
+const UNSTABLE_READS_MAX: u32 = 5;
 
-/// What became of a reload.
+/// The result of a reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reloaded {
-    /// What decides is what the files held, or they were refused.
-    Settled,
+pub(super) enum ReloadOutcome {
+    /// The files were applied or refused.
+    Stable,
     /// The files changed while they were read: read them again.
-    Unsettled,
+    Unstable,
 }
 
-/// Replaces what decides by what stands in the files.
+/// Replaces the active configuration from the files.
 pub(super) struct Reloader {
-    node: Started,
+    node: ReloadContext,
     /// What the last good configuration lists.
     listed: Vec<PathBuf>,
-    /// What decides, if that is known for sure.
-    active: Option<Content>,
+    /// Hash of the active configuration, if certain.
+    active: Option<ContentHash>,
     /// What was refused last, and why.
-    refused: Option<(Content, String)>,
-    /// The keys that were last said to need a restart.
+    refused: Option<(ContentHash, String)>,
+    /// The keys last logged as needing a restart.
     warned: Vec<&'static str>,
-    unsettled: u32,
+    unstable_reads: u32,
 }
 
-/// A node that has started.
-pub(super) struct Started {
+/// The running node's state that a reload needs.
+pub(super) struct ReloadContext {
     /// What its configuration is read from.
     pub(super) source: Source,
     /// The configuration that it was started with.
     pub(super) config: Config,
-    /// What its files held then, if that is known for sure and decides.
-    pub(super) content: Option<Content>,
-    /// What its files held then and what is wrong with that, if it does not decide.
-    pub(super) refused: Option<(Content, String)>,
-    /// Who decides.
+    /// Hash of its files at startup, if stable and applied.
+    pub(super) content: Option<ContentHash>,
+    /// Hash and errors of its files at startup, if they were refused.
+    pub(super) refused: Option<(ContentHash, String)>,
+    /// Holds the active configuration.
     pub(super) decider: Arc<Decider>,
-    /// Who gives operators their roles.
-    pub(super) access: Arc<Access>,
+    /// Maps operators to roles.
+    pub(super) access: Arc<AccessControl>,
     /// Keys that are fetched.
-    pub(super) sources: Arc<Sources>,
-    /// For what is told.
+    pub(super) sources: Arc<SharedAuthState>,
+    /// For status timestamps.
     pub(super) clock: Arc<dyn Clock>,
-    /// What is told.
+    /// The reported status.
     pub(super) status: ConfigStatus,
 }
 
 impl Reloader {
     /// Reloads for `node`.
-    pub(super) fn new(mut node: Started) -> Self {
+    pub(super) fn new(mut node: ReloadContext) -> Self {
         Self {
-            listed: node.config.listed(),
+            listed: node.config.watched_paths(),
             active: node.content,
             refused: node.refused.take(),
             node,
             warned: Vec::new(),
-            unsettled: 0,
+            unstable_reads: 0,
         }
     }
 
@@ -91,12 +91,12 @@ impl Reloader {
         self.refused.is_some()
     }
 
-    /// Reads everything anew. All of it decides from now on, or nothing changes.
-    pub(super) fn reload(&mut self) -> Reloaded {
-        let now = Content::of(self.file(), &self.listed);
+    /// Re-reads everything and applies all of it or nothing.
+    pub(super) fn reload(&mut self) -> ReloadOutcome {
+        let now = ContentHash::from_files(self.file(), &self.listed);
         if self.active == Some(now) {
             self.recover();
-            return Reloaded::Settled;
+            return ReloadOutcome::Stable;
         }
         match load::read(&self.node.source, &self.node.config) {
             Ok(loaded) => self.accept(loaded),
@@ -104,52 +104,53 @@ impl Reloader {
         }
     }
 
-    fn accept(&mut self, loaded: Loaded) -> Reloaded {
-        let Loaded { config, domains, origin, .. } = loaded;
-        let Origin { content, is_settled, .. } = origin;
+    fn accept(&mut self, loaded: LoadedConfig) -> ReloadOutcome {
+        let LoadedConfig { config, domains, origin, .. } = loaded;
+        let Origin { content, is_stable, .. } = origin;
         let is_new = self.active != Some(content);
-        self.listed = config.listed();
-        self.active = is_settled.then_some(content);
-        self.unsettled = 0;
+        self.listed = config.watched_paths();
+        self.active = is_stable.then_some(content);
+        self.unstable_reads = 0;
         if is_new {
             let authorization = authorization(&config.authorization, &self.node.sources);
-            // Tokens that are right now are not to be refused for a moment.
-            self.node.sources.wait();
-            let active = Active::new(domains, config.answers.clone(), self.node.decider.secret())
-                .authorizing(Arc::new(authorization));
+            // Wait for keys, so valid tokens are not briefly refused.
+            self.node.sources.wait_blocking();
+            let active =
+                ActiveConfig::new(domains, config.responses.clone(), self.node.decider.secret())
+                    .with_authorization(Arc::new(authorization));
             let (domains, limits) = (active.limits.domains().len(), active.limits.limit_count());
             self.node.decider.replace(active);
             self.node.access.replace_roles(&config.listeners.admin_roles);
             self.refused = None;
             self.node.status.accept(content.hash(), self.node.clock.wall());
-            announce(content, domains, limits);
+            log_loaded(content, domains, limits);
             self.warn_of_restart(&config);
         } else {
             self.recover();
         }
-        if is_settled { Reloaded::Settled } else { Reloaded::Unsettled }
+        if is_stable { ReloadOutcome::Stable } else { ReloadOutcome::Unstable }
     }
 
-    fn reject(&mut self, refused: Refused) -> Reloaded {
-        let Refused { report, content, is_settled } = refused;
-        if !is_settled && self.unsettled < UNSETTLED_MAX {
-            self.unsettled += 1;
-            return Reloaded::Unsettled;
+    fn reject(&mut self, refused: LoadError) -> ReloadOutcome {
+        let LoadError { report, content, is_stable } = refused;
+        if !is_stable && self.unstable_reads < UNSTABLE_READS_MAX {
+            self.unstable_reads += 1;
+            return ReloadOutcome::Unstable;
         }
-        self.unsettled = 0;
+        self.unstable_reads = 0;
         let issues = report.issues().len() + report.omitted();
         let refused = (content, report.to_string());
         if self.refused.as_ref() != Some(&refused) {
-            announce_refusal(issues, &refused.1, self.node.decider.active().is_loaded());
+            log_rejected(issues, &refused.1, self.node.decider.active().is_loaded());
             self.node.status.reject(&refused.1, self.node.clock.wall());
             self.refused = Some(refused);
         }
-        Reloaded::Settled
+        ReloadOutcome::Stable
     }
 
-    /// The files hold what decides; if others were refused meanwhile, that is over.
+    /// Clears an earlier refusal once the files match the active configuration.
     fn recover(&mut self) {
-        self.unsettled = 0;
+        self.unstable_reads = 0;
         if self.refused.take().is_some() {
             self.node.status.recover();
             tracing::info!(event = "config_recovered", "the files match the active configuration");
@@ -157,7 +158,7 @@ impl Reloader {
     }
 
     fn warn_of_restart(&mut self, new: &Config) {
-        let keys = restart::keys(&self.node.config, new);
+        let keys = restart_required::keys(&self.node.config, new);
         if !keys.is_empty() && keys != self.warned {
             let keys = keys.join(", ");
             tracing::warn!(event = "reload_needs_restart", keys, "the rest is applied");
@@ -166,14 +167,14 @@ impl Reloader {
     }
 }
 
-/// Logs that a content decides.
-pub(super) fn announce(content: Content, domains: usize, limits: usize) {
+/// Logs a successful load.
+pub(super) fn log_loaded(content: ContentHash, domains: usize, limits: usize) {
     let hash = format!("{:016x}", content.hash());
     tracing::info!(event = "config_loaded", hash, domains, limits);
 }
 
-/// Logs that a content does not decide.
-pub(super) fn announce_refusal(issues: usize, report: &str, is_loaded: bool) {
+/// Logs a refused load.
+pub(super) fn log_rejected(issues: usize, report: &str, is_loaded: bool) {
     let first = report.lines().next().unwrap_or_default();
     let then =
         if is_loaded { "the old one stays" } else { "no call is answered until it is right" };

@@ -1,4 +1,4 @@
-//! When to reload: after a burst of changes, when asked, and now and then to look.
+//! Schedules reloads: debounced after changes, on request, and by periodic polling.
 //!
 //! A state machine over instants that it is given; it reads no clock and waits for nothing.
 
@@ -7,31 +7,31 @@ use std::time::Duration;
 use tollgate_core::time::Monotonic;
 
 /// Quiet that ends a burst: an editor's save and a mount's swap are several changes.
-const QUIET: Duration = Duration::from_millis(200);
+const DEBOUNCE: Duration = Duration::from_millis(200);
 
-/// The longest that changes without a pause put a reload off.
-const POSTPONED_MAX: Duration = Duration::from_secs(2);
+/// The longest that continuous changes delay a reload.
+const DEBOUNCE_MAX: Duration = Duration::from_secs(2);
 
-/// Between two looks at files, for file systems that tell of no changes.
-const LOOK_INTERVAL: Duration = Duration::from_secs(30);
+/// Poll interval, for file systems that emit no events.
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What is to be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Due {
+pub(super) enum Action {
     /// Read the files.
     Reload,
-    /// See whether the files look as they did, and read them if not.
-    Look,
+    /// Read the files only if their metadata changed.
+    Poll,
 }
 
-/// What has been noticed, and what is due for it.
+/// Debounce and poll timers.
 #[derive(Debug)]
 pub(super) struct Schedule {
     burst: Option<Burst>,
-    asked: bool,
+    requested: bool,
     /// Changes noticed before this are read already.
     taken_at: Monotonic,
-    look_at: Monotonic,
+    poll_at: Monotonic,
 }
 
 /// Changes that one reload will read.
@@ -43,18 +43,18 @@ struct Burst {
 
 impl Burst {
     fn due_at(self) -> Monotonic {
-        self.last.plus(QUIET).min(self.first.plus(POSTPONED_MAX))
+        self.last.plus(DEBOUNCE).min(self.first.plus(DEBOUNCE_MAX))
     }
 }
 
 impl Schedule {
     /// Nothing noticed yet.
     pub(super) fn new(now: Monotonic) -> Self {
-        Self { burst: None, asked: false, taken_at: now, look_at: now.plus(LOOK_INTERVAL) }
+        Self { burst: None, requested: false, taken_at: now, poll_at: now.plus(POLL_INTERVAL) }
     }
 
-    /// A change was noticed at `at`; of many, it is enough to tell the newest from time to time.
-    pub(super) fn note(&mut self, at: Monotonic) {
+    /// Records a change at `at`. During a burst, occasionally recording the newest is enough.
+    pub(super) fn record_change(&mut self, at: Monotonic) {
         if at < self.taken_at {
             return;
         }
@@ -62,40 +62,40 @@ impl Schedule {
         burst.last = burst.last.max(at);
     }
 
-    /// Somebody asks for a reload now.
-    pub(super) fn ask(&mut self) {
-        self.asked = true;
+    /// Requests an immediate reload.
+    pub(super) fn request_reload(&mut self) {
+        self.requested = true;
     }
 
     /// Whether a burst has begun.
-    pub(super) fn is_settling(&self) -> bool {
+    pub(super) fn is_debouncing(&self) -> bool {
         self.burst.is_some()
     }
 
     /// How long until something may be due.
     pub(super) fn wait(&self, now: Monotonic) -> Duration {
-        if self.asked {
+        if self.requested {
             return Duration::ZERO;
         }
-        let burst = self.burst.map_or(self.look_at, Burst::due_at);
-        burst.min(self.look_at).since(now)
+        let burst = self.burst.map_or(self.poll_at, Burst::due_at);
+        burst.min(self.poll_at).since(now)
     }
 
     /// What is due; it counts as done from `now` on.
-    pub(super) fn take(&mut self, now: Monotonic) -> Option<Due> {
+    pub(super) fn take(&mut self, now: Monotonic) -> Option<Action> {
         let settled = self.burst.is_some_and(|burst| burst.due_at() <= now);
-        let due = if self.asked || settled {
-            Due::Reload
-        } else if self.look_at <= now {
-            Due::Look
+        let due = if self.requested || settled {
+            Action::Reload
+        } else if self.poll_at <= now {
+            Action::Poll
         } else {
             return None;
         };
-        if due == Due::Reload {
-            (self.burst, self.asked) = (None, false);
+        if due == Action::Reload {
+            (self.burst, self.requested) = (None, false);
             self.taken_at = now;
         }
-        self.look_at = now.plus(LOOK_INTERVAL);
+        self.poll_at = now.plus(POLL_INTERVAL);
         Some(due)
     }
 }
@@ -113,37 +113,37 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_one_reload_after_it_is_quiet() {
+    fn burst_debounces_to_one_reload() {
         let mut schedule = Schedule::new(at(0));
         for change in [1_000, 1_050, 1_100, 1_249] {
-            schedule.note(at(change));
+            schedule.record_change(at(change));
             assert_eq!(schedule.take(at(change)), None);
         }
         assert_eq!(schedule.wait(at(1_249)), millis(200));
         assert_eq!(schedule.take(at(1_448)), None);
-        assert_eq!(schedule.take(at(1_449)), Some(Due::Reload));
+        assert_eq!(schedule.take(at(1_449)), Some(Action::Reload));
         assert_eq!(schedule.take(at(1_450)), None);
-        assert!(!schedule.is_settling());
+        assert!(!schedule.is_debouncing());
     }
 
     #[test]
-    fn the_newest_of_a_burst_puts_it_off_though_told_late() {
+    fn newest_change_extends_the_debounce() {
         let mut schedule = Schedule::new(at(0));
-        schedule.note(at(1_000));
-        schedule.note(at(1_150));
+        schedule.record_change(at(1_000));
+        schedule.record_change(at(1_150));
         assert_eq!(schedule.take(at(1_200)), None);
         assert_eq!(schedule.wait(at(1_200)), millis(150));
         // An older one than the newest changes nothing.
-        schedule.note(at(1_100));
+        schedule.record_change(at(1_100));
         assert_eq!(schedule.wait(at(1_200)), millis(150));
     }
 
     #[test]
-    fn changes_without_a_pause_put_a_reload_off_for_two_seconds_only() {
+    fn debounce_is_capped_at_two_seconds() {
         let mut schedule = Schedule::new(at(0));
         let mut reloads = Vec::new();
         for now in (1_000..=5_500).step_by(100) {
-            schedule.note(at(now));
+            schedule.record_change(at(now));
             if schedule.take(at(now)).is_some() {
                 reloads.push(now);
             }
@@ -153,45 +153,45 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_a_reload_has_read_brings_no_second_one() {
+    fn already_read_change_is_ignored() {
         let mut schedule = Schedule::new(at(0));
-        schedule.note(at(1_000));
-        assert_eq!(schedule.take(at(1_200)), Some(Due::Reload));
-        schedule.note(at(1_199));
-        assert!(!schedule.is_settling());
-        schedule.note(at(1_200));
-        assert!(schedule.is_settling());
+        schedule.record_change(at(1_000));
+        assert_eq!(schedule.take(at(1_200)), Some(Action::Reload));
+        schedule.record_change(at(1_199));
+        assert!(!schedule.is_debouncing());
+        schedule.record_change(at(1_200));
+        assert!(schedule.is_debouncing());
     }
 
     #[test]
-    fn a_reload_that_is_asked_for_waits_for_nothing() {
+    fn requested_reload_is_immediate() {
         let mut schedule = Schedule::new(at(0));
-        schedule.note(at(100));
-        schedule.ask();
+        schedule.record_change(at(100));
+        schedule.request_reload();
         assert_eq!(schedule.wait(at(100)), Duration::ZERO);
-        assert_eq!(schedule.take(at(100)), Some(Due::Reload));
+        assert_eq!(schedule.take(at(100)), Some(Action::Reload));
         assert_eq!(schedule.take(at(400)), None);
     }
 
     #[test]
-    fn files_are_looked_at_every_30_seconds_also_between_changes() {
+    fn files_are_polled_every_30_seconds() {
         let mut schedule = Schedule::new(at(0));
         assert_eq!(schedule.wait(at(0)), millis(30_000));
         assert_eq!(schedule.take(at(29_999)), None);
-        assert_eq!(schedule.take(at(30_000)), Some(Due::Look));
+        assert_eq!(schedule.take(at(30_000)), Some(Action::Poll));
         assert_eq!(schedule.take(at(30_001)), None);
-        schedule.note(at(40_000));
-        assert_eq!(schedule.take(at(40_200)), Some(Due::Reload));
-        // A reload is as good as a look.
+        schedule.record_change(at(40_000));
+        assert_eq!(schedule.take(at(40_200)), Some(Action::Reload));
+        // A reload resets the poll timer.
         assert_eq!(schedule.take(at(60_000)), None);
-        assert_eq!(schedule.take(at(70_200)), Some(Due::Look));
+        assert_eq!(schedule.take(at(70_200)), Some(Action::Poll));
     }
 
     #[test]
-    fn a_look_forgets_no_burst() {
+    fn poll_keeps_pending_burst() {
         let mut schedule = Schedule::new(at(0));
-        schedule.note(at(29_950));
-        assert_eq!(schedule.take(at(30_000)), Some(Due::Look));
-        assert_eq!(schedule.take(at(30_150)), Some(Due::Reload));
+        schedule.record_change(at(29_950));
+        assert_eq!(schedule.take(at(30_000)), Some(Action::Poll));
+        assert_eq!(schedule.take(at(30_150)), Some(Action::Reload));
     }
 }

@@ -1,14 +1,13 @@
-//! What the node says about its configuration: what runs, since when, and what was refused.
+//! Configuration status: what is active, since when, and the last load error.
 //!
-//! One task writes, anybody reads; the metrics say the same. It holds no configuration, only words
-//! about it.
+//! One writer, many readers; mirrored in the metrics. It does not hold the configuration itself.
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tollgate_core::time::Wall;
 use tollgate_telemetry::metrics;
-use tollgate_telemetry::statistics::Loads;
+use tollgate_telemetry::statistics::LoadCounts;
 
 /// Bytes of a report that are kept: a person reads the first lines, the log of `tollgate check` has
 /// the rest.
@@ -23,21 +22,21 @@ pub struct ConfigStatus {
 /// The state of the configuration at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusSnapshot {
-    /// Where the configuration comes from: the path as it was given, `environment`, `xds HOST:PORT`,
-    /// or `embedded defaults`.
+    /// Where the configuration comes from: the path as it was given, `environment`,
+    /// `xds HOST:PORT`, or `embedded defaults`.
     pub source: String,
-    /// The content that decides: the same bytes in files of the same names have the same hash, on
+    /// Hash of the active content: the same bytes in files of the same names have the same hash, on
     /// every node.
     pub hash: u64,
-    /// When that content was taken over; none if no content was right yet.
+    /// When that content was applied; `None` before the first successful load.
     pub loaded_at: Option<Wall>,
-    /// Contents taken over, the first one included.
+    /// Successful loads, including the first.
     pub loads_ok: u64,
-    /// Contents refused.
+    /// Failed loads.
     pub loads_failed: u64,
-    /// Why the newest content does not decide; none if it does.
+    /// Why the latest load failed, if it did.
     pub error: Option<FailedLoad>,
-    /// The connection to the server that sends it; none without one.
+    /// The xDS connection, if xDS is used.
     pub server: Option<ServerState>,
 }
 
@@ -46,13 +45,13 @@ pub struct StatusSnapshot {
 pub struct ServerState {
     /// Whether there is one.
     pub is_connected: bool,
-    /// Since when it is so; none before the first try has ended.
+    /// When this state began; `None` until the first attempt ends.
     pub since: Option<Wall>,
-    /// Why the newest try or connection failed; none while there is a connection.
+    /// Why the latest attempt or connection failed; none while there is a connection.
     pub failure: Option<String>,
 }
 
-/// A content that was refused.
+/// A refused load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedLoad {
     /// When.
@@ -62,9 +61,9 @@ pub struct FailedLoad {
 }
 
 impl StatusSnapshot {
-    /// How many contents were taken over and refused.
-    pub fn loads(&self) -> Loads {
-        Loads { ok: self.loads_ok, failed: self.loads_failed }
+    /// Counts of successful and failed loads.
+    pub fn loads(&self) -> LoadCounts {
+        LoadCounts { ok: self.loads_ok, failed: self.loads_failed }
     }
 }
 
@@ -92,15 +91,15 @@ impl ConfigStatus {
             loaded_at: None,
             loads_ok: 0,
             loads_failed: 1,
-            error: Some(FailedLoad { at, report: cut(report) }),
+            error: Some(FailedLoad { at, report: truncate(report) }),
             server: None,
         };
         Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
     }
 
-    /// The state before a server has said anything.
+    /// The state before the first xDS response.
     pub(super) fn waiting(source: String) -> Self {
-        metrics::config_awaited();
+        metrics::init_config();
         let first = StatusSnapshot {
             source,
             hash: 0,
@@ -118,7 +117,7 @@ impl ConfigStatus {
         self.shared.load_full()
     }
 
-    /// A content was taken over.
+    /// Records a successful load.
     pub(crate) fn accept(&self, hash: u64, at: Wall) {
         metrics::config_accepted(at);
         metrics::set_config_hash(hash);
@@ -132,25 +131,25 @@ impl ConfigStatus {
         }));
     }
 
-    /// What decides is another content now, though none was taken over.
-    pub(crate) fn change(&self, hash: u64) {
+    /// Updates the active hash without counting a load.
+    pub(crate) fn set_hash(&self, hash: u64) {
         metrics::set_config_hash(hash);
         let before = self.snapshot();
         self.shared.store(Arc::new(StatusSnapshot { hash, ..StatusSnapshot::clone(&before) }));
     }
 
-    /// A content was refused.
+    /// Records a failed load.
     pub(crate) fn reject(&self, report: &str, at: Wall) {
         metrics::config_rejected();
         let before = self.snapshot();
         self.shared.store(Arc::new(StatusSnapshot {
             loads_failed: before.loads_failed + 1,
-            error: Some(FailedLoad { at, report: cut(report) }),
+            error: Some(FailedLoad { at, report: truncate(report) }),
             ..StatusSnapshot::clone(&before)
         }));
     }
 
-    /// What was refused is gone, and the files hold what runs.
+    /// Clears the error: the files match the active configuration again.
     pub(crate) fn recover(&self) {
         metrics::config_recovered();
         let before = self.snapshot();
@@ -173,7 +172,7 @@ impl ConfigStatus {
             Some(ServerState { is_connected: false, since: Some(since), .. }) => *since,
             _ => at,
         };
-        let failure = Some(cut(failure));
+        let failure = Some(truncate(failure));
         self.set_server(ServerState { is_connected: false, since: Some(since), failure });
     }
 
@@ -184,7 +183,7 @@ impl ConfigStatus {
     }
 }
 
-fn cut(report: &str) -> String {
+fn truncate(report: &str) -> String {
     let end = report.floor_char_boundary(REPORT_BYTES_MAX);
     report[..end].to_owned()
 }
@@ -198,38 +197,38 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_content_leaves_what_runs_and_the_next_good_one_clears_it() {
+    fn successful_load_clears_previous_error() {
         let status = ConfigStatus::new("a.yaml", 1, at(1));
         let reader = status.clone();
         status.reject("a.yaml:1:1: wrong", at(2));
-        let seen = reader.snapshot();
+        let snapshot = reader.snapshot();
         assert_eq!(
-            (seen.hash, seen.loaded_at, seen.loads_ok, seen.loads_failed),
+            (snapshot.hash, snapshot.loaded_at, snapshot.loads_ok, snapshot.loads_failed),
             (1, Some(at(1)), 1, 1)
         );
         let error = FailedLoad { at: at(2), report: "a.yaml:1:1: wrong".into() };
-        assert_eq!(seen.error, Some(error));
+        assert_eq!(snapshot.error, Some(error));
 
         status.accept(7, at(3));
-        let seen = reader.snapshot();
+        let snapshot = reader.snapshot();
         assert_eq!(
-            (seen.hash, seen.loaded_at, seen.loads_ok, seen.loads_failed),
+            (snapshot.hash, snapshot.loaded_at, snapshot.loads_ok, snapshot.loads_failed),
             (7, Some(at(3)), 2, 1)
         );
-        assert_eq!((&*seen.source, &seen.error), ("a.yaml", &None));
+        assert_eq!((&*snapshot.source, &snapshot.error), ("a.yaml", &None));
     }
 
     #[test]
-    fn going_back_to_what_runs_clears_the_error_and_counts_nothing() {
+    fn recovery_clears_error_without_counting() {
         let status = ConfigStatus::new("a.yaml", 1, at(1));
         status.reject("wrong", at(2));
         status.recover();
-        let seen = status.snapshot();
-        assert_eq!((seen.loads_ok, seen.loads_failed, &seen.error), (1, 1, &None));
+        let snapshot = status.snapshot();
+        assert_eq!((snapshot.loads_ok, snapshot.loads_failed, &snapshot.error), (1, 1, &None));
     }
 
     #[test]
-    fn the_first_of_several_lost_connections_says_since_when() {
+    fn repeated_disconnects_keep_first_timestamp() {
         let status = ConfigStatus::waiting("xds a:1".into());
         assert_eq!(status.snapshot().server, Some(ServerState::default()));
         status.disconnected("refused", at(1));
@@ -246,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_report_is_cut_between_characters() {
+    fn report_truncates_at_char_boundary() {
         let status = ConfigStatus::new("a.yaml", 1, at(1));
         status.reject(&"ä".repeat(REPORT_BYTES_MAX), at(2));
         status.reject(&format!("x{}", "ä".repeat(REPORT_BYTES_MAX)), at(2));

@@ -1,9 +1,8 @@
-//! Events of the file system: something around the configuration has changed.
+//! Watches the file system for configuration changes.
 //!
-//! Folders are watched, not files: an editor renames a new file over the old one, and Kubernetes
-//! swaps the link `..data`. Of what is not there yet, the nearest folder that is there is watched for
-//! the beginning of the way. What happened is not told, only that something did. Where nothing can be
-//! watched, looks at the files take over (see `sight`).
+//! It watches directories, not files: an editor renames a new file over the old one, and Kubernetes
+//! swaps the link `..data`. For a missing path it watches the nearest existing ancestor. It signals
+//! only that something changed. Where watching fails, polling takes over (see `fingerprint.rs`).
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -18,37 +17,36 @@ use tokio::sync::Notify;
 use tollgate_config::ratelimit;
 use tollgate_core::time::{Clock, Monotonic};
 
-/// Folders that are watched; the files of further ones are only looked at.
-const FOLDERS_MAX: usize = 1_000;
+/// Most directories watched; files in further ones are only polled.
+const DIRS_MAX: usize = 1_000;
 
-/// What is told of changes: that there was one, and when the newest was noticed. However many there
-/// are, no more is kept.
+/// Coalesces change events into one wakeup and the time of the newest.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
+pub(super) struct ChangeSignal {
     newest: AtomicU64,
     wake: Notify,
 }
 
-impl Changes {
+impl ChangeSignal {
     /// When the newest was noticed.
     pub(super) fn newest(&self) -> Monotonic {
         Monotonic::from_nanos(self.newest.load(Ordering::Acquire))
     }
 
-    /// Waits for one that nobody has waited for.
-    pub(super) async fn arrived(&self) {
+    /// Waits for an unconsumed change.
+    pub(super) async fn notified(&self) {
         self.wake.notified().await;
     }
 
-    fn notice(&self, now: Monotonic) {
+    fn notify(&self, now: Monotonic) {
         self.newest.fetch_max(now.as_nanos(), Ordering::AcqRel);
         self.wake.notify_one();
     }
 }
 
-/// Whoever watches the configuration's folders.
-pub(super) struct Watch {
-    changes: Arc<Changes>,
+/// Watches the configuration's directories.
+pub(super) struct ConfigWatcher {
+    changes: Arc<ChangeSignal>,
     clock: Arc<dyn Clock>,
     watcher: Option<RecommendedWatcher>,
     /// What is watched.
@@ -57,24 +55,24 @@ pub(super) struct Watch {
     failure: Option<String>,
 }
 
-impl Watch {
+impl ConfigWatcher {
     /// Watches nothing yet.
-    pub(super) fn new(changes: Arc<Changes>, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(changes: Arc<ChangeSignal>, clock: Arc<dyn Clock>) -> Self {
         Self { changes, clock, watcher: None, scope: Scope::default(), failure: None }
     }
 
     /// Watches what `file` and everything in `listed` depend on now; true if that is not what was
     /// watched before, so that changes may have gone unnoticed until now. What could not be watched
     /// is tried again if `retry` says so.
-    pub(super) fn follow(&mut self, file: Option<&Path>, listed: &[PathBuf], retry: bool) -> bool {
-        let scope = Scope::of(file, listed);
+    pub(super) fn update(&mut self, file: Option<&Path>, listed: &[PathBuf], retry: bool) -> bool {
+        let scope = Scope::new(file, listed);
         let is_new = scope != self.scope;
         let is_due = is_new || (retry && self.failure.is_some());
         if !is_due {
             return false;
         }
-        // A new one, as a watch stays with a folder that was renamed away; the old one ends after
-        // it has begun.
+        // Use a new watcher, since a watch follows a renamed directory. Start it before dropping
+        // the old one.
         let started = self.start(&scope);
         let failure = match started {
             Ok((watcher, failure)) => {
@@ -94,17 +92,17 @@ impl Watch {
 
     fn start(&self, scope: &Scope) -> notify::Result<(RecommendedWatcher, Option<String>)> {
         let (changes, clock) = (Arc::clone(&self.changes), Arc::clone(&self.clock));
-        let names = scope.names();
-        let notice = move |event: notify::Result<Event>| {
-            if event.map_or(true, |event| names.concern(&event)) {
-                changes.notice(clock.monotonic());
+        let filter = scope.filter();
+        let on_event = move |event: notify::Result<Event>| {
+            if event.map_or(true, |event| filter.matches_event(&event)) {
+                changes.notify(clock.monotonic());
             }
         };
-        let mut watcher = RecommendedWatcher::new(notice, notify::Config::default())?;
+        let mut watcher = RecommendedWatcher::new(on_event, notify::Config::default())?;
         let mut failure = None;
-        for (folder, _) in &scope.folders {
-            if let Err(error) = watcher.watch(folder, RecursiveMode::NonRecursive) {
-                failure = Some(format!("{}: {error}", folder.display()));
+        for (dir, _) in &scope.dirs {
+            if let Err(error) = watcher.watch(dir, RecursiveMode::NonRecursive) {
+                failure = Some(format!("{}: {error}", dir.display()));
             }
         }
         Ok((watcher, failure))
@@ -114,51 +112,51 @@ impl Watch {
 /// What the configuration depends on, in terms of folders and names in them.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Scope {
-    /// Folders to watch, and which folder each is: another one may have taken its place.
-    folders: BTreeSet<(PathBuf, Identity)>,
-    /// Folders of which every file counts.
-    whole: BTreeSet<PathBuf>,
-    /// Names that count in the other ones.
-    single: BTreeSet<OsString>,
+    /// Directories to watch, each with its inode, since it may be replaced.
+    dirs: BTreeSet<(PathBuf, InodeId)>,
+    /// Directories in which every file matters.
+    whole_dirs: BTreeSet<PathBuf>,
+    /// Names that matter in the other directories.
+    file_names: BTreeSet<OsString>,
 }
 
-/// Which folder stands at a path.
-type Identity = Option<(u64, u64)>;
+/// Device and inode of a directory.
+type InodeId = Option<(u64, u64)>;
 
 impl Scope {
-    fn of(file: Option<&Path>, listed: &[PathBuf]) -> Self {
+    fn new(file: Option<&Path>, listed: &[PathBuf]) -> Self {
         let mut scope = Self::default();
-        let mut folders = BTreeSet::new();
+        let mut dirs = BTreeSet::new();
         let named = file.into_iter().chain(listed.iter().map(PathBuf::as_path));
         let mut paths: BTreeSet<_> = named.map(ToOwned::to_owned).collect();
-        paths.extend(listed.iter().flat_map(|source| ratelimit::folders(source)));
+        paths.extend(listed.iter().flat_map(|source| ratelimit::dirs(source)));
         for path in &paths {
             let resolved = resolved(path);
             for path in std::iter::once(path.as_path()).chain(resolved.as_deref()) {
                 if path.is_dir() {
-                    folders.insert(path.to_owned());
+                    dirs.insert(path.to_owned());
                     // Events have absolute paths, which keep a `..`.
                     let absolute = std::path::absolute(path);
-                    scope.whole.insert(absolute.unwrap_or_else(|_| path.to_owned()));
+                    scope.whole_dirs.insert(absolute.unwrap_or_else(|_| path.to_owned()));
                 }
-                folders.insert(scope.add_name(path));
+                dirs.insert(scope.add_name(path));
             }
             // A link on the way may be swapped, too.
             let links = path.ancestors().skip(1).filter(|ancestor| ancestor.is_symlink());
-            folders.extend(links.map(|link| scope.add_name(link)));
+            dirs.extend(links.map(|link| scope.add_name(link)));
         }
-        let folders: BTreeSet<_> = folders.into_iter().map(|path| scope.nearest(&path)).collect();
-        let identified = folders.into_iter().take(FOLDERS_MAX).map(|folder| {
-            let identity = identity(&folder);
-            (folder, identity)
+        let dirs: BTreeSet<_> = dirs.into_iter().map(|path| scope.nearest(&path)).collect();
+        let identified = dirs.into_iter().take(DIRS_MAX).map(|dir| {
+            let inode_id = inode_id(&dir);
+            (dir, inode_id)
         });
-        scope.folders = identified.collect();
+        scope.dirs = identified.collect();
         scope
     }
 
-    /// Adds the path's own name and returns the folder that it stands in.
+    /// Adds the path's file name and returns its parent.
     fn add_name(&mut self, path: &Path) -> PathBuf {
-        self.single.extend(path.file_name().map(ToOwned::to_owned));
+        self.file_names.extend(path.file_name().map(ToOwned::to_owned));
         match path.parent() {
             Some(parent) if parent.as_os_str().is_empty() => PathBuf::from("."),
             Some(parent) => parent.to_owned(),
@@ -166,10 +164,11 @@ impl Scope {
         }
     }
 
-    /// The folder, or the nearest one above it that is there, where the next part of the way counts.
-    fn nearest(&mut self, folder: &Path) -> PathBuf {
-        let mut nearest = folder.to_owned();
-        for part in folder.ancestors() {
+    /// Returns the directory or its nearest existing ancestor, adding the missing components'
+    /// names.
+    fn nearest(&mut self, dir: &Path) -> PathBuf {
+        let mut nearest = dir.to_owned();
+        for part in dir.ancestors() {
             if nearest.is_dir() {
                 break;
             }
@@ -178,20 +177,20 @@ impl Scope {
         nearest
     }
 
-    fn names(&self) -> Names {
-        Names { whole: self.whole.clone(), single: self.single.clone() }
+    fn filter(&self) -> EventFilter {
+        EventFilter { whole_dirs: self.whole_dirs.clone(), file_names: self.file_names.clone() }
     }
 }
 
 /// Which changes matter.
 #[derive(Debug)]
-struct Names {
-    whole: BTreeSet<PathBuf>,
-    single: BTreeSet<OsString>,
+struct EventFilter {
+    whole_dirs: BTreeSet<PathBuf>,
+    file_names: BTreeSet<OsString>,
 }
 
-impl Names {
-    fn concern(&self, event: &Event) -> bool {
+impl EventFilter {
+    fn matches_event(&self, event: &Event) -> bool {
         // Reading is an event as well, ours too; the end of writing is one that matters.
         let is_read = match event.kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => false,
@@ -199,26 +198,27 @@ impl Names {
             _ => false,
         };
         // Without a path, events were lost.
-        !is_read && (event.paths.is_empty() || event.paths.iter().any(|path| self.concerns(path)))
+        !is_read
+            && (event.paths.is_empty() || event.paths.iter().any(|path| self.matches_path(path)))
     }
 
-    fn concerns(&self, path: &Path) -> bool {
+    fn matches_path(&self, path: &Path) -> bool {
         let Some(name) = path.file_name() else { return true };
         // Kubernetes' `..data`, and the folders that it leads to.
         if self.is_named(name) || name.as_encoded_bytes().starts_with(b"..") {
             return true;
         }
         let is_hidden = name.as_encoded_bytes().starts_with(b".");
-        !is_hidden && path.parent().is_some_and(|folder| self.whole.contains(folder))
+        !is_hidden && path.parent().is_some_and(|dir| self.whole_dirs.contains(dir))
     }
 
     fn is_named(&self, name: &OsStr) -> bool {
-        self.single.contains(name)
-            || self.single.iter().any(|known| ratelimit::is_named(known, name))
+        self.file_names.contains(name)
+            || self.file_names.iter().any(|watched| ratelimit::matches_name(watched, name))
     }
 }
 
-/// Where a path leads: also one that leads through a link to what is not there yet.
+/// Resolves a path, even through a dangling symlink.
 fn resolved(path: &Path) -> Option<PathBuf> {
     fs::canonicalize(path).ok().or_else(|| {
         let link = path.ancestors().find(|ancestor| ancestor.is_symlink())?;
@@ -228,14 +228,14 @@ fn resolved(path: &Path) -> Option<PathBuf> {
 }
 
 #[cfg(unix)]
-fn identity(folder: &Path) -> Identity {
+fn inode_id(dir: &Path) -> InodeId {
     use std::os::unix::fs::MetadataExt as _;
 
-    fs::metadata(folder).ok().map(|metadata| (metadata.dev(), metadata.ino()))
+    fs::metadata(dir).ok().map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 #[cfg(not(unix))]
-fn identity(_folder: &Path) -> Identity {
+fn inode_id(_folder: &Path) -> InodeId {
     None
 }
 

@@ -1,45 +1,45 @@
-//! Why a call is not answered with a decision, and the one mapping of that to each wire.
+//! Call errors, and their mapping to gRPC and HTTP.
 
 use http::StatusCode;
-use tollgate_listen::budget::NoRoom;
-use tollgate_proto::ratelimit::Refusal;
-use tollgate_telemetry::metrics::Decisions;
+use tollgate_listen::budget::BudgetError;
+use tollgate_proto::ratelimit::RequestError;
+use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::statistics::Statistics;
 use tonic::Status;
 
-use crate::decide::Unavailable;
+use crate::decide::DecideError;
 
-/// Why a call is not answered with a decision.
+/// Why a call gets no decision.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The message cannot be read as a request.
     #[error("{0}")]
-    Unreadable(String),
+    Malformed(String),
     /// The message is refused.
     #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// Calls in flight hold as much as they may.
+    Refused(#[from] RequestError),
+    /// The in-flight memory budget is exhausted.
     #[error(transparent)]
-    NoRoom(#[from] NoRoom),
+    OverBudget(#[from] BudgetError),
     /// No decision can be made now.
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    Unavailable(#[from] DecideError),
 }
 
 impl CallError {
-    /// A word for metrics and JSON bodies; part of the API.
+    /// A reason code for metrics and JSON bodies; part of the API.
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::Unreadable(_) | Self::Refused(_) => "bad_request",
-            Self::NoRoom(_) => "no_room",
-            Self::Unavailable(unavailable) => unavailable.word(),
+            Self::Malformed(_) | Self::Refused(_) => "bad_request",
+            Self::OverBudget(_) => "no_room",
+            Self::Unavailable(unavailable) => unavailable.reason(),
         }
     }
 
     /// Counts the error under its reason in the metrics of one API.
-    pub(crate) fn count_by_reason(&self, decisions: &Decisions) {
+    pub(crate) fn count_by_reason(&self, decisions: &DecisionMetrics) {
         // The budget counts its own refusals: most such calls never reach an adapter.
-        if !matches!(self, Self::NoRoom(_)) {
+        if !matches!(self, Self::OverBudget(_)) {
             decisions.count_failure(self.reason());
         }
     }
@@ -47,10 +47,10 @@ impl CallError {
     /// Counts the error as envoyproxy/ratelimit does: against the service or against its store.
     pub(crate) fn count_by_origin(&self, statistics: &Statistics) {
         match self {
-            Self::Unreadable(_)
+            Self::Malformed(_)
             | Self::Refused(_)
-            | Self::NoRoom(_)
-            | Self::Unavailable(Unavailable::NotLoaded) => statistics.count_service_error(),
+            | Self::OverBudget(_)
+            | Self::Unavailable(DecideError::NotLoaded) => statistics.count_service_error(),
             Self::Unavailable(_) => statistics.count_store_error(),
         }
     }
@@ -58,9 +58,9 @@ impl CallError {
     /// The HTTP status.
     pub fn http_status(&self) -> StatusCode {
         match self {
-            Self::Unreadable(_) | Self::Refused(_) => StatusCode::BAD_REQUEST,
-            Self::Unavailable(Unavailable::Senseless) => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::NoRoom(_) | Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Malformed(_) | Self::Refused(_) => StatusCode::BAD_REQUEST,
+            Self::Unavailable(DecideError::Internal) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::OverBudget(_) | Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 }
@@ -70,11 +70,11 @@ impl From<CallError> for Status {
         let text = error.to_string();
         match error {
             // UNKNOWN with exactly these texts is what clients of the reference service see.
-            CallError::Refused(Refusal::EmptyDomain | Refusal::NoDescriptors)
-            | CallError::Unavailable(Unavailable::NotLoaded) => Self::unknown(text),
-            CallError::Unreadable(_) | CallError::Refused(_) => Self::invalid_argument(text),
-            CallError::NoRoom(no_room) => no_room.into(),
-            CallError::Unavailable(Unavailable::Senseless) => Self::internal(text),
+            CallError::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors)
+            | CallError::Unavailable(DecideError::NotLoaded) => Self::unknown(text),
+            CallError::Malformed(_) | CallError::Refused(_) => Self::invalid_argument(text),
+            CallError::OverBudget(error) => error.into(),
+            CallError::Unavailable(DecideError::Internal) => Self::internal(text),
             CallError::Unavailable(_) => Self::unavailable(text),
         }
     }

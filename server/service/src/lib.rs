@@ -2,7 +2,7 @@
 
 pub mod authorize;
 pub mod decide;
-pub mod edges;
+pub mod edge_control;
 pub mod error;
 pub mod grpc;
 pub mod http;

@@ -1,4 +1,4 @@
-//! Tokens for the demo, signed with a key that nobody else ever has.
+//! Issues the demo's JWTs, signed with a key that never leaves the process.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::json;
 
-/// How long a token counts, in seconds.
+/// Token lifetime in seconds.
 const LIFETIME: u64 = 600;
 
 /// Signs tokens.
@@ -19,7 +19,7 @@ impl Issuer {
     }
 
     /// Its public key, as providers publish theirs (RFC 7517, RFC 7518 §6.2).
-    pub(super) fn keys(&self) -> String {
+    pub(super) fn jwks(&self) -> String {
         // Uncompressed: a byte that says so, then both coordinates.
         let point = self.0.public_key().as_ref().get(1..).unwrap_or_default();
         let (x, y) = point.split_at(point.len() / 2);

@@ -1,6 +1,6 @@
-//! What there is to try where a node was started without a configuration: an upstream that says what it was
-//! asked, an issuer of tokens, two API keys, and a shop in two versions, of which the second can be broken. All of it
-//! ends with the process.
+//! The demo that runs when a node starts without a configuration: an echo upstream, a JWT issuer,
+//! two API keys, and a shop in two versions, the second of which can be broken. Nothing outlives
+//! the process.
 
 mod issuer;
 mod shop;
@@ -10,9 +10,9 @@ use std::net::{SocketAddr, TcpListener};
 
 use anyhow::Context as _;
 use futures_util::future::try_join;
-use tollgate_config::Issuing;
+use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
-use tollgate_registry::{Registry, Wanted};
+use tollgate_registry::{KeySpec, Registry};
 
 use self::issuer::Issuer;
 
@@ -25,8 +25,8 @@ pub(crate) struct Demo {
     issuer: Issuer,
 }
 
-/// API keys to try, as their owners show them.
-pub(crate) struct Keys {
+/// API keys to try, in plain text.
+pub(crate) struct DemoKeys {
     pub(crate) free: String,
     pub(crate) pro: String,
 }
@@ -47,31 +47,31 @@ impl Demo {
         Ok(Self { orders, shops, addresses, issuer: Issuer::new()? })
     }
 
-    /// A configuration with what is known of the demo in its places.
+    /// Substitutes the demo's addresses and keys into a configuration.
     pub(crate) fn fill(&self, configuration: &str) -> String {
         let names = ["$(ORDERS)", "$(SHOP)", "$(SHOP_NEXT)"];
-        let places = names.iter().zip(self.addresses);
-        let filled = places.fold(configuration.to_owned(), |text, (name, address)| {
+        let placeholders = names.iter().zip(self.addresses);
+        let filled = placeholders.fold(configuration.to_owned(), |text, (name, address)| {
             text.replace(name, &address.to_string())
         });
-        filled.replace("$(KEYS)", &self.issuer.keys())
+        filled.replace("$(KEYS)", &self.issuer.jwks())
     }
 
     /// Makes the API keys.
-    pub(crate) async fn keys(
+    pub(crate) async fn create_keys(
         registry: &Registry,
-        issuing: &Issuing,
+        issuing: &IssueSettings,
         now: Wall,
-    ) -> anyhow::Result<Keys> {
+    ) -> anyhow::Result<DemoKeys> {
         let key = async |client: &str, tier: Option<&str>| {
-            let wanted =
-                Wanted { client: client.into(), tier: tier.map(Into::into), ..Wanted::default() };
-            registry.create_key(issuing, wanted, now).await.map(|issued| issued.text)
+            let spec =
+                KeySpec { client: client.into(), tier: tier.map(Into::into), ..KeySpec::default() };
+            registry.create_key(issuing, spec, now).await.map(|issued| issued.text)
         };
-        Ok(Keys { free: key("alice", None).await?, pro: key("acme", Some("pro")).await? })
+        Ok(DemoKeys { free: key("alice", None).await?, pro: key("acme", Some("pro")).await? })
     }
 
-    /// Answers what the edge forwards; ends only if it cannot.
+    /// Serves the demo upstreams; returns only on error.
     pub(crate) async fn serve(self) -> anyhow::Result<()> {
         let [shop, next] = self.shops;
         let shops = try_join(shop::serve(shop, 1), shop::serve(next, 2));
@@ -90,7 +90,7 @@ mod tests {
     use super::Demo;
 
     #[test]
-    fn the_embedded_configuration_is_valid_and_has_a_limit_to_try() {
+    fn embedded_configuration_has_demo_limit() {
         let config = Config::embedded(|text| Demo::open().unwrap().fill(text));
         let entries =
             [("limit", "demo"), ("client", "anyone")].map(|(key, value)| Entry { key, value });

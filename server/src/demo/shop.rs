@@ -8,11 +8,11 @@ use http::header::ACCEPT;
 use http::{Response, StatusCode};
 use http_body_util::Full;
 
-use super::upstream::answer_all;
+use super::upstream::serve_with;
 
 pub(super) async fn serve(listener: TcpListener, version: u32) -> anyhow::Result<()> {
     let is_broken = AtomicBool::new(false);
-    answer_all(listener, move |request| {
+    serve_with(listener, move |request| {
         let (path, name) = (request.uri().path(), format!("shop, version {version}"));
         if path.ends_with("/break") || path.ends_with("/heal") {
             is_broken.store(path.ends_with("/break"), Relaxed);

@@ -1,4 +1,4 @@
-//! A service behind the edge, which answers with what it was asked.
+//! A demo upstream that echoes the request.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,51 +20,51 @@ use tollgate_runtime::clock::SystemClock;
 
 use super::issuer::Issuer;
 
-/// What an upstream is told of who asks.
-const SHOWN: [&str; 6] =
+/// The headers that identify the client to an upstream.
+const ECHOED_HEADERS: [&str; 6] =
     ["host", "x-user-id", "x-client-id", "x-client-tier", "x-forwarded-for", "x-request-id"];
 
 pub(super) async fn serve(listener: TcpListener, issuer: Issuer) -> anyhow::Result<()> {
     let clock = SystemClock::start();
-    answer_all(listener, move |request| {
-        answer(request, &issuer, clock.wall().as_nanos() / NANOS_PER_SECOND)
+    serve_with(listener, move |request| {
+        echo(request, &issuer, clock.wall().as_nanos() / NANOS_PER_SECOND)
     })
     .await
 }
 
-/// Answers every request in this way; ends only if it cannot.
-pub(super) async fn answer_all(
+/// Serves every request with the handler; returns only on error.
+pub(super) async fn serve_with(
     listener: TcpListener,
-    answer: impl Fn(&Request<Incoming>) -> Response<Full<Bytes>> + Send + Sync + 'static,
+    handler: impl Fn(&Request<Incoming>) -> Response<Full<Bytes>> + Send + Sync + 'static,
 ) -> anyhow::Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
-    let (answer, mut connections) = (Arc::new(answer), JoinSet::new());
+    let (handler, mut connections) = (Arc::new(handler), JoinSet::new());
     loop {
         let (stream, _) = listener.accept().await?;
-        let answer = Arc::clone(&answer);
-        let answer = service_fn(move |request: Request<Incoming>| {
-            let answer = answer(&request);
-            async move { Ok::<_, Infallible>(answer) }
+        let handler = Arc::clone(&handler);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let response = handler(&request);
+            async move { Ok::<_, Infallible>(response) }
         });
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new());
-        let connection = builder.serve_connection(TokioIo::new(stream), answer);
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
         connections.spawn(async move { drop(connection.await) });
         while connections.try_join_next().is_some() {}
     }
 }
 
-fn answer(request: &Request<Incoming>, issuer: &Issuer, now: u64) -> Response<Full<Bytes>> {
+fn echo(request: &Request<Incoming>, issuer: &Issuer, now: u64) -> Response<Full<Bytes>> {
     if request.uri().path() == "/token" {
         return Response::new(issuer.token("bob", now).unwrap_or_default().into());
     }
-    let told = SHOWN.iter().filter_map(|name| {
+    let headers = ECHOED_HEADERS.iter().filter_map(|name| {
         let value = request.headers().get(*name)?.to_str().ok()?;
         Some((*name, value))
     });
-    let told: BTreeMap<_, _> = told.collect();
-    let asked = format!("{} {}", request.method(), request.uri());
-    let body = json!({"service": "orders", "was_asked": asked, "was_told": told});
+    let headers: BTreeMap<_, _> = headers.collect();
+    let request_line = format!("{} {}", request.method(), request.uri());
+    let body = json!({"service": "orders", "was_asked": request_line, "was_told": headers});
     let mut response = Response::new(Full::from(format!("{body:#}\n")));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response

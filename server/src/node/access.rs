@@ -1,33 +1,33 @@
-//! Who may do what at a node, and with whom it shares its tokens.
+//! Sets up a node's access control and token sharing.
 
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use tollgate_cluster::Joined;
+use tollgate_cluster::ClusterHandle;
 use tollgate_config::Config;
 use tollgate_registry::Registry;
-use tollgate_registry::access::{Access, ClusterTokens};
+use tollgate_registry::access::{AccessControl, ClusterTokens};
 use tollgate_service::decide::Decider;
 
-/// Knows who may do what, before anything listens: a file of tokens that is wrong starts nothing.
+/// Opens access control before anything listens, so that an invalid token file fails startup.
 pub(super) fn open_access(
     config: &Config,
     decider: &Arc<Decider>,
-    joined: Option<&Joined>,
+    joined: Option<&ClusterHandle>,
     registry: &Arc<Registry>,
     runtime: &tokio::runtime::Runtime,
-) -> anyhow::Result<Arc<Access>> {
+) -> anyhow::Result<Arc<AccessControl>> {
     let at = &config.listeners;
     let clock = Arc::clone(decider.clock());
-    let access = Access::open(at.tokens_file.clone(), at.admin_roles.clone(), clock);
+    let access = AccessControl::open(at.tokens_file.clone(), at.admin_roles.clone(), clock);
     let mut access = access.context("listeners.admin.tokens_file")?;
     if joined.is_some() {
         let decider = Arc::clone(decider);
         let staleness_max = move || decider.active().authorization.staleness_max;
-        access = access.sharing(ClusterTokens::new(Arc::clone(registry), staleness_max));
+        access = access.with_cluster(ClusterTokens::new(Arc::clone(registry), staleness_max));
     }
     let access = Arc::new(access);
     // Ends with the runtime.
-    runtime.spawn(Arc::clone(&access).keep_tokens());
+    runtime.spawn(Arc::clone(&access).run_token_sync());
     Ok(access)
 }

@@ -1,12 +1,12 @@
-//! What a person sees who starts Tollgate without arguments.
+//! The banner printed when Tollgate starts without arguments.
 
 use std::net::SocketAddr;
 
 use super::Addresses;
-use crate::demo::Keys;
+use crate::demo::DemoKeys;
 
 /// What listens where, requests worth trying, and what comes next.
-pub(super) fn text(addresses: &Addresses, keys: &Keys) -> String {
+pub(super) fn text(addresses: &Addresses, keys: &DemoKeys) -> String {
     let Addresses { decide, http, admin, edge, has_admin_socket } = addresses;
     let decide = decide.as_deref().unwrap_or("");
     let (http, http_host) =
@@ -14,8 +14,8 @@ pub(super) fn text(addresses: &Addresses, keys: &Keys) -> String {
     let admin_host = reachable(*admin);
     let edge = edge.first().map(|edge| (edge, reachable(*edge)));
     let (edge_at, edge) = edge.map_or_else(Default::default, |(at, host)| (at.to_string(), host));
-    let Keys { free, pro } = keys;
-    let looking = if *has_admin_socket { LOOKING } else { NOT_LOOKING };
+    let DemoKeys { free, pro } = keys;
+    let hint = if *has_admin_socket { CLI_HINT } else { NO_SOCKET_HINT };
     // Its commands would reach another node.
     let rollout = if *has_admin_socket { ROLLOUT.replace("$(EDGE)", &edge) } else { String::new() };
     format!(
@@ -50,7 +50,7 @@ Or ask as a service does; the limit `demo` allows 5 hits in any minute:
     '{BODY}'
   curl -s http://{admin_host}/metrics
 
-{rollout}{looking} Your own API: `tollgate serve --config FILE`; `tollgate check FILE` says
+{rollout}{hint} Your own API: `tollgate serve --config FILE`; `tollgate check FILE` says
 what is wrong with a file. Ctrl-C drains and ends.
 ",
         version = env!("CARGO_PKG_VERSION"),
@@ -79,12 +79,12 @@ answer from two services goes on, and says which part is missing.
 ";
 
 /// How to go on where the command line reaches this node.
-const LOOKING: &str = "\
+const CLI_HINT: &str = "\
 `tollgate status`, `usage`, `limits`, `counters` and `explain` look into this
 node.";
 
-/// The same where it does not: mostly another node of this user has the socket.
-const NOT_LOOKING: &str = "\
+/// The hint without an admin socket; usually another node of this user has it.
+const NO_SOCKET_HINT: &str = "\
 `tollgate status` and the like ask another node, or none: this one has no admin
 socket.";
 
@@ -101,10 +101,10 @@ fn reachable(address: SocketAddr) -> String {
 mod tests {
     use super::*;
 
-    /// As long as those that are made.
-    fn keys() -> Keys {
+    /// Keys as long as real ones.
+    fn keys() -> DemoKeys {
         let key = format!("tg_{}_{}", "a".repeat(10), "b".repeat(49));
-        Keys { free: key.clone(), pro: key }
+        DemoKeys { free: key.clone(), pro: key }
     }
 
     #[test]
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_to_try_name_addresses_that_can_be_called() {
+    fn examples_use_reachable_addresses() {
         let addresses = Addresses {
             decide: Some("[::]:8081".to_owned()),
             http: "[::]:8080".parse().ok(),

@@ -1,19 +1,19 @@
-//! Says that counters began empty: of a lone node with every start, of a cluster with its birth.
+//! Reports a cold start: on every start of a single node, and at a cluster's bootstrap.
 
 use tollgate_cluster::ReplicatedLedger;
-use tollgate_core::limit::{Bound, ColdStart, Limit};
+use tollgate_core::limit::{Bound, ColdStartMode, Limit};
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
 
-/// What is to be told once, by one node.
+/// Reports the cold start once, on one node.
 #[derive(Debug, Default)]
-pub(super) struct Told(bool);
+pub(super) struct ColdStartReporter(bool);
 
-impl Told {
-    /// Tells it if it is this node's to tell. To be called now and then: of a cluster, the node tells
-    /// that led it first, and nobody knows beforehand which that will be.
-    pub(super) fn tell(&mut self, decider: &Decider, cluster: Option<&ReplicatedLedger>) {
-        if self.0 || !cluster.is_none_or(ReplicatedLedger::began_here) {
+impl ColdStartReporter {
+    /// Reports it if this node is responsible. Call it periodically: in a cluster the first leader
+    /// reports, and that is not known in advance.
+    pub(super) fn report(&mut self, decider: &Decider, cluster: Option<&ReplicatedLedger>) {
+        if self.0 || !cluster.is_none_or(ReplicatedLedger::cold_started_here) {
             return;
         }
         self.0 = true;
@@ -25,5 +25,5 @@ impl Told {
 }
 
 fn begins_spent(limit: &Limit) -> bool {
-    matches!(limit.bound, Bound::Limited(quota) if quota.cold_start == ColdStart::Spent)
+    matches!(limit.bound, Bound::Limited(quota) if quota.cold_start == ColdStartMode::Spent)
 }

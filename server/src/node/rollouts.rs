@@ -1,4 +1,4 @@
-//! The part of this process in rollouts of new versions.
+//! This process's role in rollouts.
 
 use std::sync::Arc;
 
@@ -8,19 +8,19 @@ use tollgate_config::{Config, EdgeToken};
 use tollgate_registry::Registry;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
-use tollgate_service::edges::{Attach, Attached};
-use tollgate_service::rollouts::Judge;
+use tollgate_service::edge_control::{AttachedEdges, ControlClient};
+use tollgate_service::rollouts::RolloutController;
 
 /// How a process takes part in rollouts.
-pub(super) enum InRollouts {
+pub(super) enum RolloutRole {
     /// As a node, of this name.
     Node(String),
-    /// As an edge apart, with what it shows its nodes.
+    /// As a standalone edge, with its credentials for the nodes.
     Edge(Option<PeerSecret>, Option<HeaderValue>),
 }
 
-impl InRollouts {
-    pub(super) fn of(file: &Config, member: Option<&str>, role: Role) -> Self {
+impl RolloutRole {
+    pub(super) fn new(file: &Config, member: Option<&str>, role: Role) -> Self {
         if role == Role::Node {
             return Self::Node(member.unwrap_or("alone").to_owned());
         }
@@ -33,16 +33,16 @@ impl InRollouts {
         self,
         decider: &Arc<Decider>,
         registry: &Arc<Registry>,
-        attached: &Arc<Attached>,
+        attached: &Arc<AttachedEdges>,
     ) {
         let decider = Arc::clone(decider);
         match self {
             Self::Node(name) => {
                 let (registry, attached) = (Arc::clone(registry), Arc::clone(attached));
-                Judge::new(registry, decider, attached, &name).run().await;
+                RolloutController::new(registry, decider, attached, &name).run().await;
             }
             Self::Edge(secret, token) => {
-                Attach::new(decider, tollgate_proxy::host_name(), secret, token).run().await;
+                ControlClient::new(decider, tollgate_proxy::host_name(), secret, token).run().await;
             }
         }
     }

@@ -11,7 +11,7 @@ use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
 use tollgate_runtime::unix::UnixSocket;
 
-use super::handover::{self, HandOver, Taken};
+use super::hot_restart::{self, HotRestart, InheritedSockets};
 
 /// Who may connect to the decide listener's socket: its owner and the owner's group. A proxy in
 /// another container shares the group (`fsGroup`), not the user.
@@ -20,7 +20,8 @@ const DECIDE_SOCKET_MODE: u32 = 0o660;
 /// Where a node listens.
 #[derive(Clone, Debug)]
 pub(crate) struct Addresses {
-    /// gRPC: an address, or a socket's path. An edge alone has none, nor has a node where it is off.
+    /// gRPC: an address, or a socket's path. A standalone edge has none, nor has a node where it is
+    /// off.
     pub(crate) decide: Option<String>,
     /// HTTP for callers, likewise.
     pub(crate) http: Option<SocketAddr>,
@@ -28,7 +29,7 @@ pub(crate) struct Addresses {
     pub(crate) admin: SocketAddr,
     /// The edge; none, if there is no edge.
     pub(crate) edge: Vec<SocketAddr>,
-    /// Whether there is an admin socket, by which the command line asks.
+    /// Whether there is an admin socket for the CLI.
     pub(crate) has_admin_socket: bool,
 }
 
@@ -41,14 +42,14 @@ pub(super) struct Sockets {
     /// Absent where it could not be had: a second node on one machine goes on without.
     pub(super) admin_socket: Option<AdminSocket>,
     pub(super) addresses: Addresses,
-    /// What an edge alone gives to the one that takes over.
-    pub(super) handover: Option<HandOver>,
+    /// The sockets that a standalone edge passes to its successor.
+    pub(super) hot_restart: Option<HotRestart>,
 }
 
 impl Sockets {
-    /// Binds every listener of a node but the operators', `admin` and its socket, which answer before the others
-    /// do; the error names the one that cannot be.
-    pub(super) fn of_node(
+    /// Binds all of a node's listeners except `admin` and its socket, which are bound earlier. The
+    /// error names the one that failed.
+    pub(super) fn for_node(
         config: &Config,
         admin: TcpListener,
         admin_socket: Option<AdminSocket>,
@@ -65,8 +66,8 @@ impl Sockets {
         let http = listeners.http.map(|address| bind("http", address)).transpose()?;
         let edge = bind_edge(config, None)?;
         let addresses = Addresses {
-            edge: places(&edge)?,
-            decide: decide.as_ref().map(Listener::place).transpose()?,
+            edge: local_addrs(&edge)?,
+            decide: decide.as_ref().map(Listener::local_address).transpose()?,
             http: http.as_ref().map(TcpListener::local_addr).transpose()?,
             admin: admin.local_addr()?,
             has_admin_socket: admin_socket.is_some(),
@@ -79,41 +80,41 @@ impl Sockets {
             edge: edge.into_iter().map(Listener::from).collect(),
             admin_socket,
             addresses,
-            handover: None,
+            hot_restart: None,
         })
     }
 
-    /// Those of an edge alone, of which some may have been `taken` over.
-    pub(super) async fn of_edge(
+    /// Binds a standalone edge's listeners, reusing inherited sockets.
+    pub(super) async fn for_edge(
         config: &Config,
         admin: TcpListener,
-        taken: Option<&mut Taken>,
+        inherited: Option<&mut InheritedSockets>,
     ) -> anyhow::Result<Self> {
-        let bound = if taken.is_some() { handover::ADMIN_BOUND } else { Duration::ZERO };
+        let bound = if inherited.is_some() { hot_restart::ADMIN_TIMEOUT } else { Duration::ZERO };
         let path = socket::default_path();
-        let admin_socket = admin_socket(&path, handover::left(&path, bound).await);
-        let edge = bind_edge(config, taken)?;
+        let admin_socket = admin_socket(&path, hot_restart::bind_when_free(&path, bound).await);
+        let edge = bind_edge(config, inherited)?;
         let addresses = Addresses {
             decide: None,
             http: None,
-            edge: places(&edge)?,
+            edge: local_addrs(&edge)?,
             admin: admin.local_addr()?,
             has_admin_socket: admin_socket.is_some(),
         };
-        let handover = Some(HandOver::new(&edge, &admin)?);
+        let hot_restart = Some(HotRestart::new(&edge, &admin)?);
         let (admin, edge) = (admin.into(), edge.into_iter().map(Listener::from).collect());
-        Ok(Self { decide: None, http: None, admin, edge, admin_socket, addresses, handover })
+        Ok(Self { decide: None, http: None, admin, edge, admin_socket, addresses, hot_restart })
     }
 }
 
 /// Binds the operators' listener, which answers before the others do.
 pub(super) fn bind_admin(
     config: &Config,
-    taken: Option<&mut Taken>,
+    inherited: Option<&mut InheritedSockets>,
 ) -> anyhow::Result<TcpListener> {
     let address = config.listeners.admin;
-    let taken = taken.and_then(|taken| taken.admin.take(address));
-    taken.map_or_else(|| bind("admin", address), Ok)
+    let inherited = inherited.and_then(|inherited| inherited.admin.take(address));
+    inherited.map_or_else(|| bind("admin", address), Ok)
 }
 
 /// Binds the admin socket of a node.
@@ -122,20 +123,23 @@ pub(super) fn bind_admin_socket() -> Option<AdminSocket> {
     admin_socket(&path, AdminSocket::bind(&path))
 }
 
-/// Has a socket for each address of the edge, in their order, of which some may have been `taken` over.
-fn bind_edge(config: &Config, taken: Option<&mut Taken>) -> anyhow::Result<Vec<TcpListener>> {
-    let wanted: Vec<_> = config.listeners.edges().map(|(address, _)| address).collect();
-    let taken = taken.map(|taken| taken.edges(&wanted)).unwrap_or_default();
-    let mut taken = taken.into_iter();
-    let one = |(number, address)| match taken.next().flatten() {
+/// A socket for each edge address, in order, inherited or newly bound.
+fn bind_edge(
+    config: &Config,
+    inherited: Option<&mut InheritedSockets>,
+) -> anyhow::Result<Vec<TcpListener>> {
+    let addresses: Vec<_> = config.listeners.edges().map(|(address, _)| address).collect();
+    let inherited = inherited.map(|inherited| inherited.take_edges(&addresses)).unwrap_or_default();
+    let mut inherited = inherited.into_iter();
+    let one = |(number, address)| match inherited.next().flatten() {
         Some(socket) => Ok(socket),
         None if number == 0 => bind("edge", address),
         None => bind(&format!("edge.others[{}]", number - 1), address),
     };
-    wanted.iter().copied().enumerate().map(one).collect()
+    addresses.iter().copied().enumerate().map(one).collect()
 }
 
-fn places(sockets: &[TcpListener]) -> std::io::Result<Vec<SocketAddr>> {
+fn local_addrs(sockets: &[TcpListener]) -> std::io::Result<Vec<SocketAddr>> {
     sockets.iter().map(TcpListener::local_addr).collect()
 }
 
@@ -143,7 +147,7 @@ fn bind(key: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
     listen::tcp(address).with_context(|| format!("listeners.{key}.address"))
 }
 
-/// The admin socket that was to lie at `path`, if it or its substitute could be had; it is told whether.
+/// The admin socket at `path` or its abstract fallback, if either could be bound. Logs the result.
 fn admin_socket(path: &Path, bound: Result<AdminSocket, SocketError>) -> Option<AdminSocket> {
     match bound.or_else(|refusal| AdminSocket::bind_abstract(path, refusal)) {
         Ok(socket) => {

@@ -1,12 +1,11 @@
-//! Warnings at the start: who can get at more than the operator may want to give.
+//! Startup warnings about listeners that may be more exposed than intended.
 
 use tollgate_config::{Config, Remedy};
 use tollgate_reload::{Origin, Role};
 
 use super::Greeting;
 
-/// Logs what this process leaves open. Whoever tries the demo is warned of the operators' listener
-/// alone.
+/// Logs what this process leaves open. The demo warns only about the admin listener.
 pub(super) fn log(config: &Config, origin: &Origin, role: Role, greeting: &Greeting) {
     let at = &config.listeners;
     if let Some(warning) = at.warning() {

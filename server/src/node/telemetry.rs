@@ -1,5 +1,4 @@
-//! The ways in which a node tells of its work unasked or in the reference's words: the statsd peer
-//! and the listener of the reference's Prometheus names.
+//! Runs the statsd exporter and the listener for the reference's Prometheus metrics.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -10,16 +9,16 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::Mutex;
 use tollgate_admin::listener::RatelimitPage;
 use tollgate_config::Config;
-use tollgate_listen::budget::Budget;
-use tollgate_listen::tls::Door;
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::TlsAcceptor;
 use tollgate_reload::ConfigStatus;
-use tollgate_runtime::connections::Evicts;
+use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options};
-use tollgate_runtime::drain::Draining;
+use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
 use tollgate_service::decide::Decider;
-use tollgate_service::http::{Http1Bounds, ServeHttp};
+use tollgate_service::http::{Http1Bounds, HttpServer};
 use tollgate_telemetry::statistics::statsd::Exporter;
 
 /// Connections of scrapers.
@@ -38,24 +37,24 @@ pub(super) fn bind(config: &Config) -> anyhow::Result<Option<TcpListener>> {
     listener.map(Some).context("telemetry.ratelimit_prometheus.address")
 }
 
-/// What telemetry tells of.
-pub(super) struct Parts {
+/// Telemetry's dependencies.
+pub(super) struct TelemetryDeps {
     pub(super) decider: Arc<Decider>,
     pub(super) metrics: PrometheusHandle,
     pub(super) status: ConfigStatus,
-    pub(super) budget: Budget,
-    pub(super) draining: Draining,
+    pub(super) budget: MemoryBudget,
+    pub(super) draining: DrainSignal,
 }
 
-/// Both ways, each if it is configured.
+/// The exporter and the listener, each if configured.
 pub(super) struct Telemetry {
-    /// Whoever drives it holds the lock: the node's run first, its end afterwards.
+    /// Locked by its driver: first the running node, then shutdown.
     exporter: Option<Mutex<Exporter>>,
-    page: Option<Page>,
-    draining: Draining,
+    page: Option<MetricsListener>,
+    draining: DrainSignal,
 }
 
-struct Page {
+struct MetricsListener {
     listener: TcpListener,
     address: SocketAddr,
     cores: Cores,
@@ -66,9 +65,9 @@ impl Telemetry {
     pub(super) fn start(
         config: &Config,
         listener: Option<TcpListener>,
-        parts: Parts,
+        parts: TelemetryDeps,
     ) -> std::io::Result<Self> {
-        let Parts { decider, metrics, status, budget, draining } = parts;
+        let TelemetryDeps { decider, metrics, status, budget, draining } = parts;
         let statsd = config.telemetry.statsd.clone();
         let exporter = statsd.map(|settings| {
             let statistics = Arc::clone(decider.statistics());
@@ -80,23 +79,29 @@ impl Telemetry {
                 let (path, unit) = (settings.path.as_str().into(), settings.unit);
                 let handler = RatelimitPage { decider, metrics, status, path, unit };
                 let bounds = Http1Bounds::default();
-                let door = Door::clear();
-                let serve = ServeHttp { handler, bounds, budget, door, draining: draining.clone() };
+                let acceptor = TlsAcceptor::plaintext();
+                let serve =
+                    HttpServer { handler, bounds, budget, acceptor, draining: draining.clone() };
                 let (connections_max, drain_max) = (CONNECTIONS_MAX, DRAIN_MAX);
-                let evicts = Evicts::Any;
-                let options =
-                    Options { name: LISTENER, count: 1, connections_max, evicts, drain_max };
+                let evicts = EvictionPolicy::Any;
+                let options = Options {
+                    name: LISTENER,
+                    count: 1,
+                    connections_max,
+                    eviction: evicts,
+                    drain_max,
+                };
                 let cores = Cores::start(options, move |_| BoxServe::new(serve.clone()))?;
                 let address = listener.local_addr()?;
                 tracing::info!(event = "listening", listener = LISTENER, %address);
-                Some(Page { listener, address, cores })
+                Some(MetricsListener { listener, address, cores })
             }
             _ => None,
         };
         Ok(Self { exporter, page, draining })
     }
 
-    /// Where the listener is and who gives it connections, if there is one.
+    /// The listener's address and acceptor, if there is one.
     pub(super) fn page(&self) -> Option<(SocketAddr, Arc<Acceptor>)> {
         self.page.as_ref().map(|page| (page.address, page.cores.acceptor()))
     }
@@ -107,11 +112,11 @@ impl Telemetry {
         Ok(())
     }
 
-    /// Tells the statsd peer of the last calls and waits for the listener's core; call after the
-    /// drain, when nothing counts any more.
+    /// Flushes to statsd one last time and waits for the listener's core; call after the drain,
+    /// when nothing counts any more.
     pub(super) async fn finish(self) -> anyhow::Result<()> {
         if let Some(exporter) = self.exporter {
-            exporter.into_inner().last().await;
+            exporter.into_inner().final_flush().await;
         }
         if let Some(page) = self.page {
             tokio::task::spawn_blocking(move || page.cores.join()).await?;

@@ -1,6 +1,6 @@
 //! Metrics and statistics, exported to Prometheus and statsd.
 
-pub mod guard;
-pub mod instant;
+pub mod catch_panic;
 pub mod metrics;
 pub mod statistics;
+pub mod time_format;

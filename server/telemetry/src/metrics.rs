@@ -1,5 +1,5 @@
-//! Every figure that Tollgate shows, by name. `docs/metrics.md` explains them to operators. What the
-//! hot path counts lives in [`crate::statistics`]; the rest is counted here.
+//! Every metric that Tollgate exports, by name. `docs/metrics.md` explains them to operators. What
+//! the hot path counts lives in [`crate::statistics`]; the rest is counted here.
 
 mod authorization;
 mod connections;
@@ -15,14 +15,14 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_proto::rls::rate_limit_response::Code;
 
-pub use self::authorization::{Authorizations, count_unjudged, set_registry};
+pub use self::authorization::{AuthCounters, count_unevaluated, set_registry};
 pub use self::connections::{refused_peers, set_connections, set_connections_max};
 pub use self::edge::{
     count_lost_lines, count_retries, count_undecided, edge_leg_requests, edge_requests,
 };
 pub use self::process::process;
 pub use self::traffic::{
-    RolloutGauges, ServerGauges, count_verdict, rollout_requests, set_attached,
+    EndpointGauges, RolloutGauges, count_verdict, rollout_requests, set_attached,
 };
 use crate::statistics::{Statistics, Totals};
 
@@ -35,18 +35,18 @@ const UNAVAILABLE_ANSWERS: &str = "tollgate_unavailable_answers_total";
 pub(crate) const SHADOWED: &str = "tollgate_decisions_shadowed_total";
 /// Hits of limits.
 pub(crate) const LIMIT_HITS: &str = "tollgate_limit_hits_total";
-/// Operations whose limit got no figures of its own.
+/// Operations whose limit got no metrics of its own.
 pub(crate) const LIMITS_OVERFLOWN: &str = "tollgate_limit_names_overflown_total";
 /// Descriptors in domains that are not configured.
 pub(crate) const UNKNOWN_DOMAIN: &str = "tollgate_unknown_domain_descriptors_total";
-/// Requests on routes of which an edge apart has a version that is not known here.
+/// Requests from a standalone edge whose route version is unknown here.
 pub(crate) const ROUTE_MISMATCHES: &str = "tollgate_route_mismatches_total";
-/// Times of answers.
+/// Response latency.
 pub(crate) const ANSWER_SECONDS: &str = "tollgate_answer_seconds";
 pub(crate) const LEG_SECONDS: &str = "tollgate_edge_leg_seconds";
-/// Answers after their caller's deadline.
+/// Responses sent after the caller's deadline.
 pub(crate) const LATE: &str = "tollgate_late_answers_total";
-/// Calls that ended before their answer.
+/// Calls cancelled before their response.
 pub(crate) const ABANDONED: &str = "tollgate_abandoned_calls_total";
 const STATSD_FLUSHES: &str = "tollgate_statsd_flushes_total";
 const COLD_STARTS: &str = "tollgate_cold_starts_total";
@@ -57,7 +57,7 @@ const EVICTED: &str = "tollgate_ledger_evicted_total";
 const REFUSED: &str = "tollgate_ledger_refused_total";
 const RESERVATIONS: &str = "tollgate_reservations";
 const RESERVATIONS_ENDED: &str = "tollgate_reservations_ended_total";
-const NO_ROOM: &str = "tollgate_calls_refused_total";
+const CALLS_REFUSED: &str = "tollgate_calls_refused_total";
 const CONFIG_LOADS: &str = "tollgate_config_loads_total";
 const CONFIG_SUCCESS: &str = "tollgate_config_last_reload_success";
 const CONFIG_LOADED_AT: &str = "tollgate_config_last_success_timestamp_seconds";
@@ -82,10 +82,10 @@ pub fn install() -> PrometheusHandle {
     let handle = recorder.handle();
     if metrics::set_global_recorder(recorder).is_ok() {
         describe();
-        // Shown from the start, so that an alert on an increase sees the first one, too.
+        // Exported from the start, so that an alert on an increase sees the first one, too.
         counter!(PANICS).increment(0);
         counter!(COLD_STARTS).increment(0);
-        counter!(NO_ROOM, "reason" => "no_room").increment(0);
+        counter!(CALLS_REFUSED, "reason" => "no_room").increment(0);
         for listener in ["decide", "http", "admin", "admin_socket"] {
             counter!(AUTH_FAILURES, "listener" => listener).increment(0);
         }
@@ -95,39 +95,39 @@ pub fn install() -> PrometheusHandle {
 }
 
 /// All of `/metrics`, with gauges up to date.
-pub fn rendered(recorder: &PrometheusHandle, totals: &Totals, statistics: &Statistics) -> String {
+pub fn render(recorder: &PrometheusHandle, totals: &Totals, statistics: &Statistics) -> String {
     set_ledger(totals);
     recorder.run_upkeep();
     recorder.render() + &statistics.metrics()
 }
 
-/// There is a statsd peer: its flushes are shown from the start.
-pub(crate) fn statsd_awaited() {
+/// Initializes the statsd flush counters to zero.
+pub(crate) fn init_statsd() {
     for result in ["ok", "failed"] {
         counter!(STATSD_FLUSHES, "result" => result).increment(0);
     }
 }
 
 /// Counts one flush to statsd.
-pub(crate) fn count_statsd_flush(is_whole: bool) {
-    let result = if is_whole { "ok" } else { "failed" };
+pub(crate) fn count_statsd_flush(is_complete: bool) {
+    let result = if is_complete { "ok" } else { "failed" };
     counter!(STATSD_FLUSHES, "result" => result).increment(1);
 }
 
-/// The ledger is replicated: what is answered without it is shown from the start.
-pub fn unavailable_answers_awaited() {
+/// Initializes a replicated ledger's fallback counters to zero.
+pub fn init_unavailable_answers() {
     use OnUnavailable::{Allow, Deny, Error, Local};
-    for answer in [Error, Deny, Allow, Local] {
-        counter!(UNAVAILABLE_ANSWERS, "answer" => answer.name()).increment(0);
+    for policy in [Error, Deny, Allow, Local] {
+        counter!(UNAVAILABLE_ANSWERS, "answer" => policy.name()).increment(0);
     }
 }
 
-/// Counts what was answered while the replicated ledger was out of reach.
-pub fn count_unavailable_answer(answer: OnUnavailable) {
-    counter!(UNAVAILABLE_ANSWERS, "answer" => answer.name()).increment(1);
+/// Counts a fallback response while the replicated ledger is unavailable.
+pub fn count_unavailable_answer(policy: OnUnavailable) {
+    counter!(UNAVAILABLE_ANSWERS, "answer" => policy.name()).increment(1);
 }
 
-/// Counts a start at which no counter was known.
+/// Counts a cold start.
 pub fn count_cold_start() {
     counter!(COLD_STARTS).increment(1);
 }
@@ -142,9 +142,9 @@ pub fn count_audit_event(action: &'static str) {
     counter!(AUDIT_EVENTS, "action" => action).increment(1);
 }
 
-/// Counts a call that was refused because calls in flight hold as much as they may.
-pub fn count_no_room() {
-    counter!(NO_ROOM, "reason" => "no_room").increment(1);
+/// Counts a call refused because the in-flight memory budget is exhausted.
+pub fn count_over_budget() {
+    counter!(CALLS_REFUSED, "reason" => "no_room").increment(1);
 }
 
 /// Brings the gauges up to date; called before rendering.
@@ -156,13 +156,13 @@ pub fn set_ledger(totals: &Totals) {
     counter!(EVICTED, "reason" => "over_limit").absolute(totals.stats.evicted_over_limit);
     counter!(REFUSED).absolute(totals.stats.refused);
     gauge!(RESERVATIONS).set(totals.reservations as f64);
-    counter!(RESERVATIONS_ENDED).absolute(totals.reservations_ended);
+    counter!(RESERVATIONS_ENDED).absolute(totals.reservations_expired);
 }
 
-/// A configuration has been taken over.
+/// A configuration has been applied.
 pub fn config_accepted(at: Wall) {
     counter!(CONFIG_LOADS, "result" => "ok").increment(1);
-    // Shown from the start, so that an alert on its increase works.
+    // Exported from the start, so that an alert on its increase works.
     counter!(CONFIG_LOADS, "result" => "failed").increment(0);
     gauge!(CONFIG_LOADED_AT).set((at.as_nanos() / NANOS_PER_SECOND) as f64);
     gauge!(CONFIG_SUCCESS).set(1.0);
@@ -174,7 +174,7 @@ pub fn config_rejected() {
     gauge!(CONFIG_SUCCESS).set(0.0);
 }
 
-/// What was refused is gone, and the files hold again what decides.
+/// The files match the active configuration again.
 pub fn config_recovered() {
     gauge!(CONFIG_SUCCESS).set(1.0);
 }
@@ -184,12 +184,13 @@ pub fn handshake_failures(listener: &'static str) -> Counter {
     counter!(HANDSHAKE_FAILURES, "listener" => listener)
 }
 
-/// The counter of peers that showed no certificate where one is asked for.
+/// The counter of peers that presented no certificate where one is requested.
 pub fn unauthenticated_peers(listener: &'static str) -> Counter {
     counter!(UNAUTHENTICATED, "listener" => listener)
 }
 
-/// A listener serves the certificate in its files, which ends at `not_after` (seconds since 1970).
+/// A listener serves the certificate in its files, which expires at `not_after` (seconds since
+/// 1970).
 pub fn tls_loaded(listener: &'static str, not_after: i64) {
     counter!(TLS_RELOADS, "listener" => listener, "result" => "ok").increment(1);
     counter!(TLS_RELOADS, "listener" => listener, "result" => "failed").increment(0);
@@ -197,46 +198,46 @@ pub fn tls_loaded(listener: &'static str, not_after: i64) {
     gauge!(TLS_SUCCESS, "listener" => listener).set(1.0);
 }
 
-/// What stands in a listener's files is wrong.
+/// A listener's certificate files are invalid.
 pub fn tls_rejected(listener: &'static str) {
     counter!(TLS_RELOADS, "listener" => listener, "result" => "failed").increment(1);
     gauge!(TLS_SUCCESS, "listener" => listener).set(0.0);
 }
 
-/// What was wrong is gone, and the files hold again what is served.
+/// The files match the served certificate again.
 pub fn tls_recovered(listener: &'static str) {
     gauge!(TLS_SUCCESS, "listener" => listener).set(1.0);
 }
 
-/// A server is to send the configuration, and has not yet.
-pub fn config_awaited() {
+/// Initializes the metrics while the first configuration is pending from a server.
+pub fn init_config() {
     for result in ["ok", "failed"] {
         counter!(CONFIG_LOADS, "result" => result).increment(0);
     }
     gauge!(CONFIG_SUCCESS).set(0.0);
 }
 
-/// Shows which content decides; as many bits of its hash as a gauge holds.
+/// Exports the active configuration's hash, truncated to what a gauge holds.
 pub fn set_config_hash(hash: u64) {
     const GAUGE_BITS: u32 = 53;
     gauge!(CONFIG_HASH).set((hash >> (u64::BITS - GAUGE_BITS)) as f64);
 }
 
-/// What became of a response of the xDS server.
+/// The outcome of an xDS response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum XdsResponse {
-    /// All of it decides.
+    /// Applied in full.
     Accepted,
-    /// It is what decides already.
+    /// Identical to the active configuration.
     Unchanged,
-    /// Some of its domains decide.
+    /// Some of its domains were applied.
     Partial,
-    /// None of its domains decides.
+    /// None of its domains was applied.
     Rejected,
-    /// It is what was refused before.
+    /// Identical to one that was refused before.
     Repeated,
-    /// It is of a type that nobody asked for.
-    Foreign,
+    /// Of a type that was not requested.
+    UnknownType,
 }
 
 impl XdsResponse {
@@ -246,7 +247,7 @@ impl XdsResponse {
         Self::Partial,
         Self::Rejected,
         Self::Repeated,
-        Self::Foreign,
+        Self::UnknownType,
     ];
 
     const fn name(self) -> &'static str {
@@ -256,7 +257,7 @@ impl XdsResponse {
             Self::Partial => "partial",
             Self::Rejected => "rejected",
             Self::Repeated => "repeated",
-            Self::Foreign => "foreign",
+            Self::UnknownType => "foreign",
         }
     }
 }
@@ -266,8 +267,8 @@ pub fn count_xds_response(result: XdsResponse) {
     counter!(XDS_RESPONSES, "result" => result.name()).increment(1);
 }
 
-/// A server is to send the limits: its figures are shown from the start.
-pub fn xds_awaited() {
+/// Initializes the xDS metrics to zero.
+pub fn init_xds() {
     set_xds_connected(false);
     for result in XdsResponse::ALL {
         counter!(XDS_RESPONSES, "result" => result.name()).increment(0);
@@ -292,7 +293,7 @@ pub fn set_xds_domain_refused(domain: &str, refused: u32) {
 
 /// The counters of one API, looked up once.
 #[derive(Clone, Debug)]
-pub struct Decisions {
+pub struct DecisionMetrics {
     api: &'static str,
     allowed: Counter,
     denied: Counter,
@@ -301,9 +302,9 @@ pub struct Decisions {
     not_loaded: Counter,
 }
 
-impl Decisions {
+impl DecisionMetrics {
     /// The counters of `api`.
-    pub fn of(api: &'static str) -> Self {
+    pub fn new(api: &'static str) -> Self {
         Self {
             api,
             allowed: counter!(DECISIONS, "api" => api, "verdict" => "allow"),
@@ -314,7 +315,7 @@ impl Decisions {
         }
     }
 
-    /// Counts an answer.
+    /// Counts a response.
     pub fn count(&self, response: &RateLimitResponse) {
         match response.overall_code() {
             Code::Ok => self.allowed.increment(1),
@@ -327,13 +328,13 @@ impl Decisions {
         if is_allowed { &self.allowed } else { &self.denied }.increment(1);
     }
 
-    /// Counts a call without an answer by the word for it, one of a few of ours.
-    pub fn count_failure(&self, word: &'static str) {
-        match word {
+    /// Counts a failed call by its reason, one of a small fixed set.
+    pub fn count_failure(&self, reason: &'static str) {
+        match reason {
             "bad_request" => self.bad_request.increment(1),
             "ledger_full" => self.ledger_full.increment(1),
             "not_loaded" => self.not_loaded.increment(1),
-            _ => counter!(ERRORS, "api" => self.api, "reason" => word).increment(1),
+            _ => counter!(ERRORS, "api" => self.api, "reason" => reason).increment(1),
         }
     }
 }
@@ -362,7 +363,7 @@ fn describe() {
         RESERVATIONS_ENDED,
         "Reservations that expired without commit or cancellation."
     );
-    describe_counter!(NO_ROOM, "Calls refused before they were read.");
+    describe_counter!(CALLS_REFUSED, "Calls refused before they were read.");
     describe_counter!(CONFIG_LOADS, "Configuration loads, by outcome.");
     describe_gauge!(CONFIG_SUCCESS, "1 if the newest configuration is active.");
     describe_gauge!(CONFIG_LOADED_AT, "When the active configuration was loaded.");

@@ -1,5 +1,5 @@
 //! Helpers that the unit tests of the server's crates share.
 
-pub mod done;
+pub mod block_on;
 pub mod logs;
-pub mod vectors;
+pub mod test_vectors;

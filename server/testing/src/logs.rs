@@ -22,12 +22,12 @@ impl io::Write for Lines {
 }
 
 /// What `act` returns, and the lines that it logs.
-pub fn logged<T>(act: impl FnOnce() -> T) -> (T, Vec<Value>) {
-    logged_through(EnvFilter::new("info"), act)
+pub fn capture_logs<T>(act: impl FnOnce() -> T) -> (T, Vec<Value>) {
+    capture_filtered(EnvFilter::new("info"), act)
 }
 
 /// The same, as far as the filter lets lines through.
-pub fn logged_through<T>(filter: EnvFilter, act: impl FnOnce() -> T) -> (T, Vec<Value>) {
+pub fn capture_filtered<T>(filter: EnvFilter, act: impl FnOnce() -> T) -> (T, Vec<Value>) {
     let lines = Lines::default();
     let writer = lines.clone();
     let subscriber = tracing_subscriber::fmt()
@@ -36,8 +36,8 @@ pub fn logged_through<T>(filter: EnvFilter, act: impl FnOnce() -> T) -> (T, Vec<
         .with_env_filter(filter)
         .with_writer(move || writer.clone())
         .finish();
-    let done = tracing::subscriber::with_default(subscriber, act);
+    let output = tracing::subscriber::with_default(subscriber, act);
     let text = lines.0.lock();
     let read = |line| serde_json::from_slice(line).ok();
-    (done, text.split(|byte| *byte == b'\n').filter_map(read).collect())
+    (output, text.split(|byte| *byte == b'\n').filter_map(read).collect())
 }

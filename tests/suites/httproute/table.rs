@@ -13,10 +13,10 @@ use crate::yaml;
 /// The host of a request that names none. It has no port, so that redirects repeat none.
 const HOST: &str = "gateway.example";
 
-/// Headers with what they have to be: a text, one of several texts, or `null` for none at all.
+/// Expected headers: a value, one of several values, or `null` for absent.
 pub(super) type Headers = BTreeMap<String, Value>;
 
-/// What is configured, what is asked for, and what has to come.
+/// A configuration, requests, and their expected results.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Table {
@@ -28,7 +28,7 @@ pub(super) struct Table {
     pub(super) requests: Vec<Request>,
 }
 
-/// A request and what has to come of it.
+/// A request and its expected result.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Request {
@@ -40,25 +40,25 @@ pub(super) struct Request {
     pub(super) host: String,
     #[serde(default)]
     pub(super) headers: BTreeMap<String, String>,
-    /// The upstream that it has to reach. It must reach none where none stands.
+    /// The upstream it must reach; if unset, it must reach none.
     pub(super) by: Option<String>,
     #[serde(default)]
-    pub(super) upstream: AtUpstream,
+    pub(super) upstream: ExpectedUpstream,
     #[serde(default = "status")]
     pub(super) status: u16,
-    /// Headers of the answer.
+    /// Expected response headers.
     #[serde(default)]
     pub(super) answer: Headers,
-    /// Where the answer sends the client.
+    /// The expected redirect target.
     pub(super) to: Option<String>,
-    /// A path for which the node has to give up waiting while it still waits for this one.
+    /// A path that must time out while this request is still pending.
     pub(super) outlasts: Option<String>,
 }
 
-/// The request as it arrives: as it was sent, but for what stands here.
+/// The request expected at the upstream: as sent, except for these fields.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct AtUpstream {
+pub(super) struct ExpectedUpstream {
     pub(super) path: Option<String>,
     pub(super) host: Option<String>,
     pub(super) headers: Headers,
@@ -81,9 +81,9 @@ const fn status() -> u16 {
 impl Table {
     /// Reads the file of this name.
     pub(super) fn read(name: &str) -> anyhow::Result<Self> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("httproute");
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("httproute");
         let read = || {
-            let text = fs::read_to_string(folder.join(name).with_extension("yaml"))?;
+            let text = fs::read_to_string(dir.join(name).with_extension("yaml"))?;
             anyhow::Ok(serde_json::from_value(yaml::document(&text)?)?)
         };
         read().with_context(|| format!("{name}.yaml"))

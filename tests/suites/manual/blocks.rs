@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-/// Stands in the line before a block that takes more than one machine has, and says what.
+/// Precedes a block that cannot run on one machine, and gives the reason.
 const NOT_RUN: &str = "<!-- not run: ";
 
 /// What only other products' YAML has: Envoy's, Kubernetes' and Traefik's.
@@ -23,7 +23,7 @@ pub(super) struct Block {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Command<'a> {
     pub(super) text: String,
-    pub(super) shown: Vec<&'a str>,
+    pub(super) expected: Vec<&'a str>,
 }
 
 /// The blocks of each page.
@@ -87,7 +87,7 @@ impl Block {
             return Vec::new();
         }
         if !is_session {
-            return vec![Command { text: self.text.trim_end().to_owned(), shown: Vec::new() }];
+            return vec![Command { text: self.text.trim_end().to_owned(), expected: Vec::new() }];
         }
         let mut commands = Vec::<Command<'_>>::new();
         for line in self.text.lines() {
@@ -96,10 +96,10 @@ impl Block {
                     last.text.push('\n');
                     last.text.push_str(line);
                 }
-                (None, Some(last)) => last.shown.push(line),
+                (None, Some(last)) => last.expected.push(line),
                 (command, _) => {
                     let text = command.unwrap_or(line).to_owned();
-                    commands.push(Command { text, shown: Vec::new() });
+                    commands.push(Command { text, expected: Vec::new() });
                 }
             }
         }
@@ -109,28 +109,29 @@ impl Block {
 
 impl Command<'_> {
     /// The first line that the page shows and that was not printed, in this order.
-    pub(super) fn missing(&self, printed: &str) -> Option<&str> {
+    pub(super) fn first_missing(&self, printed: &str) -> Option<&str> {
         let mut printed = printed.lines();
-        let mut shown = self.shown.iter().copied().filter(|line| !line.is_empty());
-        shown.find(|shown| {
-            let mut shown: Vec<_> = shown.split_whitespace().collect();
-            shown.dedup_by(|next, last| is_any(next) && is_any(last));
-            !printed.any(|line| fits(&shown, &line.split_whitespace().collect::<Vec<_>>()))
+        let mut expected = self.expected.iter().copied().filter(|line| !line.is_empty());
+        expected.find(|expected| {
+            let mut expected: Vec<_> = expected.split_whitespace().collect();
+            expected.dedup_by(|next, last| is_wildcard(next) && is_wildcard(last));
+            !printed
+                .any(|line| words_match(&expected, &line.split_whitespace().collect::<Vec<_>>()))
         })
     }
 }
 
-/// Whether the same was printed, where a word that may differ stands for one or more.
-fn fits(shown: &[&str], printed: &[&str]) -> bool {
-    let ([word, words @ ..], [other, others @ ..]) = (shown, printed) else {
-        return shown.is_empty() && printed.is_empty();
+/// Whether the words match, where a wildcard matches one or more.
+fn words_match(expected: &[&str], printed: &[&str]) -> bool {
+    let ([word, words @ ..], [other, others @ ..]) = (expected, printed) else {
+        return expected.is_empty() && printed.is_empty();
     };
-    (is_any(word) && fits(shown, others))
-        || ((is_any(word) || word == other) && fits(words, others))
+    (is_wildcard(word) && words_match(expected, others))
+        || ((is_wildcard(word) || word == other) && words_match(words, others))
 }
 
 /// A number, a time or an id, which differ from run to run.
-fn is_any(word: &str) -> bool {
+fn is_wildcard(word: &str) -> bool {
     word.contains(|letter: char| letter.is_ascii_digit() || letter == '…')
 }
 
@@ -141,16 +142,19 @@ fn only_a_reason_skips_a_block() {
 - d\n\n  ```yaml\n  e:\n    f: 1\n  ```\n";
     let blocks = read("page.md", text);
     let commands: Vec<_> = blocks.iter().flat_map(Block::commands).collect();
-    assert_eq!(commands, [Command { text: "a \\\n  b".into(), shown: vec!["shown"] }]);
+    assert_eq!(commands, [Command { text: "a \\\n  b".into(), expected: vec!["shown"] }]);
     assert!(blocks[2].is_configuration(), "{blocks:?}");
     assert_eq!((&*blocks[2].at, &*blocks[2].text), ("page.md:13", "e:\n  f: 1\n"));
 }
 
 #[test]
 fn numbers_and_ids_may_differ() {
-    let shown = vec!["made  4gKq0wYtRb  in 3d 4h", "", "tg_…"];
-    let command = Command { text: String::new(), shown };
-    assert_eq!(command.missing("warning\nmade  abc  in 1h\ntg_x\n"), None);
-    assert_eq!(command.missing("made  abc  for 1h\ntg_x\n"), Some("made  4gKq0wYtRb  in 3d 4h"));
-    assert_eq!(command.missing("tg_x\nmade  abc  in 1h\n"), Some("tg_…"));
+    let expected = vec!["made  4gKq0wYtRb  in 3d 4h", "", "tg_…"];
+    let command = Command { text: String::new(), expected };
+    assert_eq!(command.first_missing("warning\nmade  abc  in 1h\ntg_x\n"), None);
+    assert_eq!(
+        command.first_missing("made  abc  for 1h\ntg_x\n"),
+        Some("made  4gKq0wYtRb  in 3d 4h")
+    );
+    assert_eq!(command.first_missing("tg_x\nmade  abc  in 1h\n"), Some("tg_…"));
 }

@@ -1,24 +1,25 @@
-//! An edge and its nodes of different versions: requests pass, are limited and refused as with one version.
+//! An edge and its nodes of different versions: requests pass, are limited and refused as with one
+//! version.
 
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use tollgate_tests::cluster::{Cluster, Plan};
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::released::versions;
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::{binary, http};
 
-use super::records::{shown, wait_everywhere};
+use super::records::{summary, wait_everywhere};
 use crate::cluster::LIMITS;
-use crate::edge_apart::Apart;
+use crate::edge_standalone::StandaloneEdge;
 
 /// Requests that the limit admits.
 const LIMIT: usize = 5;
 
-/// What the edge and its nodes have in common, in words that every version knows.
+/// Configuration shared by edge and nodes, valid in every version.
 fn sections(upstream: SocketAddr) -> String {
     format!(
         "providers: {{keys: {{api_key: {{}}}}}}
@@ -32,36 +33,41 @@ upstreams:
     )
 }
 
-/// An edge of one binary asks nodes of the other. None is the one under test.
+/// Runs an edge of one binary against nodes of the other. `None` is the build under test.
 async fn expect_decided(edge: Option<&Path>, nodes: Option<&Path>) -> anyhow::Result<()> {
     let upstream = Upstream::start().await?;
     let sections = sections(upstream.address());
-    let plan = Plan { limits: LIMITS, sections: &sections, binary: nodes, ..Plan::default() };
-    let cluster = Cluster::start_as(plan).await?;
+    let plan = ClusterOptions {
+        limits: LIMITS,
+        sections: &sections,
+        binary: nodes,
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with_options(plan).await?;
     let created =
         cluster.nodes()[0].run_json(&["keys", "create", "--client", "acme", "--user", "ann"])?;
     let key = created["key"].as_str().context("no key")?;
-    wait_everywhere(&cluster, &[shown(&created["issued"])]).await?;
-    let asked = cluster.nodes().iter().map(|node| format!("\"{}\"", node.addresses().decide));
-    let asked = asked.collect::<Vec<_>>().join(", ");
-    let folder = tempfile::tempdir()?;
+    wait_everywhere(&cluster, &[summary(&created["issued"])]).await?;
+    let endpoints = cluster.nodes().iter().map(|node| format!("\"{}\"", node.addresses().decide));
+    let endpoints = endpoints.collect::<Vec<_>>().join(", ");
+    let dir = tempfile::tempdir()?;
     let config = format!(
         "listeners:
   admin: {{address: \"127.0.0.1:0\"}}
   edge: {{address: \"127.0.0.1:0\", decided_by: nodes}}
 telemetry: {{log_format: json}}
-{sections}  nodes: {{endpoints: [{asked}], protocol: http2}}
+{sections}  nodes: {{endpoints: [{endpoints}], protocol: http2}}
 "
     );
-    let file = folder.path().join("edge.yaml");
+    let file = dir.path().join("edge.yaml");
     fs::write(&file, config)?;
-    let mut command = binary::command_of(edge)?;
-    command.env(ADMIN_SOCKET_VARIABLE, folder.path().join("admin.sock"));
+    let mut command = binary::command_for(edge)?;
+    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
     command.arg("edge").arg("--config").arg(file);
-    let edge = Apart::start_by(command).await?;
+    let edge = StandaloneEdge::start_with(command).await?;
     let get = async |path: &str, headers: &[(&str, &str)]| {
-        let answer = http::get(edge.address, path, headers).await?;
-        anyhow::Ok((answer.status.as_u16(), answer))
+        let response = http::get(edge.address, path, headers).await?;
+        anyhow::Ok((response.status.as_u16(), response))
     };
     let (status, open) = get("/open", &[]).await?;
     ensure!(status == 200, "{open:?}");
@@ -69,24 +75,27 @@ telemetry: {{log_format: json}}
         let (status, refused) = get("/orders/1", headers).await?;
         ensure!(status == 401, "{refused:?}");
     }
-    let shown = [("x-api-key", key), ("x-user-id", "root")];
+    let presented = [("x-api-key", key), ("x-user-id", "root")];
     for left in (0..LIMIT).rev() {
-        let (status, answer) = get("/orders/1", &shown).await?;
-        ensure!(status == 200, "{left} left: {answer:?}");
-        ensure!(answer.header("x-ratelimit-remaining") == Some(&*left.to_string()), "{answer:?}");
-        let arrived = upstream.take_newest()?;
+        let (status, response) = get("/orders/1", &presented).await?;
+        ensure!(status == 200, "{left} left: {response:?}");
+        ensure!(
+            response.header("x-ratelimit-remaining") == Some(&*left.to_string()),
+            "{response:?}"
+        );
+        let arrived = upstream.take_last()?;
         ensure!(arrived.headers["x-user-id"] == "ann", "{arrived:?}");
         ensure!(!arrived.headers.contains_key("x-api-key"), "{arrived:?}");
     }
-    let (status, over) = get("/orders/1", &shown).await?;
+    let (status, over) = get("/orders/1", &presented).await?;
     ensure!(status == 429 && over.header("retry-after").is_some(), "{over:?}");
-    ensure!(upstream.arrived() == LIMIT as u64 + 1, "{} arrived", upstream.arrived());
+    ensure!(upstream.received() == LIMIT as u64 + 1, "{} arrived", upstream.received());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`cargo xtask released` runs it"]
-async fn an_earlier_edge_asks_nodes_of_today() -> anyhow::Result<()> {
+async fn old_edge_works_with_new_nodes() -> anyhow::Result<()> {
     for version in versions()? {
         expect_decided(Some(&version.binary()), None).await.with_context(|| version.name)?;
     }
@@ -95,7 +104,7 @@ async fn an_earlier_edge_asks_nodes_of_today() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`cargo xtask released` runs it"]
-async fn an_edge_of_today_asks_earlier_nodes() -> anyhow::Result<()> {
+async fn new_edge_works_with_old_nodes() -> anyhow::Result<()> {
     for version in versions()? {
         expect_decided(None, Some(&version.binary())).await.with_context(|| version.name)?;
     }

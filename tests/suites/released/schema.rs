@@ -1,7 +1,7 @@
 //! Schemas: whatever an earlier one allows is still allowed.
 //!
-//! Two schemas may say the same in many ways, so that they are not compared. The earlier one is taken at its word
-//! instead: each key by itself, with every value that it names, has to pass the one of today.
+//! Equivalent schemas can look different, so they are not compared directly. Instead, every value
+//! that the old schema names, one key at a time, must pass the current one.
 
 use anyhow::{anyhow, ensure};
 use jsonschema::Validator;
@@ -9,41 +9,42 @@ use serde_json::{Map, Value, json};
 use tollgate_tests::binary;
 use tollgate_tests::released::versions;
 
-/// Schemas within schemas: some refer to themselves.
+/// Maximum nesting: some schemas are recursive.
 const DEPTH_MAX: u32 = 16;
 
-/// The most of a value that a message repeats.
-const SHOWN_CHARS: usize = 160;
+/// Maximum length of a value quoted in a message.
+const EXCERPT_CHARS: usize = 160;
 
 #[test]
 #[ignore = "`cargo xtask released` runs it"]
 fn every_key_and_value_is_allowed() -> anyhow::Result<()> {
     let output = binary::command()?.arg("schema").output()?;
-    let today: Value = serde_json::from_slice(&output.stdout)?;
+    let current: Value = serde_json::from_slice(&output.stdout)?;
     for version in versions()? {
         let file = "tollgate.schema.json";
         let earlier: Value = serde_json::from_str(&version.text(file)?)?;
-        version.expect_kept(file, &refused(&earlier, &earlier, &today, &today)?)?;
+        version
+            .expect_compatible(file, &newly_rejected(&earlier, &earlier, &current, &current)?)?;
     }
     Ok(())
 }
 
-/// What the second schema refuses of that which the first one allows. Beside each stands the document that it
-/// belongs to.
-pub(super) fn refused(
-    then: &Value,
-    in_then: &Value,
-    now: &Value,
-    in_now: &Value,
+/// Values that the first schema allows and the second rejects. Each schema is paired with its
+/// document.
+pub(super) fn newly_rejected(
+    old: &Value,
+    old_doc: &Value,
+    new: &Value,
+    new_doc: &Value,
 ) -> anyhow::Result<Vec<String>> {
-    let (earlier, today) = (validator(then, in_then)?, validator(now, in_now)?);
-    let mut named = named(in_then, then, 0);
-    named.retain(|value| earlier.is_valid(value));
-    ensure!(!named.is_empty(), "no value is known that {then} allows");
-    let refused = named.iter().filter_map(|value| {
-        let error = today.iter_errors(value).next()?;
-        let shown: String = value.to_string().chars().take(SHOWN_CHARS).collect();
-        Some(format!("{}: {error}, in {shown}", error.instance_path()))
+    let (earlier, current) = (validator(old, old_doc)?, validator(new, new_doc)?);
+    let mut samples = sample_values(old_doc, old, 0);
+    samples.retain(|value| earlier.is_valid(value));
+    ensure!(!samples.is_empty(), "no value is known that {old} allows");
+    let refused = samples.iter().filter_map(|value| {
+        let error = current.iter_errors(value).next()?;
+        let excerpt: String = value.to_string().chars().take(EXCERPT_CHARS).collect();
+        Some(format!("{}: {error}, in {excerpt}", error.instance_path()))
     });
     let mut refused: Vec<_> = refused.collect();
     refused.dedup();
@@ -59,16 +60,16 @@ fn validator(schema: &Value, document: &Value) -> anyhow::Result<Validator> {
     jsonschema::draft202012::new(&schema).map_err(|error| anyhow!("{error}: {schema}"))
 }
 
-/// What a schema refers to, if it does.
-pub(super) fn resolved<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
-    let place = schema["$ref"].as_str().and_then(|place| place.strip_prefix('#'));
-    place.and_then(|place| document.pointer(place)).unwrap_or(schema)
+/// Follows a schema's reference, if any.
+pub(super) fn resolve_ref<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
+    let location = schema["$ref"].as_str().and_then(|location| location.strip_prefix('#'));
+    location.and_then(|location| document.pointer(location)).unwrap_or(schema)
 }
 
-/// Values that a schema names: constants, bounds and examples; of an object each key by itself, beside those that it
-/// needs. Some may be wrong, where keys depend on each other.
-fn named(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
-    let schema = resolved(document, schema);
+/// Sample values of a schema: constants, bounds and examples; for an object, each key with the
+/// required ones. Some may be invalid if keys depend on each other.
+fn sample_values(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
+    let schema = resolve_ref(document, schema);
     if depth > DEPTH_MAX {
         return Vec::new();
     }
@@ -84,8 +85,8 @@ fn named(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
             if let Some(rest) = rest.as_object_mut() {
                 rest.remove(key);
             }
-            let all = alternatives.iter().map(|one| joined(&rest, resolved(document, one)));
-            return all.flat_map(|one| named(document, &one, depth + 1)).collect();
+            let all = alternatives.iter().map(|one| merge(&rest, resolve_ref(document, one)));
+            return all.flat_map(|one| sample_values(document, &one, depth + 1)).collect();
         }
     }
     let mut values = schema["examples"].as_array().cloned().unwrap_or_default();
@@ -103,20 +104,20 @@ fn named(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
             }
             "array" => {
                 values.push(json!([]));
-                let items = named(document, &schema["items"], depth + 1);
+                let items = sample_values(document, &schema["items"], depth + 1);
                 values.extend(items.into_iter().map(|item| json!([item])));
             }
-            _ => values.extend(objects(document, schema, depth)),
+            _ => values.extend(sample_objects(document, schema, depth)),
         }
     }
     values
 }
 
-fn objects(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
+fn sample_objects(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
     let mut needed = Map::new();
     let required = schema["required"].as_array().into_iter().flatten();
     for name in required.filter_map(Value::as_str) {
-        let values = named(document, &schema["properties"][name], depth + 1);
+        let values = sample_values(document, &schema["properties"][name], depth + 1);
         needed.extend(values.into_iter().next().map(|value| (name.to_owned(), value)));
     }
     let properties = schema["properties"].as_object().into_iter().flatten();
@@ -124,7 +125,7 @@ fn objects(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
     let any = any.map(|any| ("a", any));
     let mut objects = vec![Value::Object(needed.clone())];
     for (name, schema) in properties.map(|(name, schema)| (name.as_str(), schema)).chain(any) {
-        for value in named(document, schema, depth + 1) {
+        for value in sample_values(document, schema, depth + 1) {
             let mut object = needed.clone();
             object.insert(name.to_owned(), value);
             objects.push(Value::Object(object));
@@ -141,13 +142,13 @@ pub(super) fn kinds(schema: &Value) -> Vec<&str> {
     }
 }
 
-/// Both at once, as far as one schema can say it.
-fn joined(one: &Value, other: &Value) -> Value {
+/// Merges two schemas, as far as one can express both.
+fn merge(one: &Value, other: &Value) -> Value {
     match (one, other) {
         (Value::Object(one), Value::Object(other)) => {
             let mut all = one.clone();
             for (key, value) in other {
-                let both = all.get(key).map(|own| joined(own, value));
+                let both = all.get(key).map(|own| merge(own, value));
                 all.insert(key.clone(), both.unwrap_or_else(|| value.clone()));
             }
             Value::Object(all)
@@ -164,19 +165,19 @@ mod tests {
     use super::*;
 
     /// How many values the second schema refuses.
-    fn count(then: &Value, now: &Value) -> usize {
-        refused(then, then, now, now).unwrap().len()
+    fn count(old: &Value, new: &Value) -> usize {
+        newly_rejected(old, old, new, new).unwrap().len()
     }
 
     #[test]
-    fn a_narrower_schema_refuses_and_a_wider_one_does_not() {
-        let of = |properties: Value| json!({"type": "object", "additionalProperties": false, "properties": properties});
-        let then = of(json!({
+    fn only_narrower_schemas_reject_values() {
+        let object_with = |properties: Value| json!({"type": "object", "additionalProperties": false, "properties": properties});
+        let old = object_with(json!({
             "mode": {"oneOf": [{"const": "on"}, {"const": "off"}]},
             "workers": {"type": "integer", "minimum": 0, "maximum": 1024},
             "wait": {"type": "string", "pattern": "^[0-9]+s$", "examples": ["15s"]},
         }));
-        assert_eq!(count(&then, &then), 0);
+        assert_eq!(count(&old, &old), 0);
         for (key, wider, narrower) in [
             ("mode", json!({"enum": ["on", "off", "auto"]}), json!({"const": "on"})),
             (
@@ -191,30 +192,30 @@ mod tests {
             ),
         ] {
             for (schema, is_refused) in [(wider, false), (narrower, true)] {
-                let mut now = then.clone();
-                now["properties"][key] = schema;
-                assert_eq!(count(&then, &now) > 0, is_refused, "{now}");
+                let mut new = old.clone();
+                new["properties"][key] = schema;
+                assert_eq!(count(&old, &new) > 0, is_refused, "{new}");
             }
-            let mut now = then.clone();
-            now["properties"].as_object_mut().unwrap().remove(key);
-            assert!(count(&then, &now) > 0, "without {key}");
+            let mut new = old.clone();
+            new["properties"].as_object_mut().unwrap().remove(key);
+            assert!(count(&old, &new) > 0, "without {key}");
         }
     }
 
     #[test]
-    fn keys_that_need_others_are_tried_with_them() {
+    fn dependent_keys_are_sampled_together() {
         let alternatives = json!([
             {"required": ["rate"], "properties": {"window": false}},
             {"required": ["limit", "window"], "properties": {"rate": false}},
         ]);
         let number = json!({"type": "integer"});
-        let then = json!({
+        let old = json!({
             "type": "object", "oneOf": alternatives,
             "properties": {"rate": number, "limit": number, "window": number, "burst": number},
         });
-        let mut now = then.clone();
-        now["properties"]["window"] = json!({"type": "integer", "minimum": 2});
-        assert!(count(&then, &now) > 0);
-        assert_eq!(count(&then, &then), 0);
+        let mut new = old.clone();
+        new["properties"]["window"] = json!({"type": "integer", "minimum": 2});
+        assert!(count(&old, &new) > 0);
+        assert_eq!(count(&old, &old), 0);
     }
 }

@@ -1,7 +1,7 @@
 //! Rejects what builds in a checkout but would break `cargo install --git`.
 //!
-//! That command sees only committed files and ignores `.cargo/config.toml`. These checks are a cheap
-//! approximation; `cargo xtask install-test` runs the real installation.
+//! That command sees only committed files and ignores `.cargo/config.toml`. These checks are a
+//! cheap approximation; `cargo xtask install-test` runs the real installation.
 
 use super::Finding;
 use super::modules::{Reachable, join_path};

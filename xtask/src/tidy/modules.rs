@@ -43,7 +43,7 @@ pub(crate) fn reachable_files(workspace: &Workspace, tree: &Tree) -> Result<Reac
     let mut roots = root_files(workspace, workspace);
     for file in tree.files.iter().filter(|file| file.path.ends_with("/Cargo.toml")) {
         if !manifests.contains(&file.path) {
-            let nested = Workspace::around(&workspace.root.join(&file.path))?;
+            let nested = Workspace::from_manifest(&workspace.root.join(&file.path))?;
             manifests.extend(nested.packages.iter().map(|p| workspace.relative(&p.manifest)));
             roots.extend(root_files(workspace, &nested));
         }

@@ -68,7 +68,8 @@ impl Root {
         Ok(())
     }
 
-    /// A command that runs in the root as `user`, with only the `NAME=value` pairs of `environment`.
+    /// A command that runs in the root as `user`, with only the `NAME=value` pairs of
+    /// `environment`.
     pub(crate) fn command(&self, user: &str, environment: &str, argv: &[&str]) -> Command {
         let mut command = Command::new(self.path(argv[0]));
         if self.use_chroot {

@@ -1,7 +1,7 @@
-//! What hostile texts cost.
+//! Tests memory bounds on hostile input.
 
 use super::{edited, pointer};
-use crate::{Edits, Json, TooMany};
+use crate::{BudgetError, Edits, Json};
 
 /// Bytes of each text.
 const LENGTH: usize = 1 << 20;
@@ -9,7 +9,8 @@ const LENGTH: usize = 1 << 20;
 /// Memory that a text may take while it is edited, as a multiple of its length.
 const TIMES_MAX: u64 = 40;
 
-/// The longest texts of their kind: members and elements that are as short as they can be, names that need escapes.
+/// The longest texts of their kind: members and elements that are as short as they can be, names
+/// that need escapes.
 fn texts() -> Vec<String> {
     let list = |one: &str| format!("[{}]", vec![one; LENGTH / (one.len() + 1)].join(","));
     let members = |member: &dyn Fn(usize) -> String| {
@@ -40,35 +41,35 @@ fn memory_is_bounded_for_any_text() {
     ];
     for text in texts() {
         for edits in &edits {
-            let most = TIMES_MAX * text.len() as u64;
+            let max = TIMES_MAX * text.len() as u64;
             let apply = || {
-                let made = |value: &&str| Json::written((*value).to_owned());
-                let edited = edits.apply(Json::parse(&text).unwrap(), made);
-                let _: Result<String, TooMany> = edited.map(|edited| edited.to_string());
+                let make = |value: &&str| Json::from_serialized((*value).to_owned());
+                let edited = edits.apply(Json::parse(&text).unwrap(), make);
+                let _: Result<String, BudgetError> = edited.map(|edited| edited.to_string());
             };
             let used = allocation_counter::measure(apply).bytes_max;
-            assert!(used <= most, "{used} of {most} for {text:.40} and {edits:?}");
+            assert!(used <= max, "{used} of {max} for {text:.40} and {edits:?}");
         }
     }
 }
 
 #[test]
-fn long_lists_of_digits_pass_unless_they_are_opened() {
+fn long_lists_pass_unless_expanded() {
     let text = format!(r#"{{"points":[{}0],"x":1}}"#, "0,".repeat(LENGTH / 2));
     let edits = Edits { remove: vec![pointer("/x")], ..Edits::default() };
     assert_eq!(edited(&text, &edits).len(), text.len() - 6);
     let edits = Edits { remove: vec![pointer("/points/*/x")], ..Edits::<()>::default() };
     let opened = edits.apply(Json::parse(&text).unwrap(), |()| Json::null());
-    assert_eq!(opened.err(), Some(TooMany));
+    assert_eq!(opened.err(), Some(BudgetError));
 }
 
 /// A long value that is set at each of many places would make gigabytes of a megabyte.
 #[test]
-fn what_is_set_everywhere_is_bounded() {
+fn wildcard_set_is_bounded() {
     let text = format!("[{}0]", "0,".repeat(9_000));
     let long = format!("\"{}\"", "x".repeat(100_000));
     let edits = Edits { set: vec![(pointer("/*"), long.as_str())], ..Edits::default() };
-    let made = |value: &&str| Json::written((*value).to_owned());
-    assert_eq!(edits.apply(Json::parse(&text).unwrap(), made).err(), Some(TooMany));
+    let make = |value: &&str| Json::from_serialized((*value).to_owned());
+    assert_eq!(edits.apply(Json::parse(&text).unwrap(), make).err(), Some(BudgetError));
     assert_eq!(edited("[0]", &edits).len(), long.len() + 2);
 }

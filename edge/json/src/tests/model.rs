@@ -1,14 +1,14 @@
-//! The same edits on values that have forgotten their texts.
+//! A reference model of the edits on parsed values.
 
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-use crate::edits::in_turn;
+use crate::edits::removal_order;
 use crate::node::index;
 use crate::pointer::Token;
 use crate::{Edits, Pointer};
 
-/// Few names, so that values meet.
+/// Few names, so that they collide.
 fn any_name() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["a", "b", "c", "0", "1", "ä/~"]).prop_map(str::to_owned)
 }
@@ -31,13 +31,14 @@ pub(super) fn any_json() -> impl Strategy<Value = Value> {
 
 /// A pointer to one place.
 pub(super) fn any_pointer() -> impl Strategy<Value = Pointer> {
-    prop::collection::vec(any_name(), 0..4).prop_map(|names| Pointer::of(names).unwrap())
+    prop::collection::vec(any_name(), 0..4).prop_map(|names| Pointer::from_names(names).unwrap())
 }
 
 /// One that may lead to several.
 fn any_pointers() -> impl Strategy<Value = Vec<Pointer>> {
     let token = prop_oneof![3 => any_name(), 1 => Just("*".to_owned())];
-    let pointer = prop::collection::vec(token, 0..4).prop_map(|names| Pointer::of(names).unwrap());
+    let pointer =
+        prop::collection::vec(token, 0..4).prop_map(|names| Pointer::from_names(names).unwrap());
     prop::collection::vec(pointer, 0..3)
 }
 
@@ -103,16 +104,16 @@ pub(super) fn edited(mut root: Value, edits: &Edits<Value>) -> Value {
         root = found;
     }
     if !edits.keep.is_empty() {
-        let kept: Vec<_> = edits.keep.iter().map(Pointer::tokens).collect();
-        root = keep(&root, &kept).unwrap_or(Value::Null);
+        let retained: Vec<_> = edits.keep.iter().map(Pointer::tokens).collect();
+        root = keep(&root, &retained).unwrap_or(Value::Null);
     }
-    for pointer in in_turn(&edits.remove) {
+    for pointer in removal_order(&edits.remove) {
         match pointer.tokens().split_last() {
             None => root = Value::Null,
             Some((last, parents)) => each(&mut root, parents, &mut |node| match (node, last) {
                 (Value::Object(all), Token::Name(name)) => drop(all.remove(&**name)),
-                (Value::Object(all), Token::Each) => all.clear(),
-                (Value::Array(all), Token::Each) => all.clear(),
+                (Value::Object(all), Token::Wildcard) => all.clear(),
+                (Value::Array(all), Token::Wildcard) => all.clear(),
                 (Value::Array(all), Token::Name(name)) => {
                     index(name).filter(|at| *at < all.len()).map(|at| all.remove(at));
                 }
@@ -134,9 +135,9 @@ pub(super) fn edited(mut root: Value, edits: &Edits<Value>) -> Value {
     for (pointer, value) in &edits.set {
         at(&mut root, pointer.tokens(), &mut |node| *node = value.clone());
     }
-    if let Some(place) = &edits.wrap {
+    if let Some(position) = &edits.wrap {
         let inner = std::mem::replace(&mut root, Value::Object(Map::new()));
-        at(&mut root, place.tokens(), &mut |node| *node = inner.clone());
+        at(&mut root, position.tokens(), &mut |node| *node = inner.clone());
     }
     root
 }
@@ -144,10 +145,12 @@ pub(super) fn edited(mut root: Value, edits: &Edits<Value>) -> Value {
 fn each(node: &mut Value, tokens: &[Token], visit: &mut dyn FnMut(&mut Value)) {
     let Some((token, rest)) = tokens.split_first() else { return visit(node) };
     match (node, token) {
-        (Value::Object(all), Token::Each) => {
+        (Value::Object(all), Token::Wildcard) => {
             all.values_mut().for_each(|one| each(one, rest, visit));
         }
-        (Value::Array(all), Token::Each) => all.iter_mut().for_each(|one| each(one, rest, visit)),
+        (Value::Array(all), Token::Wildcard) => {
+            all.iter_mut().for_each(|one| each(one, rest, visit))
+        }
         (Value::Object(all), Token::Name(name)) => {
             all.get_mut(&**name).into_iter().for_each(|one| each(one, rest, visit));
         }
@@ -187,7 +190,7 @@ pub(super) fn merge(to: &mut Value, other: Value) {
         (Value::Object(ours), Value::Object(theirs)) => {
             for (name, value) in theirs {
                 match ours.get_mut(&name) {
-                    Some(known) => merge(known, value),
+                    Some(existing) => merge(existing, value),
                     None => drop(ours.insert(name, value)),
                 }
             }
@@ -196,14 +199,14 @@ pub(super) fn merge(to: &mut Value, other: Value) {
     }
 }
 
-fn keep(node: &Value, kept: &[&[Token]]) -> Option<Value> {
-    if kept.iter().any(|tokens| tokens.is_empty()) {
+fn keep(node: &Value, retained: &[&[Token]]) -> Option<Value> {
+    if retained.iter().any(|tokens| tokens.is_empty()) {
         return Some(node.clone());
     }
     let below = |is: &dyn Fn(&str) -> bool| -> Vec<&[Token]> {
-        let split = kept.iter().filter_map(|tokens| tokens.split_first());
+        let split = retained.iter().filter_map(|tokens| tokens.split_first());
         let fits = |first: &Token| match first {
-            Token::Each => true,
+            Token::Wildcard => true,
             Token::Name(name) => is(name),
         };
         split.filter(|(first, _)| fits(first)).map(|(_, rest)| rest).collect()
@@ -213,16 +216,16 @@ fn keep(node: &Value, kept: &[&[Token]]) -> Option<Value> {
     };
     match node {
         Value::Object(all) => {
-            let kept = all.iter().filter_map(|(name, one)| {
-                Some((name.clone(), stays(one, &below(&|wanted| wanted == name))?))
+            let retained = all.iter().filter_map(|(name, one)| {
+                Some((name.clone(), stays(one, &below(&|key| key == name))?))
             });
-            Some(kept.collect::<Map<_, _>>().into())
+            Some(retained.collect::<Map<_, _>>().into())
         }
         Value::Array(all) => {
-            let kept = all.iter().enumerate();
-            let kept = kept
-                .filter_map(|(at, one)| stays(one, &below(&|wanted| index(wanted) == Some(at))));
-            Some(kept.collect::<Vec<_>>().into())
+            let retained = all.iter().enumerate();
+            let retained =
+                retained.filter_map(|(at, one)| stays(one, &below(&|key| index(key) == Some(at))));
+            Some(retained.collect::<Vec<_>>().into())
         }
         _ => None,
     }

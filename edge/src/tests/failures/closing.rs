@@ -1,5 +1,5 @@
-//! Servers that close connections in every way there is, at any moment: a request is sent again where no server has
-//! looked at it, and only there, if it may not be done twice.
+//! Tests upstream connection closes: a non-idempotent request is retried only if no server
+//! processed it.
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -12,60 +12,65 @@ use futures_util::future::join_all;
 use http::Method;
 use parking_lot::Mutex;
 
-use super::servers::{Then, ask, edge, request};
+use super::servers::{BodyEnd, edge, fetch, request};
 use super::{PROTOCOLS, run};
 use crate::Protocol;
 
 /// How a server closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    /// Without a word, after an answer.
+enum CloseMode {
+    /// Silently, after a response.
     Silently,
-    /// With GOAWAY after an answer; what is under way goes on.
+    /// With GOAWAY after a response; in-flight requests continue.
     Gracefully,
-    /// With GOAWAY, which says that the last request was not looked at.
+    /// With a GOAWAY that marks the last request as unprocessed.
     Unprocessed,
     /// Not at all: it refuses one stream.
     Refuses,
-    /// Without an answer to what it has done.
+    /// After processing a request, without responding.
     Breaks,
 }
 
-/// What a server has done, by the bodies of requests, and over how many connections.
+/// How often each request body was processed, and the connection count.
 #[derive(Clone, Default)]
-struct Done(Arc<Mutex<HashMap<Vec<u8>, u32>>>, Arc<AtomicUsize>);
+struct Processed(Arc<Mutex<HashMap<Vec<u8>, u32>>>, Arc<AtomicUsize>);
 
-impl Done {
+impl Processed {
     fn count(&self, body: Vec<u8>) {
         *self.0.lock().entry(body).or_default() += 1;
     }
 }
 
-/// Every third request meets `way`.
-fn serve(way: Way, protocol: Protocol) -> (Arc<str>, Done) {
+/// Closes in the given mode on every third request.
+fn serve(mode: CloseMode, protocol: Protocol) -> (Arc<str>, Processed) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string().into();
-    let (done, asked) = (Done::default(), Arc::new(Mutex::new(0)));
-    let told = done.clone();
+    let (processed, requests) = (Processed::default(), Arc::new(Mutex::new(0)));
+    let shared = processed.clone();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            told.1.fetch_add(1, SeqCst);
-            let (done, asked) = (told.clone(), Arc::clone(&asked));
+            shared.1.fetch_add(1, SeqCst);
+            let (processed, requests) = (shared.clone(), Arc::clone(&requests));
             let is_third = move || {
-                let mut asked = asked.lock();
-                *asked += 1;
-                *asked % 3 == 0
+                let mut requests = requests.lock();
+                *requests += 1;
+                *requests % 3 == 0
             };
             std::thread::spawn(move || match protocol {
-                Protocol::Http1 => http1(&stream, way, &done, is_third),
-                Protocol::Http2 => http2(&stream, way, &done, is_third),
+                Protocol::Http1 => http1(&stream, mode, &processed, is_third),
+                Protocol::Http2 => http2(&stream, mode, &processed, is_third),
             });
         }
     });
-    (address, done)
+    (address, processed)
 }
 
-fn http1(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool) -> Option<()> {
+fn http1(
+    stream: &TcpStream,
+    mode: CloseMode,
+    processed: &Processed,
+    is_third: impl Fn() -> bool,
+) -> Option<()> {
     let mut reader = BufReader::new(stream);
     loop {
         let mut head = String::new();
@@ -84,9 +89,9 @@ fn http1(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool)
             }
             body.extend(&chunk[..chunk.len() - 2]);
         }
-        done.count(body);
+        processed.count(body);
         let is_third = is_third();
-        if is_third && way == Way::Breaks {
+        if is_third && mode == CloseMode::Breaks {
             return None;
         }
         (&*stream).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").ok()?;
@@ -101,7 +106,12 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-fn http2(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool) -> Option<()> {
+fn http2(
+    stream: &TcpStream,
+    mode: CloseMode,
+    processed: &Processed,
+    is_third: impl Fn() -> bool,
+) -> Option<()> {
     const SETTINGS: u8 = 4;
     let mut reader = BufReader::new(stream);
     let send = |bytes: Vec<u8>| (&*stream).write_all(&bytes).ok();
@@ -126,18 +136,18 @@ fn http2(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool)
             continue;
         }
         let is_third = is_third();
-        if is_third && [Way::Unprocessed, Way::Refuses].contains(&way) {
-            is_closing = way == Way::Unprocessed;
+        if is_third && [CloseMode::Unprocessed, CloseMode::Refuses].contains(&mode) {
+            is_closing = mode == CloseMode::Unprocessed;
             send(if is_closing { goaway(id - 2) } else { frame(3, 0, id, &[0, 0, 0, 7]) })?;
             continue;
         }
-        done.count(bodies.remove(&id).unwrap_or_default());
-        if is_third && way == Way::Breaks {
+        processed.count(bodies.remove(&id).unwrap_or_default());
+        if is_third && mode == CloseMode::Breaks {
             return None;
         }
         // `:status: 200`, and nothing more.
         send(frame(1, 5, id, &[0x88]))?;
-        if is_third && way == Way::Silently {
+        if is_third && mode == CloseMode::Silently {
             return None;
         }
         if is_third {
@@ -148,42 +158,45 @@ fn http2(stream: &TcpStream, way: Way, done: &Done, is_third: impl Fn() -> bool)
 }
 
 /// Sends requests one after the other, and some at once, each with a body of its own.
-async fn send(method: &Method, way: Way, upstream: Protocol) -> (Vec<u16>, Vec<u32>) {
-    let (address, done) = serve(way, upstream);
+async fn send(method: &Method, mode: CloseMode, upstream: Protocol) -> (Vec<u16>, Vec<u32>) {
+    let (address, processed) = serve(mode, upstream);
     let (edge, _drain) = edge(vec![address], Protocol::Http1, upstream, |_| ());
     let mut statuses = Vec::new();
     let one = async |length: usize| {
-        let mut request = request("/", Then::End, &[length]);
+        let mut request = request("/", BodyEnd::End, &[length]);
         *request.method_mut() = method.clone();
-        ask(edge, Protocol::Http1, request).await.unwrap().0.as_u16()
+        fetch(edge, Protocol::Http1, request).await.unwrap().0.as_u16()
     };
     for length in 1..=9 {
         statuses.push(one(length).await);
     }
     // With the connection, a server would end the others that are under way on it.
-    if way != Way::Breaks && (way != Way::Silently || upstream == Protocol::Http1) {
+    if mode != CloseMode::Breaks && (mode != CloseMode::Silently || upstream == Protocol::Http1) {
         statuses.extend(join_all((10..=30).map(one)).await);
     }
-    let done = done.0.lock().values().copied().collect();
-    (statuses, done)
+    let processed = processed.0.lock().values().copied().collect();
+    (statuses, processed)
 }
 
 #[test]
 fn no_post_arrives_twice() {
     run(async {
-        for (way, upstream) in [
-            (Way::Gracefully, Protocol::Http2),
-            (Way::Unprocessed, Protocol::Http2),
-            (Way::Refuses, Protocol::Http2),
+        for (mode, upstream) in [
+            (CloseMode::Gracefully, Protocol::Http2),
+            (CloseMode::Unprocessed, Protocol::Http2),
+            (CloseMode::Refuses, Protocol::Http2),
         ] {
-            let (statuses, done) = send(&Method::POST, way, upstream).await;
-            assert!(statuses.iter().all(|status| *status == 200), "{way:?}: {statuses:?}");
-            assert_eq!(done, vec![1; statuses.len()], "{way:?}");
+            let (statuses, processed) = send(&Method::POST, mode, upstream).await;
+            assert!(statuses.iter().all(|status| *status == 200), "{mode:?}: {statuses:?}");
+            assert_eq!(processed, vec![1; statuses.len()], "{mode:?}");
         }
-        for way in [Way::Silently, Way::Breaks] {
+        for mode in [CloseMode::Silently, CloseMode::Breaks] {
             for upstream in PROTOCOLS {
-                let (statuses, done) = send(&Method::POST, way, upstream).await;
-                assert!(done.iter().all(|count| *count == 1), "{way:?}, {upstream:?}: {done:?}");
+                let (statuses, processed) = send(&Method::POST, mode, upstream).await;
+                assert!(
+                    processed.iter().all(|count| *count == 1),
+                    "{mode:?}, {upstream:?}: {processed:?}"
+                );
                 assert!(statuses.iter().all(|status| [200, 502].contains(status)), "{statuses:?}");
             }
         }
@@ -191,25 +204,33 @@ fn no_post_arrives_twice() {
 }
 
 #[test]
-fn what_may_be_done_twice_is_answered_whatever_closes() {
+fn idempotent_requests_survive_every_close() {
     run(async {
         for upstream in PROTOCOLS {
-            for way in [Way::Silently, Way::Gracefully, Way::Unprocessed, Way::Refuses, Way::Breaks]
-            {
-                if upstream == Protocol::Http2 || [Way::Silently, Way::Breaks].contains(&way) {
-                    let (statuses, done) = send(&Method::PUT, way, upstream).await;
-                    let are_answered = statuses.iter().all(|status| *status == 200);
-                    assert!(are_answered, "{way:?}, {upstream:?}: {statuses:?}");
-                    assert_eq!(done.len(), statuses.len(), "{way:?}, {upstream:?}");
+            for mode in [
+                CloseMode::Silently,
+                CloseMode::Gracefully,
+                CloseMode::Unprocessed,
+                CloseMode::Refuses,
+                CloseMode::Breaks,
+            ] {
+                if upstream == Protocol::Http2
+                    || [CloseMode::Silently, CloseMode::Breaks].contains(&mode)
+                {
+                    let (statuses, processed) = send(&Method::PUT, mode, upstream).await;
+                    let all_ok = statuses.iter().all(|status| *status == 200);
+                    assert!(all_ok, "{mode:?}, {upstream:?}: {statuses:?}");
+                    assert_eq!(processed.len(), statuses.len(), "{mode:?}, {upstream:?}");
                 }
             }
         }
     });
 }
 
-/// A server that nobody reaches, before one that answers: whoever waits for the same connection learns of it at once.
+/// With an unreachable endpoint before a healthy one, all requests waiting for its connection fail
+/// over together.
 #[test]
-fn an_unreachable_server_holds_up_no_queue() {
+fn unreachable_endpoint_blocks_no_queue() {
     run(async {
         // Its queue is full, and further connections wait until they are given up.
         let silent =
@@ -220,34 +241,34 @@ fn an_unreachable_server_holds_up_no_queue() {
         let there = silent.local_addr().unwrap().as_socket().unwrap();
         let _full: Vec<_> =
             (0..4).map(|_| TcpStream::connect_timeout(&there, Duration::from_millis(50))).collect();
-        let (address, _) = serve(Way::Refuses, Protocol::Http2);
+        let (address, _) = serve(CloseMode::Refuses, Protocol::Http2);
         let servers = vec![there.to_string().into(), address];
         let (edge, _drain) = edge(servers, Protocol::Http1, Protocol::Http2, |service| {
-            service.connect_max = Duration::from_millis(200);
-            service.answer_max = Duration::from_secs(2);
+            service.connect_timeout = Duration::from_millis(200);
+            service.response_timeout = Duration::from_secs(2);
         });
-        let all =
-            (1..=40).map(|length| ask(edge, Protocol::Http1, request("/", Then::End, &[length])));
-        for answer in join_all(all).await {
-            assert_eq!(answer.unwrap().0, 200);
+        let all = (1..=40)
+            .map(|length| fetch(edge, Protocol::Http1, request("/", BodyEnd::End, &[length])));
+        for response in join_all(all).await {
+            assert_eq!(response.unwrap().0, 200);
         }
     });
 }
 
 #[test]
-fn connections_are_kept_as_long_as_configured() {
+fn idle_timeout_controls_connection_reuse() {
     run(async {
         for (idle_max, expected) in [(Duration::from_secs(30), 1), (Duration::ZERO, 2)] {
             for upstream in PROTOCOLS {
-                let (address, done) = serve(Way::Refuses, upstream);
+                let (address, processed) = serve(CloseMode::Refuses, upstream);
                 let (edge, _drain) = edge(vec![address], Protocol::Http1, upstream, |service| {
                     service.idle_max = idle_max;
                 });
                 for length in [1, 2] {
-                    let request = request("/", Then::End, &[length]);
-                    assert_eq!(ask(edge, Protocol::Http1, request).await.unwrap().0, 200);
+                    let request = request("/", BodyEnd::End, &[length]);
+                    assert_eq!(fetch(edge, Protocol::Http1, request).await.unwrap().0, 200);
                 }
-                assert_eq!(done.1.load(SeqCst), expected, "{upstream:?}, {idle_max:?}");
+                assert_eq!(processed.1.load(SeqCst), expected, "{upstream:?}, {idle_max:?}");
             }
         }
     });

@@ -1,4 +1,4 @@
-//! Who fails, when, and over which protocols: only an upstream's own failures count against it.
+//! Failure attribution across protocols: only an upstream's own failures count against it.
 
 mod breakers;
 mod closing;
@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use self::servers::{BODY_MAX, Pair, Then, request};
+use self::servers::{BODY_MAX, BodyEnd, ServerPair, request};
 use crate::Protocol;
 
 /// More than a server may fail in a row.
@@ -21,12 +21,12 @@ const PROTOCOLS: [Protocol; 2] = [Protocol::Http1, Protocol::Http2];
 
 /// What a client does wrong.
 #[derive(Clone, Copy, Debug)]
-enum Client {
-    /// It waits for less time than an answer takes.
+enum ClientFault {
+    /// Its deadline is shorter than the response time.
     Deadline,
-    /// It goes while it is being answered.
+    /// It disconnects while awaiting the response.
     Cancels,
-    /// It goes while it sends.
+    /// It disconnects during the upload.
     Aborts,
     /// Its body is longer than the edge allows.
     TooLong,
@@ -39,32 +39,32 @@ fn run(test: impl Future<Output = ()>) {
     runtime.block_on(async { timeout(Duration::from_secs(60), test).await.unwrap() });
 }
 
-impl Client {
-    /// Asks once, and gives the status that comes back, if anything does.
-    async fn fail(self, pair: &Pair) -> Option<u16> {
-        let answered = match self {
+impl ClientFault {
+    /// Sends one faulty request and returns the status, if any.
+    async fn fail(self, pair: &ServerPair) -> Option<u16> {
+        let result = match self {
             Self::Deadline => {
-                let mut request = request("/never", Then::End, &[10]);
+                let mut request = request("/never", BodyEnd::End, &[10]);
                 request.headers_mut().insert("grpc-timeout", "20m".parse().unwrap());
-                pair.ask(request).await
+                pair.fetch(request).await
             }
             Self::Cancels => {
-                let begun = pair.seen.begun.load(SeqCst);
-                let is_seen = async {
-                    while pair.seen.begun.load(SeqCst) == begun {
+                let started = pair.state.started.load(SeqCst);
+                let arrival = async {
+                    while pair.state.started.load(SeqCst) == started {
                         tokio::task::yield_now().await;
                     }
                 };
                 tokio::select! {
-                    answered = pair.ask(request("/never", Then::End, &[10])) => answered,
-                    () = is_seen => return None,
+                    result = pair.fetch(request("/never", BodyEnd::End, &[10])) => result,
+                    () = arrival => return None,
                 }
             }
-            Self::Aborts => pair.ask(request("/who", Then::Abort, &[10, 10])).await,
-            Self::TooLong => pair.ask(request("/who", Then::End, &[BODY_MAX, 10])).await,
-            Self::Slow => pair.ask(request("/impatient", Then::Silence, &[10, 10])).await,
+            Self::Aborts => pair.fetch(request("/who", BodyEnd::Abort, &[10, 10])).await,
+            Self::TooLong => pair.fetch(request("/who", BodyEnd::End, &[BODY_MAX, 10])).await,
+            Self::Slow => pair.fetch(request("/impatient", BodyEnd::Stall, &[10, 10])).await,
         };
-        answered.ok().map(|(status, _)| status.as_u16())
+        result.ok().map(|(status, _)| status.as_u16())
     }
 }
 
@@ -79,117 +79,117 @@ async fn matrix<F: Copy, C: Future<Output = ()>>(
 }
 
 #[test]
-fn no_failure_of_a_client_ejects_a_server() {
+fn client_faults_never_eject_endpoint() {
     let faults = [
-        (Client::Deadline, Some(504)),
-        (Client::Cancels, None),
-        (Client::Aborts, None),
-        (Client::TooLong, Some(413)),
-        (Client::Slow, Some(408)),
+        (ClientFault::Deadline, Some(504)),
+        (ClientFault::Cancels, None),
+        (ClientFault::Aborts, None),
+        (ClientFault::TooLong, Some(413)),
+        (ClientFault::Slow, Some(408)),
     ];
     run(matrix(&faults, async |(fault, expected), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
-        let before = pair.who().await;
+        let pair = ServerPair::start(client, upstream).await;
+        let before = pair.current_server().await;
         for _ in 0..TIMES {
             let status = fault.fail(&pair).await;
             assert_eq!(status, expected, "{fault:?}, {client:?} to {upstream:?}");
         }
-        assert_eq!(pair.who().await, before, "{fault:?}, {client:?} to {upstream:?}");
+        assert_eq!(pair.current_server().await, before, "{fault:?}, {client:?} to {upstream:?}");
     }));
 }
 
 #[test]
-fn a_server_that_fails_itself_is_ejected() {
+fn failing_endpoint_is_ejected() {
     let faults = [("/breaks", 502), ("/never", 504), ("/busy", 503)];
     run(matrix(&faults, async |(path, expected), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
-        let before = pair.who().await;
+        let pair = ServerPair::start(client, upstream).await;
+        let before = pair.current_server().await;
         for _ in 0..TIMES {
-            let (status, _) = pair.ask(request(path, Then::End, &[10])).await.unwrap();
+            let (status, _) = pair.fetch(request(path, BodyEnd::End, &[10])).await.unwrap();
             assert_eq!(status, expected, "{path}, {client:?} to {upstream:?}");
         }
-        assert_ne!(pair.who().await, before, "{path}, {client:?} to {upstream:?}");
+        assert_ne!(pair.current_server().await, before, "{path}, {client:?} to {upstream:?}");
     }));
 }
 
-/// What comes in the place of an answer that took longer than one may.
-async fn late(pair: &Pair) {
-    let (status, _) = pair.ask(request("/never", Then::End, &[10])).await.unwrap();
+/// Asserts that a late response yields a 504.
+async fn assert_timeout(pair: &ServerPair) {
+    let (status, _) = pair.fetch(request("/never", BodyEnd::End, &[10])).await.unwrap();
     assert_eq!(status, 504);
 }
 
 #[test]
-fn an_upload_may_take_longer_than_an_answer() {
+fn upload_may_outlast_response_timeout() {
     run(matrix(&[()], async |(), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
+        let pair = ServerPair::start(client, upstream).await;
         let (end, ended) = oneshot::channel();
-        let upload = pair.ask(request("/who", Then::Wait(ended), &[10]));
-        let answer = async {
-            late(&pair).await;
+        let upload = pair.fetch(request("/who", BodyEnd::Wait(ended), &[10]));
+        let response = async {
+            assert_timeout(&pair).await;
             end.send(()).unwrap();
         };
-        let (uploaded, ()) = tokio::join!(upload, answer);
+        let (uploaded, ()) = tokio::join!(upload, response);
         assert_eq!(uploaded.unwrap().0, 200, "{client:?} to {upstream:?}");
     }));
 }
 
 #[test]
-fn a_route_without_a_timeout_waits_for_its_answer() {
+fn route_without_timeout_keeps_waiting() {
     run(matrix(&[()], async |(), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
-        let answer = pair.ask(request("/endless/released", Then::End, &[10]));
+        let pair = ServerPair::start(client, upstream).await;
+        let response = pair.fetch(request("/endless/released", BodyEnd::End, &[10]));
         let release = async {
-            late(&pair).await;
-            pair.ask(request("/release", Then::End, &[])).await.unwrap();
+            assert_timeout(&pair).await;
+            pair.fetch(request("/release", BodyEnd::End, &[])).await.unwrap();
         };
-        let (answer, ()) = tokio::join!(answer, release);
-        assert_eq!(answer.unwrap().0, 200, "{client:?} to {upstream:?}");
+        let (response, ()) = tokio::join!(response, release);
+        assert_eq!(response.unwrap().0, 200, "{client:?} to {upstream:?}");
     }));
 }
 
 #[test]
-fn silence_ends_uploads_but_no_calls_of_grpc() {
+fn body_timeout_exempts_grpc_streams() {
     run(matrix(&[()], async |(), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
+        let pair = ServerPair::start(client, upstream).await;
         let (end, ended) = oneshot::channel();
-        let mut call = request("/who", Then::Wait(ended), &[10]);
+        let mut call = request("/who", BodyEnd::Wait(ended), &[10]);
         call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
         let silent = async {
-            let (status, _) = pair.ask(request("/who", Then::Silence, &[10])).await.unwrap();
+            let (status, _) = pair.fetch(request("/who", BodyEnd::Stall, &[10])).await.unwrap();
             assert_eq!(status, 408, "{client:?} to {upstream:?}");
             end.send(()).unwrap();
         };
         if client == Protocol::Http2 {
-            let (answer, ()) = tokio::join!(pair.ask(call), silent);
-            assert_eq!(answer.unwrap().0, 200, "{client:?} to {upstream:?}");
+            let (response, ()) = tokio::join!(pair.fetch(call), silent);
+            assert_eq!(response.unwrap().0, 200, "{client:?} to {upstream:?}");
         } else {
             drop(call);
-            let (status, _) = pair.ask(request("/who", Then::Silence, &[10])).await.unwrap();
+            let (status, _) = pair.fetch(request("/who", BodyEnd::Stall, &[10])).await.unwrap();
             assert_eq!(status, 408, "{client:?} to {upstream:?}");
         }
     }));
 }
 
 #[test]
-fn clients_that_do_not_read_hold_up_nobody_else() {
+fn slow_readers_block_no_others() {
     run(matrix(&[()], async |(), _, upstream| {
-        let pair = Pair::start(Protocol::Http1, upstream).await;
+        let pair = ServerPair::start(Protocol::Http1, upstream).await;
         let mut readers = Vec::new();
         for _ in 0..60 {
             readers.push(pair.begin("/large").await);
         }
         for _ in 0..4 {
-            pair.who().await;
+            pair.current_server().await;
         }
     }));
 }
 
 #[test]
-fn a_refused_upload_has_its_answer() {
+fn refused_upload_gets_its_response() {
     run(matrix(&[()], async |(), client, upstream| {
-        let pair = Pair::start(client, upstream).await;
-        // Nobody reads of it, and the client goes on until all is sent.
-        let answer = pair.ask(request("/denied", Then::End, &[100_000; 30])).await;
-        assert_eq!(answer.unwrap().0, 429, "{client:?} to {upstream:?}");
+        let pair = ServerPair::start(client, upstream).await;
+        // The body is never read, yet the client sends all of it.
+        let response = pair.fetch(request("/denied", BodyEnd::End, &[100_000; 30])).await;
+        assert_eq!(response.unwrap().0, 429, "{client:?} to {upstream:?}");
     }));
 }

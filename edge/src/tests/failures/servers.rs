@@ -1,4 +1,4 @@
-//! Two servers of one service, whose answers a path chooses, and clients over either protocol.
+//! Two servers of one service with path-selected behaviour, and clients for either protocol.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -21,19 +21,19 @@ use tokio::time::timeout;
 use tollgate_core::route::{Match, PathPattern, Routes};
 use tollgate_runtime::drain::Drain;
 
-use crate::tests::world::{Records, forward, start};
+use crate::tests::fixture::{Records, forward, start};
 use crate::*;
 
 /// How long a server waits for more of a body at `/impatient`.
 const IMPATIENT: Duration = Duration::from_millis(300);
 
 /// How long an answer may take to begin.
-const ANSWER_MAX: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a client may send nothing.
-const SILENCE: Duration = Duration::from_secs(1);
-const PATIENCE: Patience =
-    Patience { tick: Duration::from_millis(50), head: 100, idle: 100, body: 20 };
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
+const READ_TIMEOUTS: ReadTimeouts =
+    ReadTimeouts { tick: Duration::from_millis(50), head: 100, idle: 100, body: 20 };
 
 /// Bytes of the answer at `/large`: more than anybody keeps for a client that does not read.
 const LARGE: usize = 8 << 20;
@@ -41,69 +41,70 @@ const LARGE: usize = 8 << 20;
 /// Bytes of a body that the edge lets pass.
 pub(super) const BODY_MAX: usize = 1_000;
 
-/// An edge before two servers, of which one client always reaches the same as long as it is not ejected.
-pub(super) struct Pair {
+/// An edge before two servers, of which one client always reaches the same as long as it is not
+/// ejected.
+pub(super) struct ServerPair {
     pub(super) edge: SocketAddr,
     client: Protocol,
-    pub(super) seen: Arc<Seen>,
+    pub(super) state: Arc<ServerState>,
     _drain: Drain,
 }
 
-/// What both servers know.
+/// State shared by both servers.
 #[derive(Default)]
-pub(super) struct Seen {
-    /// Requests that have come.
-    pub(super) begun: AtomicUsize,
+pub(super) struct ServerState {
+    /// Requests received.
+    pub(super) started: AtomicUsize,
     /// Answers `/endless/released`, once `/release` was asked for.
     released: Notify,
 }
 
-impl Seen {
+impl ServerState {
     /// Answers what waits at `/endless/released`.
     pub(super) fn release(&self) {
         self.released.notify_waiters();
     }
 }
 
-/// What comes of a body, one after the other; then it ends, or what else `then` says.
-pub(super) struct Parts {
+/// A body that yields its parts in order, then behaves as `then` specifies.
+pub(super) struct ScriptedBody {
     parts: Vec<Bytes>,
-    pub(super) then: Then,
+    pub(super) then: BodyEnd,
 }
 
 #[derive(Debug)]
-pub(super) enum Then {
+pub(super) enum BodyEnd {
     End,
     /// The end comes when this does.
     Wait(oneshot::Receiver<()>),
     /// Nothing more comes.
-    Silence,
-    /// Whoever sends it goes away.
+    Stall,
+    /// The sender aborts.
     Abort,
     /// The same, now that all before it is sent.
     Gone,
 }
 
-impl Pair {
+impl ServerPair {
     /// Must be called within a runtime, which has the servers.
     pub(super) async fn start(client: Protocol, upstream: Protocol) -> Self {
-        let seen = Arc::<Seen>::default();
+        let state = Arc::<ServerState>::default();
         let mut endpoints = Vec::new();
         for name in ["a", "b"] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             endpoints.push(listener.local_addr().unwrap().to_string().into());
-            tokio::spawn(serve(listener, upstream, name, Arc::clone(&seen)));
+            tokio::spawn(serve(listener, upstream, name, Arc::clone(&state)));
         }
         let (edge, drain) = edge(endpoints, client, upstream, |service| {
             service.balance = Balance::Hash(None);
-            (service.retries_max, service.answer_max) = (0, ANSWER_MAX);
+            (service.retries_max, service.response_timeout) = (0, RESPONSE_TIMEOUT);
         });
-        Self { edge, client, seen, _drain: drain }
+        Self { edge, client, state, _drain: drain }
     }
 
     /// The server that answers now.
-    pub(super) async fn who(&self) -> String {
-        let (status, body) = self.ask(request("/who", Then::End, &[])).await.unwrap();
+    pub(super) async fn current_server(&self) -> String {
+        let (status, body) = self.fetch(request("/who", BodyEnd::End, &[])).await.unwrap();
         assert_eq!(status, StatusCode::OK);
         body
     }
@@ -117,9 +118,12 @@ impl Pair {
         stream
     }
 
-    /// What comes back; an error, if the connection ends or the request is given up.
-    pub(super) async fn ask(&self, request: Request<Parts>) -> Result<Answered, hyper::Error> {
-        ask(self.edge, self.client, request).await
+    /// The response; an error if the connection closes or the request is aborted.
+    pub(super) async fn fetch(
+        &self,
+        request: Request<ScriptedBody>,
+    ) -> Result<StatusAndBody, hyper::Error> {
+        fetch(self.edge, self.client, request).await
     }
 }
 
@@ -134,29 +138,31 @@ pub(super) fn edge(
     service.protocol = upstream;
     tune(&mut service);
     let service = Arc::new(service);
-    edge_of(&service, client, forward(&service))
+    edge_for(&service, client, forward(&service))
 }
 
 /// An edge that forwards all to a service: `/other/*` as it is, the rest as `forwarded` says.
-pub(super) fn edge_of(
+pub(super) fn edge_for(
     service: &Arc<Service>,
     client: Protocol,
     forwarded: Forward,
 ) -> (SocketAddr, Drain) {
     let forwarded = Forward { body_bytes_max: BODY_MAX as u64, ..forwarded };
     let route = |forward| Route { action: Action::Forward(forward), ..Route::default() };
-    let endless = Forward { answer_timeout: AnswerTimeout::Off, ..forwarded.clone() };
+    let endless = Forward { response_timeout: ResponseTimeout::Off, ..forwarded.clone() };
     let other = Forward { body_bytes_max: BODY_MAX as u64, ..forward(service) };
-    let of = |path: &str| Match { path: PathPattern::parse(path).unwrap(), ..Match::default() };
+    let matching =
+        |path: &str| Match { path: PathPattern::parse(path).unwrap(), ..Match::default() };
     let routes = vec![
-        (of("/*"), route(forwarded)),
-        (of("/endless/*"), route(endless)),
-        (of("/other/*"), route(other)),
+        (matching("/*"), route(forwarded)),
+        (matching("/endless/*"), route(endless)),
+        (matching("/other/*"), route(other)),
     ];
     let routes = Routes::new(routes).unwrap();
-    let table = Table { routes, services: vec![Arc::clone(service)], ..Table::default() };
-    let settings = Settings { patience: PATIENCE, silence: SILENCE, ..Settings::default() };
-    start(Some(client), settings, Client::default(), Arc::new(table), &Records::default())
+    let table = RouteTable { routes, services: vec![Arc::clone(service)], ..RouteTable::default() };
+    let settings =
+        Settings { timeouts: READ_TIMEOUTS, body_timeout: BODY_TIMEOUT, ..Settings::default() };
+    start(Some(client), settings, Downstream::default(), Arc::new(table), &Records::default())
 }
 
 /// The head of an answer.
@@ -165,18 +171,18 @@ pub(super) async fn response(
     protocol: Protocol,
     path: &str,
 ) -> Response<Incoming> {
-    send(edge, protocol, request(path, Then::End, &[])).await.unwrap()
+    send(edge, protocol, request(path, BodyEnd::End, &[])).await.unwrap()
 }
 
 /// A status and a body.
-pub(super) type Answered = (StatusCode, String);
+pub(super) type StatusAndBody = (StatusCode, String);
 
-/// What comes back; an error, if the connection ends.
-pub(super) async fn ask(
+/// The response; an error if the connection closes.
+pub(super) async fn fetch(
     edge: SocketAddr,
     protocol: Protocol,
-    request: Request<Parts>,
-) -> Result<Answered, hyper::Error> {
+    request: Request<ScriptedBody>,
+) -> Result<StatusAndBody, hyper::Error> {
     let response = send(edge, protocol, request).await?;
     let status = response.status();
     let body = response.into_body().collect().await?.to_bytes();
@@ -186,7 +192,7 @@ pub(super) async fn ask(
 async fn send(
     edge: SocketAddr,
     protocol: Protocol,
-    request: Request<Parts>,
+    request: Request<ScriptedBody>,
 ) -> Result<Response<Incoming>, hyper::Error> {
     let stream = TokioIo::new(TcpStream::connect(edge).await.unwrap());
     if protocol == Protocol::Http2 {
@@ -202,22 +208,22 @@ async fn send(
 }
 
 /// A `POST` with a body of these parts.
-pub(super) fn request(path: &str, then: Then, parts: &[usize]) -> Request<Parts> {
+pub(super) fn request(path: &str, then: BodyEnd, parts: &[usize]) -> Request<ScriptedBody> {
     let parts = parts.iter().rev().map(|length| vec![b'x'; *length].into()).collect();
     let request = Request::post(format!("http://pair{path}")).header("host", "pair");
-    request.body(Parts { parts, then }).unwrap()
+    request.body(ScriptedBody { parts, then }).unwrap()
 }
 
 pub(super) async fn serve(
     listener: TcpListener,
     protocol: Protocol,
     name: &'static str,
-    seen: Arc<Seen>,
+    state: Arc<ServerState>,
 ) {
     loop {
         let Ok((stream, _)) = listener.accept().await else { return };
-        let (stream, seen) = (TokioIo::new(stream), Arc::clone(&seen));
-        let service = service_fn(move |request| answer(request, name, Arc::clone(&seen)));
+        let (stream, state) = (TokioIo::new(stream), Arc::clone(&state));
+        let service = service_fn(move |request| respond(request, name, Arc::clone(&state)));
         tokio::spawn(async move {
             if protocol == Protocol::Http2 {
                 let builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
@@ -231,12 +237,12 @@ pub(super) async fn serve(
 }
 
 /// An error ends the connection, or over HTTP/2 the stream.
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
     name: &'static str,
-    seen: Arc<Seen>,
-) -> Result<Response<Parts>, std::io::Error> {
-    seen.begun.fetch_add(1, SeqCst);
+    state: Arc<ServerState>,
+) -> Result<Response<ScriptedBody>, std::io::Error> {
+    state.started.fetch_add(1, SeqCst);
     let gone = || std::io::Error::other("gone");
     let path = request.uri().path().to_owned();
     let body = request.into_body().collect();
@@ -245,13 +251,13 @@ async fn answer(
         _ => body.await,
     };
     body.map_err(|_| gone())?;
-    let whole = |body: Bytes| Parts { parts: vec![body], then: Then::End };
+    let whole = |body: Bytes| ScriptedBody { parts: vec![body], then: BodyEnd::End };
     let mut response = Response::new(whole(name.into()));
     match &*path {
         "/large" => *response.body_mut() = whole(vec![b'x'; LARGE].into()),
-        "/half" => response.body_mut().then = Then::Abort,
-        "/endless/released" => seen.released.notified().await,
-        "/release" => seen.released.notify_waiters(),
+        "/half" => response.body_mut().then = BodyEnd::Abort,
+        "/endless/released" => state.released.notified().await,
+        "/release" => state.released.notify_waiters(),
         "/breaks" => return Err(gone()),
         "/never" => std::future::pending::<()>().await,
         "/error" => *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR,
@@ -261,7 +267,7 @@ async fn answer(
     Ok(response)
 }
 
-impl Body for Parts {
+impl Body for ScriptedBody {
     type Data = Bytes;
     type Error = std::io::Error;
 
@@ -273,19 +279,19 @@ impl Body for Parts {
             return Poll::Ready(Some(Ok(Frame::data(part))));
         }
         match &mut self.then {
-            Then::End => Poll::Ready(None),
-            Then::Wait(end) => Pin::new(end).poll(cx).map(|_| None),
-            Then::Silence => Poll::Pending,
-            Then::Abort => {
-                self.then = Then::Gone;
+            BodyEnd::End => Poll::Ready(None),
+            BodyEnd::Wait(end) => Pin::new(end).poll(cx).map(|_| None),
+            BodyEnd::Stall => Poll::Pending,
+            BodyEnd::Abort => {
+                self.then = BodyEnd::Gone;
                 cx.waker().wake_by_ref();
                 Poll::Pending
             }
-            Then::Gone => Poll::Ready(Some(Err(std::io::Error::other("aborted")))),
+            BodyEnd::Gone => Poll::Ready(Some(Err(std::io::Error::other("aborted")))),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.parts.is_empty() && matches!(self.then, Then::End)
+        self.parts.is_empty() && matches!(self.then, BodyEnd::End)
     }
 }

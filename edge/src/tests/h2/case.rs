@@ -2,63 +2,64 @@
 
 use super::peer::{Event, Frame, Peer};
 use super::wire::*;
-use crate::tests::world::World;
+use crate::tests::fixture::Fixture;
 use crate::{Protocol, Settings};
 
-type Fits = fn(&Frame) -> bool;
+type Predicate = fn(&Frame) -> bool;
 
-/// What has to come back.
+/// The expected reaction.
 #[derive(Clone, Copy)]
-pub(super) enum Due {
+pub(super) enum Expect {
     /// The next frame is such a one.
-    Next(Fits),
+    Next(Predicate),
     /// The first frame of a kind is such a one.
-    First(u8, Fits),
+    First(u8, Predicate),
     /// There is such a frame.
-    Some(Fits),
+    Some(Predicate),
     /// There is such a frame, or the connection ends.
-    SomeOrClosed(Fits),
-    /// The connection ends, or is told to have failed with one of these codes.
-    Failed(&'static [u32]),
+    SomeOrClosed(Predicate),
+    /// A close, or a connection error with one of these codes.
+    ConnectionError(&'static [u32]),
     /// The same, or its stream alone has failed.
-    StreamFailed(&'static [u32]),
+    StreamError(&'static [u32]),
     /// The connection ends.
     Closed,
 }
 
-pub(super) const ANSWER: Due = Due::First(HEADERS, |frame| frame.stream == 1);
-pub(super) const SOME_DATA: Due = Due::First(DATA, |_| true);
-pub(super) const ONE_BYTE: Due = Due::First(DATA, |frame| frame.payload.len() == 1);
-pub(super) const PONG: Due = Due::First(PING, is_pong);
-pub(super) const PONG_OR_CLOSED: Due = Due::SomeOrClosed(is_pong);
-pub(super) const TAKEN: Due = Due::First(SETTINGS, Frame::is_ack);
-pub(super) const GREETED: Due = Due::Next(|frame| frame.kind == SETTINGS && !frame.is_ack());
-pub(super) const ANSWERED: Due =
-    Due::Some(|frame| frame.is_last() || frame.kind == RESET && frame.code() == Some(NO_ERROR));
+pub(super) const RESPONSE: Expect = Expect::First(HEADERS, |frame| frame.stream == 1);
+pub(super) const SOME_DATA: Expect = Expect::First(DATA, |_| true);
+pub(super) const ONE_BYTE: Expect = Expect::First(DATA, |frame| frame.payload.len() == 1);
+pub(super) const PONG: Expect = Expect::First(PING, is_pong);
+pub(super) const PONG_OR_CLOSED: Expect = Expect::SomeOrClosed(is_pong);
+pub(super) const SETTINGS_ACK: Expect = Expect::First(SETTINGS, Frame::is_ack);
+pub(super) const SERVER_PREFACE: Expect =
+    Expect::Next(|frame| frame.kind == SETTINGS && !frame.is_ack());
+pub(super) const RESPONSE_END: Expect =
+    Expect::Some(|frame| frame.is_last() || frame.kind == RESET && frame.code() == Some(NO_ERROR));
 
 fn is_pong(frame: &Frame) -> bool {
-    frame.kind == PING && frame.is_ack() && frame.payload == PINGED
+    frame.kind == PING && frame.is_ack() && frame.payload == PING_PAYLOAD
 }
 
 pub(super) struct Case {
-    /// Where the suite has it: part, section, number.
+    /// The h2spec ID: part, section, number.
     pub(super) section: &'static str,
     /// What has to hold.
     rule: &'static str,
-    is_greeted: bool,
+    has_handshake: bool,
     sent: Vec<u8>,
-    steps: Vec<(Vec<u8>, Due)>,
+    steps: Vec<(Vec<u8>, Expect)>,
 }
 
 /// Begins a case.
 pub(super) fn case(section: &'static str, rule: &'static str) -> Case {
-    Case { section, rule, is_greeted: true, sent: Vec::new(), steps: Vec::new() }
+    Case { section, rule, has_handshake: true, sent: Vec::new(), steps: Vec::new() }
 }
 
 impl Case {
-    /// Nothing was said before.
-    pub(super) fn first_of_all(self) -> Self {
-        Self { is_greeted: false, ..self }
+    /// Skips the initial handshake.
+    pub(super) fn without_handshake(self) -> Self {
+        Self { has_handshake: false, ..self }
     }
 
     pub(super) fn sends(mut self, bytes: impl AsRef<[u8]>) -> Self {
@@ -66,27 +67,28 @@ impl Case {
         self
     }
 
-    /// What is due for all that was sent since the last time.
-    pub(super) fn gets(mut self, due: Due) -> Self {
-        self.steps.push((std::mem::take(&mut self.sent), due));
+    /// Sets the expectation for everything sent since the last one.
+    pub(super) fn expects(mut self, expected: Expect) -> Self {
+        self.steps.push((std::mem::take(&mut self.sent), expected));
         self
     }
 
-    /// What came instead of what is due.
-    fn fault(&self, world: &World) -> Option<String> {
-        let mut peer = if self.is_greeted { Peer::greeted(world) } else { Peer::silent(world) };
-        for (at, (sent, due)) in self.steps.iter().enumerate() {
+    /// Runs the case and describes the mismatch, if any.
+    fn fault(&self, fixture: &Fixture) -> Option<String> {
+        let mut peer =
+            if self.has_handshake { Peer::handshake(fixture) } else { Peer::connect(fixture) };
+        for (at, (sent, expected)) in self.steps.iter().enumerate() {
             peer.send(sent);
-            let mut seen = Vec::new();
+            let mut received = Vec::new();
             loop {
                 let event = peer.next();
-                let judged = due.judge(&event);
-                seen.push(event);
-                match judged {
+                let result = expected.check(&event);
+                received.push(event);
+                match result {
                     Some(true) => break,
                     Some(false) => {
                         let Self { section, rule, .. } = self;
-                        return Some(format!("{section} ({rule}), step {at}: {seen:?}"));
+                        return Some(format!("{section} ({rule}), step {at}: {received:?}"));
                     }
                     None => {}
                 }
@@ -96,38 +98,40 @@ impl Case {
     }
 }
 
-impl Due {
-    /// Whether this is it, once that is known.
-    fn judge(self, event: &Event) -> Option<bool> {
+impl Expect {
+    /// Whether the expectation is met; `None` while undecided.
+    fn check(self, event: &Event) -> Option<bool> {
         let may_close =
-            matches!(self, Self::SomeOrClosed(_) | Self::Failed(_) | Self::StreamFailed(_))
+            matches!(self, Self::SomeOrClosed(_) | Self::ConnectionError(_) | Self::StreamError(_))
                 || matches!(self, Self::Closed);
         let frame = match event {
             Event::Frame(frame) => frame,
             Event::Closed => return Some(may_close),
-            Event::Silence => return Some(false),
+            Event::Timeout => return Some(false),
         };
         let has = |codes: &[u32]| frame.code().is_some_and(|code| codes.contains(&code));
         match self {
-            Self::Next(fits) => Some(fits(frame)),
-            Self::First(kind, fits) => (frame.kind == kind).then(|| fits(frame)),
-            Self::Some(fits) | Self::SomeOrClosed(fits) => fits(frame).then_some(true),
-            Self::Failed(codes) => (frame.kind == GO_AWAY && has(codes)).then_some(true),
-            Self::StreamFailed(codes) => has(codes).then_some(true),
+            Self::Next(predicate) => Some(predicate(frame)),
+            Self::First(kind, predicate) => (frame.kind == kind).then(|| predicate(frame)),
+            Self::Some(predicate) | Self::SomeOrClosed(predicate) => {
+                predicate(frame).then_some(true)
+            }
+            Self::ConnectionError(codes) => (frame.kind == GO_AWAY && has(codes)).then_some(true),
+            Self::StreamError(codes) => has(codes).then_some(true),
             Self::Closed => None,
         }
     }
 }
 
-/// Tells of every rule that does not hold, whether HTTP/2 was agreed upon or is known by its first bytes.
-pub(super) fn all_hold(cases: impl IntoIterator<Item = Case>) {
+/// Reports every failing case, with HTTP/2 both negotiated and detected.
+pub(super) fn run_all(cases: impl IntoIterator<Item = Case>) {
     let cases: Vec<_> = cases.into_iter().collect();
-    for agreed in [Some(Protocol::Http2), None] {
-        let world = World::agreed(agreed, Settings::default());
-        // Whoever may begin with something else speaks HTTP/1 then.
-        let hold = |case: &&Case| agreed.is_some() || case.section != "http2/3.5/2";
-        let faults = cases.iter().filter(hold).filter_map(|case| case.fault(&world));
+    for negotiated in [Some(Protocol::Http2), None] {
+        let fixture = Fixture::with_protocol(negotiated, Settings::default());
+        // Without negotiation, a wrong preface is served as HTTP/1.
+        let applies = |case: &&Case| negotiated.is_some() || case.section != "http2/3.5/2";
+        let faults = cases.iter().filter(applies).filter_map(|case| case.fault(&fixture));
         let faults: Vec<_> = faults.collect();
-        assert!(faults.is_empty(), "{agreed:?}: {}", faults.join("\n"));
+        assert!(faults.is_empty(), "{negotiated:?}: {}", faults.join("\n"));
     }
 }

@@ -1,13 +1,13 @@
-//! Clients that have the edge do, or remember, much more than they do themselves.
+//! Tests HTTP/2 floods that amplify the edge's work or memory.
 
 use std::time::Duration;
 
-use tollgate_runtime::patience;
+use tollgate_runtime::io_timeout;
 
 use super::peer::{Event, Peer};
 use super::wire::*;
 use crate::Settings;
-use crate::tests::world::World;
+use crate::tests::fixture::Fixture;
 
 /// More than any bound, and few enough to be over at once.
 const MANY: u32 = 20_000;
@@ -20,20 +20,20 @@ const fn stream(before: u32) -> u32 {
     2 * before + 1
 }
 
-/// Why the edge ends a connection that brings all of this, and what reaches the upstream. Whoever else is there is
-/// answered meanwhile.
+/// Sends a flood; returns the GOAWAY code and how many requests reached the upstream. Asserts that
+/// another client is served meanwhile.
 fn reason(before: &[u8], frames: impl Fn(u32) -> Vec<u8>) -> (Option<u32>, usize) {
-    let world = World::http2(Settings::default());
-    let (mut other, mut one) = (Peer::greeted(&world), Peer::greeted(&world));
-    one.send_beside([before.to_vec(), (0..MANY).flat_map(frames).collect()].concat());
+    let fixture = Fixture::http2(Settings::default());
+    let (mut other, mut one) = (Peer::handshake(&fixture), Peer::handshake(&fixture));
+    one.send_in_background([before.to_vec(), (0..MANY).flat_map(frames).collect()].concat());
     other.send(&get(1));
-    assert!(other.answer(1).starts_with("GET / HTTP/1.1"));
-    (one.reason(), world.upstream.seen().len() - 1)
+    assert!(other.response_body(1).starts_with("GET / HTTP/1.1"));
+    (one.goaway_code(), fixture.upstream.received().len() - 1)
 }
 
 /// CVE-2023-44487; and CVE-2025-8671, where it is the edge that is made to reset.
 #[test]
-fn whoever_opens_streams_for_nothing_but_their_end_is_cut_off() {
+fn rapid_reset_closes_the_connection() {
     type Frames = fn(u32) -> Vec<u8>;
     let all: [(&str, Frames); 6] = [
         ("taken back", |at| [get(stream(at)), reset(stream(at), CANCEL)].concat()),
@@ -53,27 +53,27 @@ fn whoever_opens_streams_for_nothing_but_their_end_is_cut_off() {
     ];
     for (what, frames) in all {
         let (reason, reached) = reason(&[], frames);
-        assert_eq!(reason, Some(CALM), "{what}");
+        assert_eq!(reason, Some(ENHANCE_YOUR_CALM), "{what}");
         assert!(reached <= 100, "{what}: {reached} reached the upstream");
     }
 }
 
 #[test]
-fn a_body_of_empty_frames_is_cut_off() {
+fn empty_data_flood_is_stopped() {
     let (reason, _) = reason(&post(1), |_| data(1, 0, b""));
-    assert_eq!(reason, Some(CALM));
+    assert_eq!(reason, Some(ENHANCE_YOUR_CALM));
 }
 
-/// Crumbs that wait for their upstream end the connection; those that are passed on make a body that is too long.
+/// Tiny frames that queue up close the connection; forwarded ones exceed the body bound.
 #[test]
-fn a_body_that_comes_in_crumbs_is_cut_off() {
-    let world = World::http2(Settings::default());
-    let mut one = Peer::greeted(&world);
-    one.send_beside([post(1), data(1, 0, b"x").repeat(MANY as usize)].concat());
+fn tiny_data_flood_is_stopped() {
+    let fixture = Fixture::http2(Settings::default());
+    let mut one = Peer::handshake(&fixture);
+    one.send_in_background([post(1), data(1, 0, b"x").repeat(MANY as usize)].concat());
     loop {
         match one.next() {
             Event::Frame(frame) if frame.kind == GO_AWAY => {
-                assert_eq!(frame.code(), Some(CALM));
+                assert_eq!(frame.code(), Some(ENHANCE_YOUR_CALM));
                 return;
             }
             Event::Frame(frame) if frame.kind == HEADERS && frame.stream == 1 => return,
@@ -85,50 +85,50 @@ fn a_body_that_comes_in_crumbs_is_cut_off() {
 
 /// CVE-2024-27316.
 #[test]
-fn a_head_that_does_not_end_is_cut_off() {
-    let world = World::http2(Settings::default());
-    let begun = request("GET", &[]);
-    let endless = [begun.clone(), vec![0], number(0, 7, 1 << 20)].concat();
+fn continuation_flood_is_stopped() {
+    let fixture = Fixture::http2(Settings::default());
+    let partial = request("GET", &[]);
+    let endless = [partial.clone(), vec![0], number(0, 7, 1 << 20)].concat();
     for (what, head, more) in [
-        ("fields", &begun, large_field().repeat(4)),
+        ("fields", &partial, large_field().repeat(4)),
         ("one field", &endless, vec![b'x'; FRAME_BYTES]),
-        ("small frames", &begun, fields(&[("x-a", "b")])),
-        ("empty frames", &begun, Vec::new()),
+        ("small frames", &partial, fields(&[("x-a", "b")])),
+        ("empty frames", &partial, Vec::new()),
     ] {
-        let mut one = Peer::greeted(&world);
-        let more = more_headers(1, 0, &more);
+        let mut one = Peer::handshake(&fixture);
+        let more = continuation(1, 0, &more);
         let count = (HEAD_BYTES_MAX / more.len()).min(1_000);
-        one.send_beside([headers(1, END_STREAM, head), more.repeat(count)].concat());
-        assert_eq!(one.reason(), Some(CALM), "{what}");
+        one.send_in_background([headers(1, END_STREAM, head), more.repeat(count)].concat());
+        assert_eq!(one.goaway_code(), Some(ENHANCE_YOUR_CALM), "{what}");
     }
-    assert!(world.upstream.seen().is_empty());
+    assert!(fixture.upstream.received().is_empty());
 }
 
-/// Each ping and each change of settings has an answer, and the next one waits for it.
+/// Each PING and SETTINGS needs an ack, and the next one waits for it.
 #[test]
-fn whoever_asks_and_does_not_listen_is_cut_off() {
+fn unread_acks_close_the_connection() {
     let short =
-        patience::Patience { write: Duration::from_millis(200), ..Settings::default().http2 };
-    let world = World::http2(Settings { http2: short, ..Settings::default() });
-    for (what, asked) in [("pings", ping()), ("settings", settings(&[]))] {
-        let mut one = Peer::greeted(&world);
-        let some = asked.repeat(MANY as usize);
-        let count = (0..1_000).take_while(|_| one.is_heard(&some)).count();
+        io_timeout::IoTimeouts { write: Duration::from_millis(200), ..Settings::default().http2 };
+    let fixture = Fixture::http2(Settings { http2: short, ..Settings::default() });
+    for (what, burst) in [("pings", ping()), ("settings", settings(&[]))] {
+        let mut one = Peer::handshake(&fixture);
+        let some = burst.repeat(MANY as usize);
+        let count = (0..1_000).take_while(|_| one.try_send(&some)).count();
         assert!(count < 1_000, "{what}");
     }
 }
 
 #[test]
-fn whoever_listens_is_answered_however_much_they_ask() {
-    let world = World::http2(Settings::default());
-    for (kind, asked) in [(PING, ping()), (SETTINGS, settings(&[]))] {
-        let mut one = Peer::greeted(&world);
-        one.send_beside(asked.repeat(MANY as usize));
-        let mut answered = 0;
-        while answered < MANY {
+fn reading_client_gets_every_ack() {
+    let fixture = Fixture::http2(Settings::default());
+    for (kind, burst) in [(PING, ping()), (SETTINGS, settings(&[]))] {
+        let mut one = Peer::handshake(&fixture);
+        one.send_in_background(burst.repeat(MANY as usize));
+        let mut acks = 0;
+        while acks < MANY {
             match one.next() {
-                Event::Frame(frame) => answered += u32::from(frame.kind == kind && frame.is_ack()),
-                event => panic!("{event:?} after {answered}"),
+                Event::Frame(frame) => acks += u32::from(frame.kind == kind && frame.is_ack()),
+                event => panic!("{event:?} after {acks}"),
             }
         }
     }

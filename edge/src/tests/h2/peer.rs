@@ -1,11 +1,11 @@
-//! A client that speaks HTTP/2 by hand, and hears what comes back.
+//! A raw HTTP/2 client.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
 use super::wire::*;
-use crate::tests::world::World;
+use crate::tests::fixture::Fixture;
 
 /// A frame that has come.
 #[derive(Debug)]
@@ -22,8 +22,8 @@ pub(super) enum Event {
     Frame(Frame),
     /// The edge has ended it.
     Closed,
-    /// Nothing, for as long as anybody waits.
-    Silence,
+    /// The read timed out.
+    Timeout,
 }
 
 pub(super) struct Peer {
@@ -52,28 +52,28 @@ impl Frame {
 }
 
 impl Peer {
-    /// One that has said nothing yet.
-    pub(super) fn silent(world: &World) -> Self {
-        let stream = world.connect();
+    /// Connects without sending anything.
+    pub(super) fn connect(fixture: &Fixture) -> Self {
+        let stream = fixture.connect();
         stream.set_nodelay(true).unwrap();
         Self { stream }
     }
 
-    /// One whose settings and the edge's are agreed on.
-    pub(super) fn greeted(world: &World) -> Self {
-        Self::with(world, &[])
+    /// Connects and exchanges settings.
+    pub(super) fn handshake(fixture: &Fixture) -> Self {
+        Self::with_settings(fixture, &[])
     }
 
-    pub(super) fn with(world: &World, own: &[(u16, u32)]) -> Self {
-        let mut this = Self::silent(world);
+    pub(super) fn with_settings(fixture: &Fixture, own: &[(u16, u32)]) -> Self {
+        let mut this = Self::connect(fixture);
         this.send(&[PREFACE, &settings(own)].concat());
-        let (mut told, mut heard) = (false, false);
-        while !(told && heard) {
+        let (mut sent_ack, mut got_ack) = (false, false);
+        while !(sent_ack && got_ack) {
             match this.next() {
-                Event::Frame(frame) if frame.kind == SETTINGS && frame.is_ack() => heard = true,
+                Event::Frame(frame) if frame.kind == SETTINGS && frame.is_ack() => got_ack = true,
                 Event::Frame(frame) if frame.kind == SETTINGS => {
                     this.send(&super::wire::frame(SETTINGS, ACK, 0, &[]));
-                    told = true;
+                    sent_ack = true;
                 }
                 Event::Frame(_) => {}
                 event => panic!("{event:?} instead of the edge's settings"),
@@ -82,19 +82,20 @@ impl Peer {
         this
     }
 
-    /// Whoever is cut off cannot send all of it, and hears why.
+    /// Ignores write errors; the next read shows why the connection closed.
     pub(super) fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
-    /// Sends while others listen: whoever only sends keeps the edge from answering, and so from reading.
-    pub(super) fn send_beside(&self, bytes: Vec<u8>) {
+    /// Sends from another thread: a client that never reads blocks the edge's writes, and so its
+    /// reads.
+    pub(super) fn send_in_background(&self, bytes: Vec<u8>) {
         let mut stream = self.stream.try_clone().unwrap();
         std::thread::spawn(move || stream.write_all(&bytes));
     }
 
-    /// Whether the edge takes all of it from somebody who hears nothing.
-    pub(super) fn is_heard(&mut self, bytes: &[u8]) -> bool {
+    /// Sends without reading; returns whether the edge accepted everything.
+    pub(super) fn try_send(&mut self, bytes: &[u8]) -> bool {
         self.stream.set_write_timeout(self.stream.read_timeout().unwrap()).unwrap();
         match self.stream.write_all(bytes) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
@@ -105,8 +106,8 @@ impl Peer {
     }
 
     /// How long it waits for a frame.
-    pub(super) fn waits(&mut self, most: Duration) {
-        self.stream.set_read_timeout(Some(most)).unwrap();
+    pub(super) fn set_timeout(&mut self, max: Duration) {
+        self.stream.set_read_timeout(Some(max)).unwrap();
     }
 
     pub(super) fn next(&mut self) -> Event {
@@ -124,21 +125,21 @@ impl Peer {
         }
     }
 
-    /// Why the edge ends the connection, if it says so before. What comes until then is thrown away.
-    pub(super) fn reason(&mut self) -> Option<u32> {
+    /// Discards frames until the close and returns the GOAWAY code, if any.
+    pub(super) fn goaway_code(&mut self) -> Option<u32> {
         let mut reason = None;
         loop {
             match self.next() {
                 Event::Frame(frame) if frame.kind == GO_AWAY => reason = frame.code(),
                 Event::Frame(_) => {}
                 Event::Closed => return reason,
-                Event::Silence => panic!("the connection does not end"),
+                Event::Timeout => panic!("the connection does not end"),
             }
         }
     }
 
     /// The body of the answer on a stream.
-    pub(super) fn answer(&mut self, stream: u32) -> String {
+    pub(super) fn response_body(&mut self, stream: u32) -> String {
         let mut body = Vec::new();
         loop {
             match self.next() {
@@ -159,7 +160,7 @@ impl Peer {
 
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Event> {
         self.stream.read_exact(bytes).map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => Event::Silence,
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => Event::Timeout,
             _ => Event::Closed,
         })
     }

@@ -1,9 +1,9 @@
-//! Requests that the library refuses by itself: they have an answer and a record all the same.
+//! Requests that the HTTP/2 library refuses still get a response and a record.
 
 use super::peer::{Event, Frame, Peer};
 use super::wire::*;
 use crate::Settings;
-use crate::tests::world::World;
+use crate::tests::fixture::Fixture;
 
 fn request_to(path: &str) -> Vec<u8> {
     fields(&[(":method", "GET"), (":scheme", "http"), (":path", path), (":authority", "shop")])
@@ -28,10 +28,10 @@ fn all(peer: &mut Peer, stream: u32) -> Vec<Frame> {
 }
 
 #[test]
-fn a_malformed_head_is_answered_and_recorded() {
-    let world = World::http2(Settings::default());
+fn malformed_head_gets_recorded_response() {
+    let fixture = Fixture::http2(Settings::default());
     for opened in [100_000, 0] {
-        let mut peer = Peer::greeted(&world);
+        let mut peer = Peer::handshake(&fixture);
         if opened > 0 {
             peer.send(&window(0, opened));
         }
@@ -39,7 +39,7 @@ fn a_malformed_head_is_answered_and_recorded() {
         let twice = [request_to("/"), fields(&[(":path", "/")])].concat();
         for (count, head) in bad.iter().chain([&twice]).enumerate() {
             let stream = 1 + 4 * count as u32;
-            // What is in order beside it is answered as ever.
+            // A valid request next to it is served as usual.
             peer.send(&[headers(stream, END_BOTH, head), get(stream + 2)].concat());
             let frames = all(&mut peer, stream);
             let has = |text: &[u8]| frames[0].payload.windows(text.len()).any(|part| part == text);
@@ -47,8 +47,8 @@ fn a_malformed_head_is_answered_and_recorded() {
             assert_eq!(frames.last().and_then(Frame::code), Some(PROTOCOL));
             let body = String::from_utf8_lossy(&frames[1].payload);
             assert_eq!(body.contains("malformed_head"), opened > 0, "{frames:?}");
-            assert!(peer.answer(stream + 2).starts_with("GET / HTTP/1.1"));
-            let mut records = world.records.take(2);
+            assert!(peer.response_body(stream + 2).starts_with("GET / HTTP/1.1"));
+            let mut records = fixture.records.take(2);
             records.sort_by_key(|record| record.status);
             let [fine, refused] = &*records else { panic!("{records:?}") };
             assert!(fine.status == 200 && refused.status == 400, "{records:?}");
@@ -58,11 +58,11 @@ fn a_malformed_head_is_answered_and_recorded() {
     }
 }
 
-/// The client's own window is never overdrawn: what is written beside the library is taken from what was kept.
+/// Injected responses use only the reserve, so the client's window is never exceeded.
 #[test]
-fn answers_beside_the_library_keep_to_the_window() {
-    let world = World::http2(Settings::default());
-    let mut peer = Peer::greeted(&world);
+fn injected_responses_respect_the_window() {
+    let fixture = Fixture::http2(Settings::default());
+    let mut peer = Peer::handshake(&fixture);
     peer.send(&window(0, 1_000));
     let mut taken = 0;
     for count in 0..40 {

@@ -1,5 +1,5 @@
-//! What a request says, and how its fields are packed: sections 7 and 8 of RFC 7540 and the whole of RFC 7541, as
-//! the suite counts them.
+//! Request semantics and HPACK: sections 7 and 8 of RFC 7540 and all of RFC 7541, as h2spec numbers
+//! them.
 
 use super::accepted::{TEST, X_TEST};
 use super::case::*;
@@ -13,7 +13,7 @@ const AUTHORITY: (&str, &str) = (":authority", "shop");
 /// A request that is refused for what stands in its head.
 fn refused(section: &'static str, rule: &'static str, all: &[(&str, &str)]) -> Case {
     let head = headers(1, END_BOTH, &fields(all));
-    case(section, rule).sends(head).gets(Due::StreamFailed(&[PROTOCOL]))
+    case(section, rule).sends(head).expects(Expect::StreamError(&[PROTOCOL]))
 }
 
 pub(super) fn codes_and_bodies() -> Vec<Case> {
@@ -22,29 +22,29 @@ pub(super) fn codes_and_bodies() -> Vec<Case> {
         case("http2/7/1", "a client leaves for a reason that nobody knows")
             .sends(go_away(0xff))
             .sends(ping())
-            .gets(PONG_OR_CLOSED),
+            .expects(PONG_OR_CLOSED),
         case("http2/7/2", "a request is taken back for a reason that nobody knows")
             .sends(post(1))
             .sends(reset(1, 0xff))
             .sends(ping())
-            .gets(PONG_OR_CLOSED),
+            .expects(PONG_OR_CLOSED),
         case("http2/8.1/1", "nothing follows trailers")
             .sends(post(1))
             .sends(data(1, 0, b"test"))
             .sends(headers(1, END_HEADERS, &fields(&[("x-test", "ok")])))
-            .gets(Due::StreamFailed(&[PROTOCOL])),
+            .expects(Expect::StreamError(&[PROTOCOL])),
         case("http2/8.1.2.6/1", "a body is as long as it was said to be")
             .sends(short())
             .sends(data(1, END_STREAM, b"test"))
-            .gets(Due::StreamFailed(&[PROTOCOL])),
+            .expects(Expect::StreamError(&[PROTOCOL])),
         case("http2/8.1.2.6/2", "so is one of several frames")
             .sends(short())
             .sends(data(1, 0, b"test"))
             .sends(data(1, END_STREAM, b"test"))
-            .gets(Due::StreamFailed(&[PROTOCOL])),
+            .expects(Expect::StreamError(&[PROTOCOL])),
         case("http2/8.2/1", "clients push nothing")
             .sends(frame(PUSH, END_HEADERS, 1, &[&[0, 0, 0, 3], &request("GET", &[])[..]].concat()))
-            .gets(Due::Failed(&[PROTOCOL])),
+            .expects(Expect::ConnectionError(&[PROTOCOL])),
     ]
 }
 
@@ -54,12 +54,13 @@ pub(super) fn names() -> Vec<Case> {
         refused("http2/8.1.2/1", "names have small letters", &all(("X-TEST", "ok"))),
         refused("http2/8.1.2.1/1", "names with a colon are known", &all((":test", "ok"))),
         refused("http2/8.1.2.1/2", "requests have no status", &all((":status", "200"))),
-        // If they end the stream, as trailers do, hyper takes them. They go no further than the edge.
+        // If they end the stream, as trailers do, hyper takes them. They go no further than the
+        // edge.
         case("http2/8.1.2.1/3", "trailers have no method")
             .sends(post(1))
             .sends(data(1, 0, b"test"))
             .sends(headers(1, END_HEADERS, &fields(&[(":method", "POST")])))
-            .gets(Due::StreamFailed(&[PROTOCOL])),
+            .expects(Expect::StreamError(&[PROTOCOL])),
         refused(
             "http2/8.1.2.1/4",
             "names with a colon stand before all others",
@@ -81,15 +82,17 @@ pub(super) fn names() -> Vec<Case> {
     ]
 }
 
-/// Heads that cannot be unpacked.
-pub(super) fn packing() -> Vec<Case> {
-    let broken = |section, rule, before: &[u8], behind: &[u8]| {
-        let block = [before, &request("GET", &[]), behind].concat();
-        case(section, rule).sends(headers(1, END_BOTH, &block)).gets(Due::Failed(&[COMPRESSION]))
+/// Header blocks that cannot be decoded.
+pub(super) fn hpack() -> Vec<Case> {
+    let broken = |section, rule, before: &[u8], tail: &[u8]| {
+        let block = [before, &request("GET", &[]), tail].concat();
+        case(section, rule)
+            .sends(headers(1, END_BOTH, &block))
+            .expects(Expect::ConnectionError(&[COMPRESSION]))
     };
     // A value that is coded in a wrong way.
-    let value = |bits: &str| [vec![0], coded(X_TEST), coded(bits)].concat();
-    // The code for the end of a text, which stands in none.
+    let value = |bits: &str| [vec![0], huffman(X_TEST), huffman(bits)].concat();
+    // The EOS symbol, which no string may contain.
     let end = "1".repeat(30);
     let with_end = format!("01001 00101 01000 {end} 01001 111111");
     vec![
@@ -100,7 +103,7 @@ pub(super) fn packing() -> Vec<Case> {
             &[],
             &[number(0x40, 6, 70), plain("test")].concat(),
         ),
-        broken("hpack/4.2/1", "the table changes before all fields", &[], &resized(1)),
+        broken("hpack/4.2/1", "the table changes before all fields", &[], &size_update(1)),
         broken(
             "hpack/5.2/1",
             "a text is filled up by less than a byte",
@@ -113,7 +116,7 @@ pub(super) fn packing() -> Vec<Case> {
         broken(
             "hpack/6.3/1",
             "the table is no larger than the edge has said",
-            &resized(4_097),
+            &size_update(4_097),
             &[],
         ),
     ]

@@ -1,4 +1,5 @@
-//! HTTP/2 by hand: frames (RFC 9113 §4.1, §6) and packed fields (RFC 7541 §5, §6), wrong ones included.
+//! Builds raw HTTP/2 frames (RFC 9113 §4.1, §6) and HPACK fields (RFC 7541 §5, §6), including
+//! invalid ones.
 
 pub(super) const DATA: u8 = 0x0;
 pub(super) const HEADERS: u8 = 0x1;
@@ -10,7 +11,7 @@ pub(super) const PING: u8 = 0x6;
 pub(super) const GO_AWAY: u8 = 0x7;
 pub(super) const WINDOW: u8 = 0x8;
 pub(super) const CONTINUATION: u8 = 0x9;
-/// A type that nobody has given a meaning.
+/// An unassigned frame type.
 pub(super) const UNKNOWN: u8 = 0x16;
 
 pub(super) const ACK: u8 = 0x1;
@@ -29,25 +30,25 @@ pub(super) const FRAME_SIZE: u32 = 0x6;
 pub(super) const REFUSED_STREAM: u32 = 0x7;
 pub(super) const CANCEL: u32 = 0x8;
 pub(super) const COMPRESSION: u32 = 0x9;
-pub(super) const CALM: u32 = 0xb;
+pub(super) const ENHANCE_YOUR_CALM: u32 = 0xb;
 
 pub(super) const TABLE_SIZE: u16 = 0x1;
 pub(super) const ENABLE_PUSH: u16 = 0x2;
 pub(super) const STREAMS: u16 = 0x3;
 pub(super) const INITIAL_WINDOW: u16 = 0x4;
-pub(super) const LARGEST_FRAME: u16 = 0x5;
+pub(super) const MAX_FRAME_SIZE: u16 = 0x5;
 pub(super) const LIST_SIZE: u16 = 0x6;
 
-/// What a client says first.
+/// The client preface.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// What pings carry here.
-pub(super) const PINGED: [u8; 8] = *b"tollgate";
+pub(super) const PING_PAYLOAD: [u8; 8] = *b"tollgate";
 
-/// The bytes of a frame that may be in it for every peer.
+/// The frame size that every peer must accept.
 pub(super) const FRAME_BYTES: usize = 16 * 1024;
 
-/// A stream that depends on another one alone.
+/// The exclusive dependency flag.
 pub(super) const EXCLUSIVE: u32 = 1 << 31;
 
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -59,7 +60,7 @@ pub(super) fn headers(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
     frame(HEADERS, flags, stream, block)
 }
 
-pub(super) fn more_headers(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
+pub(super) fn continuation(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
     frame(CONTINUATION, flags, stream, block)
 }
 
@@ -82,13 +83,13 @@ pub(super) fn padded(length: u8, payload: &[u8]) -> Vec<u8> {
     [&[length], payload, &vec![0; usize::from(length)]].concat()
 }
 
-/// On which stream another one depends, and how much it counts.
-pub(super) fn depending(on: u32, weight: u8) -> Vec<u8> {
+/// A stream dependency and weight.
+pub(super) fn dependency(on: u32, weight: u8) -> Vec<u8> {
     [&on.to_be_bytes()[..], &[weight]].concat()
 }
 
 pub(super) fn priority(stream: u32, on: u32, weight: u8) -> Vec<u8> {
-    frame(PRIORITY, 0, stream, &depending(on, weight))
+    frame(PRIORITY, 0, stream, &dependency(on, weight))
 }
 
 pub(super) fn reset(stream: u32, code: u32) -> Vec<u8> {
@@ -101,7 +102,7 @@ pub(super) fn settings(all: &[(u16, u32)]) -> Vec<u8> {
 }
 
 pub(super) fn ping() -> Vec<u8> {
-    frame(PING, 0, 0, &PINGED)
+    frame(PING, 0, 0, &PING_PAYLOAD)
 }
 
 pub(super) fn go_away(code: u32) -> Vec<u8> {
@@ -118,7 +119,7 @@ pub(super) fn request(method: &str, further: &[(&str, &str)]) -> Vec<u8> {
     [fields(&own), fields(further)].concat()
 }
 
-/// Fields as they are, each with its name, and none to be remembered.
+/// Literal fields without indexing.
 pub(super) fn fields(all: &[(&str, &str)]) -> Vec<u8> {
     all.iter().flat_map(|(name, value)| [vec![0], plain(name), plain(value)].concat()).collect()
 }
@@ -128,23 +129,23 @@ pub(super) fn large_field() -> Vec<u8> {
     fields(&[("x-large", &"x".repeat(4_000))])
 }
 
-/// A field that stands in the table.
+/// An indexed field.
 pub(super) fn indexed(index: usize) -> Vec<u8> {
     number(0x80, 7, index)
 }
 
-/// From now on, the table has so many bytes.
-pub(super) fn resized(bytes: usize) -> Vec<u8> {
+/// A dynamic table size update.
+pub(super) fn size_update(bytes: usize) -> Vec<u8> {
     number(0x20, 5, bytes)
 }
 
-/// A number whose first byte has `bits` for it, and something else before them.
+/// An HPACK integer with a prefix of `bits` bits.
 pub(super) fn number(before: u8, bits: u32, value: usize) -> Vec<u8> {
-    let most = (1_usize << bits) - 1;
-    if value < most {
+    let max = (1_usize << bits) - 1;
+    if value < max {
         return vec![before | value as u8];
     }
-    let (mut bytes, mut left) = (vec![before | most as u8], value - most);
+    let (mut bytes, mut left) = (vec![before | max as u8], value - max);
     while left >= 0x80 {
         bytes.push(0x80 | left as u8);
         left >>= 7;
@@ -157,8 +158,8 @@ pub(super) fn plain(text: &str) -> Vec<u8> {
     [number(0, 7, text.len()), text.as_bytes().to_vec()].concat()
 }
 
-/// A text in Huffman's code, of which the bits are given, with those that fill its last byte.
-pub(super) fn coded(bits: &str) -> Vec<u8> {
+/// A Huffman string from its bits, including padding.
+pub(super) fn huffman(bits: &str) -> Vec<u8> {
     let bits: Vec<_> = bits.bytes().filter(|bit| *bit != b' ').collect();
     assert_eq!(bits.len() % 8, 0);
     let byte = |bits: &[u8]| bits.iter().fold(0, |byte, bit| byte << 1 | (bit - b'0'));

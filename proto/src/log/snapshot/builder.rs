@@ -1,50 +1,50 @@
-//! Chunks, one after another, until they are a replica.
+//! Rebuilds a replica from chunks.
 
 use std::sync::Arc;
 
 use prost::Message as _;
 use prost::bytes::Bytes;
-use tollgate_core::command::{Bounds, Once};
+use tollgate_core::command::{Bounds, Idempotency};
 use tollgate_core::idempotency::Entry;
-use tollgate_core::replica::{Answered, Head, Image, Replica, SessionImage};
+use tollgate_core::replica::{CallResult, Replica, ReplicaSnapshot, SessionSnapshot, SnapshotHead};
 use tollgate_core::time::{LogTime, Now};
 
-use super::shard::Coming;
-use super::{BadSnapshot, CHUNK_BYTES_MAX};
-use crate::log::answer::read_answered;
+use super::shard::ShardBuilder;
+use super::{CHUNK_BYTES_MAX, SnapshotError};
+use crate::log::error::MalformedError;
 use crate::log::generated as wire;
-use crate::log::malformed::Malformed;
-use crate::log::plain::needed;
+use crate::log::primitives::required;
+use crate::log::reply::read_result;
 use wire::record::Record as Kind;
 
-/// Makes a replica of chunks. What it holds grows with what it was given and no faster.
+/// Builds a replica from chunks. Memory grows no faster than the input.
 #[derive(Debug, Default)]
 pub struct Builder {
-    image: Image,
-    reached: Reached,
-    /// The shard whose places are coming.
-    shard: Option<Coming>,
-    /// The batch whose answers are coming: its session is the last one.
-    batch: Option<(u64, Vec<Answered>)>,
+    snapshot: ReplicaSnapshot,
+    section: Section,
+    /// The shard being read.
+    shard: Option<ShardBuilder>,
+    /// The batch being read, which belongs to the last session.
+    batch: Option<(u64, Vec<CallResult>)>,
     counted: wire::Tail,
-    told: wire::Tail,
+    declared: wire::Tail,
 }
 
 /// Which kind of record came last; they come in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Reached {
+enum Section {
     #[default]
-    Nothing,
+    Start,
     Head,
     Shards,
     Reservations,
-    Once,
+    Idempotency,
     Sessions,
     Tail,
 }
 
 impl Builder {
-    /// One that was given nothing yet.
+    /// Creates an empty builder.
     pub fn new() -> Self {
         Self::default()
     }
@@ -52,13 +52,13 @@ impl Builder {
     /// Takes the next chunk.
     ///
     /// # Errors
-    /// [`BadSnapshot`]; nothing will come of this builder then.
-    pub fn push(&mut self, chunk: Bytes) -> Result<(), BadSnapshot> {
-        Malformed::unless_at_most(CHUNK_BYTES_MAX, "bytes of a chunk", chunk.len())?;
-        let chunk = wire::Chunk::decode(chunk).map_err(Malformed::from)?;
+    /// [`SnapshotError`]; the builder is then unusable.
+    pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
+        MalformedError::check_max(CHUNK_BYTES_MAX, "bytes of a chunk", chunk.len())?;
+        let chunk = wire::Chunk::decode(chunk).map_err(MalformedError::from)?;
         for record in chunk.records {
-            // A kind that is not known cannot be left out: what it said is a part of the state.
-            self.take(needed("a record that is known", record.record)?)?;
+            // An unknown record kind cannot be skipped: it is part of the state.
+            self.add_record(required("a record that is known", record.record)?)?;
         }
         Ok(())
     }
@@ -66,160 +66,166 @@ impl Builder {
     /// The replica.
     ///
     /// # Errors
-    /// [`BadSnapshot`] if something is missing, or the pieces do not fit.
-    pub fn finish(mut self) -> Result<Replica, BadSnapshot> {
-        if self.reached != Reached::Tail {
-            return Err(BadSnapshot::Unfinished);
+    /// [`SnapshotError`] if something is missing, or the pieces do not fit.
+    pub fn finish(mut self) -> Result<Replica, SnapshotError> {
+        if self.section != Section::Tail {
+            return Err(SnapshotError::Truncated);
         }
-        self.end_shard()?;
-        self.end_batch();
-        self.judge_counts()?;
-        Ok(Replica::from_image(self.image)?)
+        self.finish_shard()?;
+        self.finish_batch();
+        self.verify_counts()?;
+        Ok(Replica::from_snapshot(self.snapshot)?)
     }
 
-    fn take(&mut self, record: Kind) -> Result<(), BadSnapshot> {
+    fn add_record(&mut self, record: Kind) -> Result<(), SnapshotError> {
         match record {
             Kind::Head(head) => {
-                if self.reached != Reached::Nothing {
-                    return Err(BadSnapshot::OutOfPlace("a head"));
+                if self.section != Section::Start {
+                    return Err(SnapshotError::OutOfOrder("a head"));
                 }
-                self.reached = Reached::Head;
-                self.image.head = read_head(&head)?;
+                self.section = Section::Head;
+                self.snapshot.head = read_head(&head)?;
             }
-            Kind::Shard(found) => self.begin_shard(found)?,
+            Kind::Shard(found) => self.start_shard(found)?,
             Kind::Place(place) => {
-                let shard = self.shard.as_mut().ok_or(BadSnapshot::OutOfPlace("a place"))?;
+                let shard = self.shard.as_mut().ok_or(SnapshotError::OutOfOrder("a place"))?;
                 self.counted.places += 1;
-                shard.add_place(place)?;
+                shard.add_slot(place)?;
             }
             Kind::Hold(hold) => {
-                let shard = self.shard.as_mut().ok_or(BadSnapshot::OutOfPlace("a hold"))?;
+                let shard = self.shard.as_mut().ok_or(SnapshotError::OutOfOrder("a hold"))?;
                 self.counted.holds += 1;
                 shard.add_hold(hold)?;
             }
             Kind::Reservation(found) => {
-                self.reach(Reached::Reservations, "a reservation")?;
+                self.enter(Section::Reservations, "a reservation")?;
                 self.counted.reservations += 1;
-                self.image.reservations.push(found.try_into()?);
+                self.snapshot.reservations.push(found.try_into()?);
             }
             Kind::OncePart(part) => {
-                self.reach(Reached::Once, "a part")?;
+                self.enter(Section::Idempotency, "a part")?;
                 self.counted.once_parts += 1;
-                self.image.once.push((LogTime::from_nanos(part.latest), Vec::new()));
+                self.snapshot.idempotency.push((LogTime::from_nanos(part.latest), Vec::new()));
             }
             Kind::OnceEntry(found) => {
-                self.reach(Reached::Once, "an idempotency key")?;
+                self.enter(Section::Idempotency, "an idempotency key")?;
                 self.counted.once_entries += 1;
-                let part = self.image.once.last_mut();
-                let (_, entries) = part.ok_or(BadSnapshot::OutOfPlace("an idempotency key"))?;
+                let part = self.snapshot.idempotency.last_mut();
+                let (_, entries) = part.ok_or(SnapshotError::OutOfOrder("an idempotency key"))?;
                 entries.push(read_entry(found)?);
             }
             Kind::Session(wire::NodeSession { node, used, next }) => {
-                self.reach(Reached::Sessions, "a session")?;
-                self.end_batch();
+                self.enter(Section::Sessions, "a session")?;
+                self.finish_batch();
                 self.counted.sessions += 1;
-                let answers = Vec::new();
-                self.image.sessions.push(SessionImage { node, used, next, answers });
+                let replies = Vec::new();
+                self.snapshot.sessions.push(SessionSnapshot {
+                    node,
+                    last_used: used,
+                    next,
+                    replies,
+                });
             }
             Kind::Batch(wire::SessionBatch { seq }) => {
-                self.reach(Reached::Sessions, "a batch")?;
-                self.end_batch();
+                self.enter(Section::Sessions, "a batch")?;
+                self.finish_batch();
                 self.counted.batches += 1;
-                if self.image.sessions.is_empty() {
-                    return Err(BadSnapshot::OutOfPlace("a batch"));
+                if self.snapshot.sessions.is_empty() {
+                    return Err(SnapshotError::OutOfOrder("a batch"));
                 }
                 self.batch = Some((seq, Vec::new()));
             }
-            Kind::Answer(answer) => {
-                let batch = self.batch.as_mut().ok_or(BadSnapshot::OutOfPlace("an answer"))?;
+            Kind::Answer(reply) => {
+                let batch = self.batch.as_mut().ok_or(SnapshotError::OutOfOrder("an answer"))?;
                 self.counted.answers += 1;
-                batch.1.push(read_answered(answer, Now::default())?);
+                batch.1.push(read_result(reply, Now::default())?);
             }
             Kind::Tail(tail) => {
-                self.reach(Reached::Tail, "a tail")?;
-                self.told = tail;
+                self.enter(Section::Tail, "a tail")?;
+                self.declared = tail;
             }
         }
         Ok(())
     }
 
-    fn begin_shard(&mut self, found: wire::Shard) -> Result<(), BadSnapshot> {
-        self.reach(Reached::Shards, "a shard")?;
-        self.end_shard()?;
+    fn start_shard(&mut self, found: wire::Shard) -> Result<(), SnapshotError> {
+        self.enter(Section::Shards, "a shard")?;
+        self.finish_shard()?;
         self.counted.shards += 1;
-        if self.counted.shards > self.image.head.shards as u64 {
-            return Err(BadSnapshot::OutOfPlace("a shard"));
+        if self.counted.shards > self.snapshot.head.shards as u64 {
+            return Err(SnapshotError::OutOfOrder("a shard"));
         }
-        self.shard = Some(Coming::new(found)?);
+        self.shard = Some(ShardBuilder::new(found)?);
         Ok(())
     }
 
-    fn reach(&mut self, place: Reached, what: &'static str) -> Result<(), BadSnapshot> {
-        let is_ended = self.reached == Reached::Tail;
-        if self.reached == Reached::Nothing || self.reached > place || is_ended {
-            return Err(BadSnapshot::OutOfPlace(what));
+    fn enter(&mut self, section: Section, what: &'static str) -> Result<(), SnapshotError> {
+        let is_ended = self.section == Section::Tail;
+        if self.section == Section::Start || self.section > section || is_ended {
+            return Err(SnapshotError::OutOfOrder(what));
         }
-        if self.reached == Reached::Shards && place > Reached::Shards {
-            self.end_shard()?;
+        if self.section == Section::Shards && section > Section::Shards {
+            self.finish_shard()?;
         }
-        self.reached = place;
+        self.section = section;
         Ok(())
     }
 
-    fn end_shard(&mut self) -> Result<(), BadSnapshot> {
-        let Some(coming) = self.shard.take() else { return Ok(()) };
-        let at = self.image.shards.len();
-        let shard = coming.finish().map_err(|why| BadSnapshot::Shard { at, why })?;
-        self.image.shards.push(Arc::new(shard));
+    fn finish_shard(&mut self) -> Result<(), SnapshotError> {
+        let Some(builder) = self.shard.take() else { return Ok(()) };
+        let at = self.snapshot.shards.len();
+        let shard = builder.finish().map_err(|why| SnapshotError::Shard { at, why })?;
+        self.snapshot.shards.push(Arc::new(shard));
         Ok(())
     }
 
-    fn end_batch(&mut self) {
-        if let (Some((seq, answers)), Some(session)) =
-            (self.batch.take(), self.image.sessions.last_mut())
+    fn finish_batch(&mut self) {
+        if let (Some((seq, replies)), Some(session)) =
+            (self.batch.take(), self.snapshot.sessions.last_mut())
         {
-            session.answers.push((seq, answers.into()));
+            session.replies.push((seq, replies.into()));
         }
     }
 
-    fn judge_counts(&self) -> Result<(), BadSnapshot> {
-        let (found, told) = (&self.counted, &self.told);
+    fn verify_counts(&self) -> Result<(), SnapshotError> {
+        let (found, declared) = (&self.counted, &self.declared);
         let all = [
-            ("shards", found.shards, told.shards),
-            ("places", found.places, told.places),
-            ("holds", found.holds, told.holds),
-            ("reservations", found.reservations, told.reservations),
-            ("parts", found.once_parts, told.once_parts),
-            ("idempotency keys", found.once_entries, told.once_entries),
-            ("sessions", found.sessions, told.sessions),
-            ("batches", found.batches, told.batches),
-            ("answers", found.answers, told.answers),
+            ("shards", found.shards, declared.shards),
+            ("places", found.places, declared.places),
+            ("holds", found.holds, declared.holds),
+            ("reservations", found.reservations, declared.reservations),
+            ("parts", found.once_parts, declared.once_parts),
+            ("idempotency keys", found.once_entries, declared.once_entries),
+            ("sessions", found.sessions, declared.sessions),
+            ("batches", found.batches, declared.batches),
+            ("answers", found.answers, declared.answers),
         ];
-        let wrong = all.into_iter().find(|(_, found, expected)| found != expected);
-        wrong.map_or(Ok(()), |(what, found, expected)| {
-            Err(BadSnapshot::Counted { what, found, expected })
+        let mismatch = all.into_iter().find(|(_, found, expected)| found != expected);
+        mismatch.map_or(Ok(()), |(what, found, expected)| {
+            Err(SnapshotError::CountMismatch { what, found, expected })
         })
     }
 }
 
-fn read_head(head: &wire::Head) -> Result<Head, Malformed> {
-    Ok(Head {
-        latest: needed("the time of a snapshot", head.latest)?.into(),
+fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {
+    Ok(SnapshotHead {
+        latest: required("the time of a snapshot", head.latest)?.into(),
         bounds: head.bounds.map(Bounds::try_from).transpose()?,
         shards: head.shards as usize,
         shard_hand: head.shard_hand as usize,
-        once_hand: head.once_hand as usize,
-        reservations_ended: head.reservations_ended,
+        idempotency_hand: head.once_hand as usize,
+        reservations_expired: head.reservations_ended,
         calls: head.calls,
     })
 }
 
-fn read_entry(found: wire::OnceEntry) -> Result<Entry<Answered>, Malformed> {
-    let Once { key, fingerprint } = needed("an idempotency key", found.once)?.try_into()?;
-    let answer = found.answer.map(|answer| read_answered(answer, Now::default())).transpose()?;
+fn read_entry(found: wire::OnceEntry) -> Result<Entry<CallResult>, MalformedError> {
+    let Idempotency { key, fingerprint } =
+        required("an idempotency key", found.once)?.try_into()?;
+    let reply = found.answer.map(|reply| read_result(reply, Now::default())).transpose()?;
     Ok(Entry {
         key: key.into(),
-        end: LogTime::from_nanos(found.end),
-        answer: answer.map(|answer| (fingerprint, answer)),
+        expiry: LogTime::from_nanos(found.end),
+        response: reply.map(|reply| (fingerprint, reply)),
     })
 }

@@ -1,15 +1,15 @@
-//! A view, chunk by chunk.
+//! Encodes a view as chunks.
 
 use std::collections::VecDeque;
 
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::message;
-use tollgate_core::replica::{ONCE_PARTS, RESERVATION_PARTS, SessionImage, View};
+use tollgate_core::replica::{IDEMPOTENCY_PARTS, RESERVATION_PARTS, SessionSnapshot, View};
 
 use super::CHUNK_BYTES;
 use super::shard;
-use crate::log::answer::answered;
 use crate::log::generated as wire;
+use crate::log::reply::write_result;
 use wire::record::Record as Kind;
 
 /// The number of the field of `Chunk` in snapshot.proto.
@@ -32,10 +32,10 @@ enum Step {
     Head,
     Shard(usize),
     Reservations(usize),
-    Once(usize),
+    Idempotency(usize),
     Sessions,
     Tail,
-    Nothing,
+    Done,
 }
 
 /// The chunks of a view. The same view gives the same chunks on every node.
@@ -50,7 +50,7 @@ impl Iterator for Chunks {
 
     fn next(&mut self) -> Option<Bytes> {
         while self.ready.is_empty() {
-            if let Step::Nothing = self.next {
+            if let Step::Done = self.next {
                 let last = self.buffer.split().freeze();
                 return (!last.is_empty()).then_some(last);
             }
@@ -61,7 +61,7 @@ impl Iterator for Chunks {
 }
 
 impl Chunks {
-    /// Writes what stands at `step`, and says what follows.
+    /// Writes the records of `step` and returns the next step.
     fn write(&mut self, step: Step) -> Step {
         // Cheap: counts of what it holds.
         match step {
@@ -69,26 +69,26 @@ impl Chunks {
                 self.write_head();
                 Step::Shard(0)
             }
-            Step::Shard(at) => match self.view.shard_image(at) {
-                Some(image) => {
+            Step::Shard(at) => match self.view.shard_snapshot(at) {
+                Some(snapshot) => {
                     self.counted.shards += 1;
-                    shard::records(image, |record| self.push(record));
+                    shard::records(snapshot, |record| self.push(record));
                     Step::Shard(at + 1)
                 }
                 None => Step::Reservations(0),
             },
             Step::Reservations(part) if part < RESERVATION_PARTS => {
                 let all: Vec<_> =
-                    self.view.reservations_of(part).map(wire::Reservation::from).collect();
+                    self.view.reservation_part(part).map(wire::Reservation::from).collect();
                 all.into_iter().for_each(|one| self.push(Kind::Reservation(one)));
                 Step::Reservations(part + 1)
             }
-            Step::Reservations(_) => Step::Once(0),
-            Step::Once(part) if part < ONCE_PARTS => {
-                self.write_once(part);
-                Step::Once(part + 1)
+            Step::Reservations(_) => Step::Idempotency(0),
+            Step::Idempotency(part) if part < IDEMPOTENCY_PARTS => {
+                self.write_idempotency(part);
+                Step::Idempotency(part + 1)
             }
-            Step::Once(_) => Step::Sessions,
+            Step::Idempotency(_) => Step::Sessions,
             Step::Sessions => {
                 let all: Vec<_> = self.view.sessions().collect();
                 all.iter().for_each(|session| self.write_session(session));
@@ -96,50 +96,50 @@ impl Chunks {
             }
             Step::Tail => {
                 self.push(Kind::Tail(self.counted));
-                Step::Nothing
+                Step::Done
             }
-            Step::Nothing => Step::Nothing,
+            Step::Done => Step::Done,
         }
     }
 
     fn write_head(&mut self) {
         let head = self.view.head();
-        let small = |of: usize| u32::try_from(of).unwrap_or(u32::MAX);
+        let to_u32 = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
         self.push(Kind::Head(wire::Head {
             latest: Some(head.latest.into()),
             bounds: head.bounds.map(wire::Bounds::from),
-            shards: small(head.shards),
-            shard_hand: small(head.shard_hand),
-            once_hand: small(head.once_hand),
-            reservations_ended: head.reservations_ended,
+            shards: to_u32(head.shards),
+            shard_hand: to_u32(head.shard_hand),
+            once_hand: to_u32(head.idempotency_hand),
+            reservations_ended: head.reservations_expired,
             calls: head.calls,
         }));
     }
 
-    fn write_once(&mut self, part: usize) {
-        let Some((latest, entries)) = self.view.once_of(part) else { return };
+    fn write_idempotency(&mut self, part: usize) {
+        let Some((latest, entries)) = self.view.idempotency_part(part) else { return };
         let entries: Vec<_> = entries.collect();
         self.push(Kind::OncePart(wire::OncePart { latest: latest.as_nanos() }));
         for entry in entries {
-            let of = entry.answer.as_ref().map(|(fingerprint, _)| *fingerprint);
+            let hash = entry.response.as_ref().map(|(fingerprint, _)| *fingerprint);
             let once = wire::Once {
                 key: entry.key.to_string(),
-                fingerprint_high: of.map_or(0, |of| of.high()),
-                fingerprint_low: of.map_or(0, |of| of.low()),
+                fingerprint_high: hash.map_or(0, |hash| hash.high()),
+                fingerprint_low: hash.map_or(0, |hash| hash.low()),
             };
-            let answer = entry.answer.as_ref().map(|(_, answer)| answered(answer));
-            let end = entry.end.as_nanos();
-            self.push(Kind::OnceEntry(wire::OnceEntry { once: Some(once), end, answer }));
+            let reply = entry.response.as_ref().map(|(_, reply)| write_result(reply));
+            let end = entry.expiry.as_nanos();
+            self.push(Kind::OnceEntry(wire::OnceEntry { once: Some(once), end, answer: reply }));
         }
     }
 
-    fn write_session(&mut self, session: &SessionImage) {
-        let SessionImage { node, used, next, answers } = session;
+    fn write_session(&mut self, session: &SessionSnapshot) {
+        let SessionSnapshot { node, last_used: used, next, replies } = session;
         let (node, used, next) = (*node, *used, *next);
         self.push(Kind::Session(wire::NodeSession { node, used, next }));
-        for (seq, answers) in answers {
+        for (seq, replies) in replies {
             self.push(Kind::Batch(wire::SessionBatch { seq: *seq }));
-            answers.iter().for_each(|one| self.push(Kind::Answer(answered(one))));
+            replies.iter().for_each(|one| self.push(Kind::Answer(write_result(one))));
         }
     }
 

@@ -1,38 +1,38 @@
-//! The state of a replica as a stream of chunks, and the replica that such a stream ends in.
+//! Encodes a replica as a stream of chunks, and rebuilds it from one.
 //!
-//! A chunk is whole by itself and about [`CHUNK_BYTES`] long; both sides hold one chunk, one shard and
-//! one part of the rest at a time beside the replica. How chunks are framed and checked on their way is
-//! their carrier's business; here, what is read is counted against what was said to be written.
+//! A chunk is self-contained and about [`CHUNK_BYTES`] long. Besides the replica, each side holds
+//! one chunk, one shard and one other part at a time. The transport does framing and checksums;
+//! this module checks record counts against the declared ones.
 
 mod builder;
 mod chunks;
 mod shard;
 
-use tollgate_core::replica::Misfit;
+use tollgate_core::replica::RestoreError;
 
 pub use builder::Builder;
 pub use chunks::{Chunks, chunks};
 
-use super::malformed::Malformed;
+use super::error::MalformedError;
 
 /// Bytes after which a chunk is full. The record that fills it may take it beyond.
 pub const CHUNK_BYTES: usize = 1_024 * 1_024;
 
-/// Bytes of a chunk at most: a full one and the longest record, which is an answer.
+/// Bytes of a chunk at most: a full one and the longest record, which is a reply.
 pub const CHUNK_BYTES_MAX: usize = 4 * CHUNK_BYTES;
 
-/// Chunks that end in no replica.
+/// The chunks do not form a valid replica.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadSnapshot {
+pub enum SnapshotError {
     /// A record cannot be read.
     #[error(transparent)]
-    Malformed(#[from] Malformed),
-    /// A record where it cannot stand.
+    Malformed(#[from] MalformedError),
+    /// A record is out of order.
     #[error("a record of {0} is out of place")]
-    OutOfPlace(&'static str),
-    /// Not as many records as were said to be there.
+    OutOfOrder(&'static str),
+    /// A record count differs from the declared one.
     #[error("{found} {what} of {expected}")]
-    Counted {
+    CountMismatch {
         /// Of what.
         what: &'static str,
         /// How many came.
@@ -42,18 +42,18 @@ pub enum BadSnapshot {
     },
     /// It ended before its last record.
     #[error("the end is missing")]
-    Unfinished,
-    /// A shard is none.
+    Truncated,
+    /// A shard is invalid.
     #[error("shard {at}: {why}")]
     Shard {
-        /// Its place.
+        /// Its index.
         at: usize,
         /// What is wrong with it.
-        why: tollgate_core::store::BadImage,
+        why: tollgate_core::store::InvalidShardError,
     },
-    /// The pieces belong to no replica.
+    /// The parts are inconsistent.
     #[error(transparent)]
-    Misfit(#[from] Misfit),
+    Inconsistent(#[from] RestoreError),
 }
 
 #[cfg(test)]

@@ -1,128 +1,128 @@
-//! No limit lets in more than it allows, over true time: what the log let in is counted again by the
-//! plainest rules there are.
+//! No limit is exceeded in true time: the log's admitted hits are recounted with naive algorithms.
 //!
-//! A hit counts when its leader stamped it. The ledger's time may be faster than true time by as much
-//! as clocks drift and epoch time is corrected; a window is shortened by that. After a full stop, time
-//! jumps to what wall clocks say, which may be more than went by: nothing is counted across one.
+//! A hit counts when its leader stamped it. The ledger's time may be faster than true time by as
+//! much as clocks drift and epoch time is corrected; a window is shortened by that. After a full
+//! stop, time jumps to what wall clocks say, which may be more than went by: nothing is counted
+//! across one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tollgate_core::command::{Answer, Call, Charging, Command, Rule};
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, Reply};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{Algorithm, Quota};
 use tollgate_core::time::saturating_nanos;
 
-use super::super::history::{Broken, History};
-use super::broke;
-use super::replayed::{Entry, Replayed};
+use super::super::history::{History, Violation};
+use super::replay::{Entry, ReplayedLog};
+use super::report;
 
-const WHAT: &str = "limits";
+const INVARIANT: &str = "limits";
 
-/// By this part the ledger's time may be faster than true time.
-const FASTER_PART: u64 = 400;
+/// The ledger's time may be faster than true time by this fraction.
+const DRIFT_DIVISOR: u64 = 400;
 
 /// What happened to a bucket.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Admitted(u64),
-    GivenBack(u64),
-    Forgotten,
+    Refunded(u64),
+    Reset,
 }
 
-struct Told {
+struct TimedEvent {
     event: Event,
     true_nanos: u64,
     epoch_nanos: u64,
     quota: Option<Quota>,
 }
 
-pub(super) fn check(history: &History, replayed: &Replayed, broken: &mut Vec<Broken>) {
-    let mut buckets: BTreeMap<Key, Vec<Told>> = BTreeMap::new();
+pub(super) fn check(history: &History, replayed: &ReplayedLog, violations: &mut Vec<Violation>) {
+    let mut buckets: BTreeMap<Key, Vec<TimedEvent>> = BTreeMap::new();
     let mut once = BTreeMap::new();
     for entry in replayed.entries.values().filter(|entry| entry.is_executed) {
-        for (call, answered) in entry.batch.calls.iter().zip(entry.answers.iter()) {
-            if let Some(key) = &call.once {
+        for (call, logged) in entry.batch.calls.iter().zip(entry.responses.iter()) {
+            if let Some(key) = &call.idempotency {
                 let key = (entry.group, key.key.clone());
-                if once.insert(key, answered.at) == Some(answered.at) {
-                    // Answered from memory.
+                if once.insert(key, logged.at) == Some(logged.at) {
+                    // A replayed response.
                     continue;
                 }
             }
-            add(&mut buckets, entry, call, &answered.answer);
+            add(&mut buckets, entry, call, &logged.reply);
         }
     }
     for (key, events) in &buckets {
-        let Some(quota) = events.iter().find_map(|told| told.quota) else { continue };
-        let is_between = |one: &Told, other: &Told| {
+        let Some(quota) = events.iter().find_map(|timed| timed.quota) else { continue };
+        let is_between = |one: &TimedEvent, other: &TimedEvent| {
             let stops = history.stops.iter().copied().map(saturating_nanos);
             stops.clone().any(|stop| one.true_nanos < stop && stop <= other.true_nanos)
         };
-        let parts = events.split(|told| matches!(told.event, Event::Forgotten));
+        let parts = events.split(|timed| matches!(timed.event, Event::Reset));
         for part in parts.flat_map(|part| part.chunk_by(|one, next| !is_between(one, next))) {
-            if let Err(how) = check_bucket(&quota, part) {
-                broke(broken, WHAT, format!("key {}: {how}", key.low()));
+            if let Err(detail) = check_bucket(&quota, part) {
+                report(violations, INVARIANT, format!("key {}: {detail}", key.low()));
             }
         }
     }
 }
 
-fn add(buckets: &mut BTreeMap<Key, Vec<Told>>, entry: &Entry, call: &Call, answer: &Answer) {
-    let mut tell = |key: Key, event, quota| {
+fn add(buckets: &mut BTreeMap<Key, Vec<TimedEvent>>, entry: &Entry, call: &Call, answer: &Reply) {
+    let mut record = |key: Key, event, quota| {
         let true_nanos = saturating_nanos(entry.stamped);
         let epoch_nanos = entry.at.epoch.as_nanos();
-        buckets.entry(key).or_default().push(Told { event, true_nanos, epoch_nanos, quota });
+        buckets.entry(key).or_default().push(TimedEvent { event, true_nanos, epoch_nanos, quota });
     };
     match (&call.command, answer) {
-        (Command::Charge { charges, rule }, Answer::Outcomes(outcomes)) => {
+        (Command::Charge { charges, atomicity: rule }, Reply::Outcomes(outcomes)) => {
             let is_charged = match rule {
-                Rule::AllOrNone(combining) => combining.passes(charges, outcomes),
-                Rule::Each | Rule::All => true,
+                Atomicity::AllOrNone(combining) => combining.passes(charges, outcomes),
+                Atomicity::Independent | Atomicity::All => true,
             };
-            let of_charge = |charging: &Charging| match charging.charge {
+            let of_charge = |charging: &ChargeOp| match charging.charge {
                 Charge::Hits(hits) => Event::Admitted(hits),
-                Charge::Refund(hits) => Event::GivenBack(hits),
+                Charge::Refund(hits) => Event::Refunded(hits),
             };
             for (charging, outcome) in charges.iter().zip(outcomes) {
                 if is_charged && !outcome.over {
-                    tell(charging.key, of_charge(charging), Some(charging.quota));
+                    record(charging.key, of_charge(charging), Some(charging.quota));
                 }
             }
         }
-        (Command::TakeBack { charges, .. }, Answer::Done) => {
+        (Command::RollBack { charges, .. }, Reply::Done) => {
             for charging in charges {
                 if let Charge::Hits(hits) = charging.charge {
-                    tell(charging.key, Event::GivenBack(hits), None);
+                    record(charging.key, Event::Refunded(hits), None);
                 }
             }
         }
-        (Command::Settle { .. }, Answer::Settled { settled, reservation }) => {
+        (Command::Settle { .. }, Reply::Settled { settled, reservation }) => {
             for (part, outcome) in reservation.parts.iter().zip(&settled.outcomes) {
                 let hits = outcome.after.saturating_sub(outcome.before);
-                tell(part.key, Event::Admitted(hits), Some(part.quota));
+                record(part.key, Event::Admitted(hits), Some(part.quota));
             }
         }
-        (Command::Forget { keys }, Answer::Forgotten(_)) => {
-            keys.iter().for_each(|key| tell(*key, Event::Forgotten, None));
+        (Command::Reset { keys }, Reply::Reset(_)) => {
+            keys.iter().for_each(|key| record(*key, Event::Reset, None));
         }
         _ => {}
     }
 }
 
-fn check_bucket(quota: &Quota, events: &[Told]) -> Result<(), String> {
+fn check_bucket(quota: &Quota, events: &[TimedEvent]) -> Result<(), String> {
     let window = quota.window.nanos();
-    let shorter = window - window / FASTER_PART;
+    let shorter = window - window / DRIFT_DIVISOR;
     match quota.algorithm {
         Algorithm::SlidingWindow => check_spans(events, |_| shorter, |_| u64::from(quota.limit)),
         Algorithm::FixedWindow => {
             let mut windows: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-            for told in events {
-                let of = windows.entry(told.epoch_nanos / window).or_default();
-                match told.event {
+            for timed in events {
+                let of = windows.entry(timed.epoch_nanos / window).or_default();
+                match timed.event {
                     Event::Admitted(hits) => of.0 += hits,
-                    Event::GivenBack(hits) => of.1 += hits,
-                    Event::Forgotten => {}
+                    Event::Refunded(hits) => of.1 += hits,
+                    Event::Reset => {}
                 }
                 if of.0 > u64::from(quota.limit) + of.1 {
                     return Err(format!("{} of {} in a window", of.0 - of.1, quota.limit));
@@ -135,27 +135,27 @@ fn check_bucket(quota: &Quota, events: &[Told]) -> Result<(), String> {
     }
 }
 
-/// In every time of a few lengths, at most so many hits.
+/// Bounds the hits in every interval of a few lengths.
 fn check_spans(
-    events: &[Told],
+    events: &[TimedEvent],
     length: impl Fn(u64) -> u64,
-    most: impl Fn(u64) -> u64,
+    max_hits: impl Fn(u64) -> u64,
 ) -> Result<(), String> {
     for (at, first) in events.iter().enumerate() {
         for count in 1..=4 {
             let end = first.true_nanos.saturating_add(length(count));
-            let (mut admitted, mut given_back) = (0_u64, 0_u64);
-            for told in events.iter().skip(at).take_while(|told| told.true_nanos < end) {
-                match told.event {
+            let (mut admitted, mut refunded) = (0_u64, 0_u64);
+            for timed in events.iter().skip(at).take_while(|timed| timed.true_nanos < end) {
+                match timed.event {
                     Event::Admitted(hits) => admitted += hits,
-                    Event::GivenBack(hits) => given_back += hits,
-                    Event::Forgotten => {}
+                    Event::Refunded(hits) => refunded += hits,
+                    Event::Reset => {}
                 }
-                if admitted > most(count) + given_back {
+                if admitted > max_hits(count) + refunded {
                     let at = Duration::from_nanos(first.true_nanos);
-                    let most = most(count);
+                    let max_hits = max_hits(count);
                     return Err(format!(
-                        "{admitted} of {most} from {at:?} on, {given_back} given back"
+                        "{admitted} of {max_hits} from {at:?} on, {refunded} given back"
                     ));
                 }
             }
@@ -167,20 +167,20 @@ fn check_spans(
     Ok(())
 }
 
-/// In every time, at most a full bucket and what flows in meanwhile.
-fn check_tokens(quota: &Quota, burst: u64, events: &[Told]) -> Result<(), String> {
+/// Bounds the hits in every interval by the burst plus the refill.
+fn check_tokens(quota: &Quota, burst: u64, events: &[TimedEvent]) -> Result<(), String> {
     for (at, first) in events.iter().enumerate() {
-        let (mut admitted, mut given_back) = (0_u64, 0_u64);
-        for told in events.iter().skip(at) {
-            match told.event {
+        let (mut admitted, mut refunded) = (0_u64, 0_u64);
+        for timed in events.iter().skip(at) {
+            match timed.event {
                 Event::Admitted(hits) => admitted += hits,
-                Event::GivenBack(hits) => given_back += hits,
-                Event::Forgotten => {}
+                Event::Refunded(hits) => refunded += hits,
+                Event::Reset => {}
             }
-            let elapsed = told.true_nanos.saturating_sub(first.true_nanos);
-            let elapsed = u128::from(elapsed + elapsed / FASTER_PART);
+            let elapsed = timed.true_nanos.saturating_sub(first.true_nanos);
+            let elapsed = u128::from(elapsed + elapsed / DRIFT_DIVISOR);
             let flowed = elapsed * u128::from(quota.limit) / u128::from(quota.window.nanos());
-            if u128::from(admitted) > u128::from(burst + given_back) + flowed + 1 {
+            if u128::from(admitted) > u128::from(burst + refunded) + flowed + 1 {
                 return Err(format!("{admitted} of a bucket of {burst} and {flowed} more"));
             }
         }

@@ -1,25 +1,25 @@
-//! What must hold in every run, one invariant a file: each reads the history alone.
+//! Invariants of every run, one per file. Each reads only the history.
 
-mod answers;
+mod idempotency;
 mod limits;
-mod once;
 mod order;
-mod replayed;
+mod replay;
+mod responses;
 
-use self::replayed::Replayed;
-use super::history::{Broken, History};
+use self::replay::ReplayedLog;
+use super::history::{History, Violation};
 
-/// Everything that is broken in a history.
-pub(super) fn check(history: &History) -> Vec<Broken> {
-    let mut broken = Vec::new();
-    let replayed = Replayed::new(history, &mut broken);
-    answers::check(history, &replayed, &mut broken);
-    once::check(&replayed, &mut broken);
-    order::check(history, &replayed, &mut broken);
-    limits::check(history, &replayed, &mut broken);
-    broken
+/// Returns all violations in a history.
+pub(super) fn check(history: &History) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    let replayed = ReplayedLog::new(history, &mut violations);
+    responses::check(history, &replayed, &mut violations);
+    idempotency::check(&replayed, &mut violations);
+    order::check(history, &replayed, &mut violations);
+    limits::check(history, &replayed, &mut violations);
+    violations
 }
 
-fn broke(broken: &mut Vec<Broken>, what: &'static str, how: String) {
-    broken.push(Broken { what, how });
+fn report(violations: &mut Vec<Violation>, invariant: &'static str, detail: String) {
+    violations.push(Violation { invariant, detail });
 }

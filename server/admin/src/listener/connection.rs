@@ -1,4 +1,4 @@
-//! Connections of operators: HTTP/1.1 or HTTP/2, as their first bytes say, within bounds.
+//! Serves admin connections within bounds, detecting HTTP/1.1 or HTTP/2 from the first bytes.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -11,117 +11,121 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tollgate_listen::budget::Budget;
-use tollgate_listen::drained::{Age, Ends, in_time, until_drained};
-use tollgate_listen::source;
-use tollgate_listen::tls::Door;
-use tollgate_registry::access::Shown;
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::call_peer;
+use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
+use tollgate_listen::tls::TlsAcceptor;
+use tollgate_registry::access::PeerIdentity;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::{BoxServe, Serve};
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::patience::Patient;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::io_timeout::TimeoutStream;
 use tollgate_runtime::stream::{Peer, Stream};
-use tollgate_service::grpc::{Calls, Http2Bounds};
-use tollgate_service::http::beginning::Beginning;
+use tollgate_service::grpc::{CallExecutor, Http2Bounds};
 use tollgate_service::http::connection::Http1Bounds;
+use tollgate_service::http::detect_timeout::DetectTimeout;
 
-use super::standing::Standing;
-use crate::listener::routes::{Admin, Room};
+use super::connection_auth::ConnectionAuth;
+use crate::listener::routes::{Admin, BodyLimits};
 
 /// Calls in flight on one HTTP/2 connection: operators and their dashboards have a few.
 const STREAMS_MAX: u32 = 32;
 
-/// Connections may become as old as they like. One whose certificate or role has ended has this
-/// grace period for calls in flight, as in a drain.
-const AGE: Age = Age { max: None, grace: Some(Duration::from_secs(10)) };
+/// No maximum age. A connection that loses its certificate or role gets this grace period for calls
+/// in flight, as in a drain.
+const AGE: ConnectionAge = ConnectionAge { max: None, grace: Some(Duration::from_secs(10)) };
 
 /// Serves operators.
 #[derive(Clone)]
-pub struct ServeAdmin {
-    /// What answers.
+pub struct AdminConnections {
+    /// The request handler.
     pub handler: Admin,
     /// The bounds of an HTTP/1.1 connection, and of every body.
     pub http1: Http1Bounds,
-    /// What bodies and waiting calls hold of the process.
-    pub budget: Budget,
-    /// How connections come in.
-    pub door: Door,
+    /// The process-wide memory budget for bodies and pending calls.
+    pub budget: MemoryBudget,
+    /// Performs the TLS handshake, if any.
+    pub acceptor: TlsAcceptor,
     /// Ends connections once their requests are answered.
-    pub draining: Draining,
+    pub draining: DrainSignal,
 }
 
-impl Serve for ServeAdmin {
+impl Serve for AdminConnections {
     fn connection(
         &self,
         stream: Stream,
         peer: Peer,
-        own: Connection,
+        handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let this = Self { draining: own.draining(&self.draining), ..self.clone() };
-        let door = self.door.clone();
+        let this = Self { draining: handle.draining(&self.draining), ..self.clone() };
+        let acceptor = self.acceptor.clone();
         async move {
-            let entered = in_time(door.enter(stream, peer), &this.draining).await;
-            if let Some(wire) = entered {
+            let accepted = unless_drained(acceptor.accept(stream, peer), &this.draining).await;
+            if let Some(io) = accepted {
                 let access = Arc::clone(&this.handler.access);
-                let certificate = this.door.certificate_on(&wire, access.now());
-                let standing = Standing::new(access, Shown::Names(wire.names()), certificate);
-                this.serve_while(wire, peer, standing, own).await;
+                let certificate = this.acceptor.peer_certificate(&io, access.now());
+                let auth =
+                    ConnectionAuth::new(access, PeerIdentity::Names(io.peer_sans()), certificate);
+                this.serve_authorized(io, peer, auth, handle).await;
             }
         }
     }
 }
 
-impl ServeAdmin {
-    /// Serves one connection that has come in, to its end; `peer` is for the log, `shown` what the
-    /// connection tells of it.
+impl AdminConnections {
+    /// Serves an accepted connection with the given identity until it closes; `peer` is for the
+    /// log.
     pub(crate) fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
         peer: Peer,
-        shown: Shown,
+        identity: PeerIdentity,
     ) -> impl Future<Output = ()> + 'static {
-        let standing = Standing::new(Arc::clone(&self.handler.access), shown, None);
-        self.serve_while(stream, peer, standing, Connection::default())
+        let auth = ConnectionAuth::new(Arc::clone(&self.handler.access), identity, None);
+        self.serve_authorized(stream, peer, auth, Connection::default())
     }
 
-    /// The same until the peer's certificate or its role ends.
-    fn serve_while(
+    /// Serves a connection until it closes or loses its certificate or role.
+    fn serve_authorized(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
         peer: Peer,
-        standing: Standing,
-        own: Connection,
+        auth: ConnectionAuth,
+        handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let (handler, standing) = (self.handler.clone(), Arc::new(standing));
-        let watched = Arc::clone(&standing);
-        let room = Room { bounds: self.http1, budget: self.budget };
+        let (handler, auth) = (self.handler.clone(), Arc::new(auth));
+        let watched = Arc::clone(&auth);
+        let limits = BodyLimits { bounds: self.http1, budget: self.budget };
         let service = service_fn(move |request: Request<Incoming>| {
-            let (handler, standing) = (handler.clone(), Arc::clone(&standing));
-            let in_use = own.begin();
-            let answer = async move {
-                let answer = handler.call(request, &standing, room).await;
+            let (handler, auth) = (handler.clone(), Arc::clone(&auth));
+            let in_use = handle.start_request();
+            let response = async move {
+                let response = handler.call(request, &auth, limits).await;
                 drop(in_use);
-                answer
+                response
             };
-            async move { Ok::<_, Infallible>(source::answering(peer, answer).await) }
+            async move { Ok::<_, Infallible>(call_peer::scope(peer, response).await) }
         });
         let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
         let builder = builder(self.http1, http2, self.budget);
-        let stream = Beginning::new(Patient::new(stream, http2.patience), self.http1.head_timeout);
+        let stream = DetectTimeout::new(
+            TimeoutStream::new(stream, http2.io_timeouts),
+            self.http1.head_timeout,
+        );
         let stream = TokioIo::new(stream);
         let draining = self.draining.clone();
         async move {
-            let lost = async {
-                let reason = watched.lost().await;
+            let revoked = async {
+                let reason = watched.revoked().await;
                 tracing::info!(event = "operator_disconnected", %peer, reason);
             };
-            let ends = Ends { draining, age: AGE, lost };
+            let shutdown = CloseTriggers { draining, age: AGE, revoked };
             let connection = builder.serve_connection(stream, service);
             until_drained(
                 connection,
                 |one| one.graceful_shutdown(),
                 || false,
-                ends,
+                shutdown,
                 "admin",
                 &peer,
             )
@@ -130,8 +134,12 @@ impl ServeAdmin {
     }
 }
 
-fn builder(http1: Http1Bounds, http2: Http2Bounds, budget: Budget) -> auto::Builder<Calls> {
-    let mut builder = auto::Builder::new(Calls::new(budget, http2.wait_max));
+fn builder(
+    http1: Http1Bounds,
+    http2: Http2Bounds,
+    budget: MemoryBudget,
+) -> auto::Builder<CallExecutor> {
+    let mut builder = auto::Builder::new(CallExecutor::new(budget, http2.wait_max));
     builder
         .http1()
         .timer(TokioTimer::new())
@@ -151,7 +159,7 @@ fn builder(http1: Http1Bounds, http2: Http2Bounds, budget: Budget) -> auto::Buil
     builder
 }
 
-impl ServeAdmin {
+impl AdminConnections {
     /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
     #[inline(never)]
     pub fn boxed(self) -> BoxServe {

@@ -1,6 +1,8 @@
-//! gRPC on the admin listeners: who may call which method, before its message is read and once it is there.
+//! gRPC on the admin listeners. Each call is authorized before its message is read, and again
+//! after.
 //!
-//! A method that has no row in the table of verbs does not exist, whatever the generated code knows.
+//! A method that has no row in the table of verbs does not exist, whatever the generated code
+//! knows.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,60 +11,61 @@ use std::task::{Context, Poll, ready};
 use http::{Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use hyper::body::Incoming;
-use tollgate_listen::budget::Metered;
+use tollgate_listen::budget::MeteredBody;
 use tollgate_proto::v1::admin_server::AdminServer;
-use tollgate_registry::access::{Caller, Refusal};
-use tollgate_service::grpc::Arriving;
-use tollgate_service::native::Failure;
+use tollgate_registry::access::{AccessError, Caller};
+use tollgate_service::grpc::TimeoutBody;
+use tollgate_service::native::NativeError;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::StdError;
 use tower::Service as _;
 
-use super::standing::Standing;
+use super::connection_auth::ConnectionAuth;
 use crate::{Api, GrpcService};
 
 /// Bytes of a message: a search's domain and text, of which no label holds more.
 const MESSAGE_BYTES_MAX: usize = 64 * 1_024;
 
-/// Answers a call of somebody with a role, as long as `standing` gives it.
+/// Handles the call of an operator whose role is still valid.
 pub(super) async fn call(
     api: &Arc<Api>,
-    mut request: Request<Metered<Incoming>>,
+    mut request: Request<MeteredBody<Incoming>>,
     caller: Caller,
-    standing: &Arc<Standing>,
+    auth: &Arc<ConnectionAuth>,
 ) -> Response<Body> {
     let Some(verb) = crate::find_rpc(request.uri().path()) else {
         return Status::unimplemented("the admin listener has no such gRPC method").into_http();
     };
-    if let Err(forbidden) = caller.expect_role(verb.role) {
+    if let Err(forbidden) = caller.require_role(verb.role) {
         return refuse(forbidden.into());
     }
     request.extensions_mut().insert(caller);
-    let (standing, headers, role) = (Arc::clone(standing), request.headers().clone(), verb.role);
-    let judge = move || standing.caller_as(role, &headers).map(drop);
+    let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), verb.role);
+    let authorize = move || auth.caller_as(role, &headers).map(drop);
     let service = GrpcService::new(Arc::clone(api));
     let mut server = AdminServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let Ok(answer) =
-        server.call(request.map(|body| Judged { body: Arriving::new(body), judge })).await;
-    answer
+    let Ok(response) = server
+        .call(request.map(|body| ReauthBody { body: TimeoutBody::new(body), authorize }))
+        .await;
+    response
 }
 
-/// Answers a call of somebody without, the same for every method.
-pub(super) fn refuse(refusal: Refusal) -> Response<Body> {
-    Status::from(Failure::from(refusal)).into_http()
+/// Refuses an unauthorized call, identically for every method.
+pub(super) fn refuse(refusal: AccessError) -> Response<Body> {
+    Status::from(NativeError::from(refusal)).into_http()
 }
 
-/// A message at whose end its sender is judged again: no method runs before that.
-struct Judged<B, J> {
+/// A body that reauthorizes its sender at the end, before any method runs.
+struct ReauthBody<B, J> {
     body: B,
-    judge: J,
+    authorize: J,
 }
 
-impl<B, J> HttpBody for Judged<B, J>
+impl<B, J> HttpBody for ReauthBody<B, J>
 where
     B: HttpBody<Error = StdError> + Unpin,
-    J: Fn() -> Result<(), Refusal> + Unpin,
+    J: Fn() -> Result<(), AccessError> + Unpin,
 {
     type Data = B::Data;
     type Error = StdError;
@@ -73,11 +76,11 @@ where
     ) -> Poll<Option<Result<Frame<B::Data>, StdError>>> {
         let this = self.get_mut();
         let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
-        // The end, or trailers, which stand there.
-        let is_over =
+        // End of stream, or trailers.
+        let is_end =
             frame.as_ref().is_none_or(|frame| frame.as_ref().is_ok_and(Frame::is_trailers));
-        if is_over && let Err(refusal) = (this.judge)() {
-            return Poll::Ready(Some(Err(Status::from(Failure::from(refusal)).into())));
+        if is_end && let Err(refusal) = (this.authorize)() {
+            return Poll::Ready(Some(Err(Status::from(NativeError::from(refusal)).into())));
         }
         Poll::Ready(frame)
     }
@@ -96,23 +99,23 @@ mod tests {
     use bytes::Bytes;
     use futures_util::stream;
     use http_body_util::{BodyExt as _, StreamBody};
-    use tollgate_registry::access::Rejected;
+    use tollgate_registry::access::AuthnError;
 
     use super::*;
 
     #[tokio::test]
-    async fn a_message_whose_sender_has_lost_its_role_does_not_end_well() {
-        for (frames, judged, is_whole) in [
+    async fn body_fails_after_role_is_lost() {
+        for (frames, result, is_ok) in [
             (1, Ok(()), true),
-            (1, Err(Refusal::Rejected(Rejected::Ended)), false),
-            (0, Err(Refusal::Rejected(Rejected::Ended)), false),
+            (1, Err(AccessError::Unauthenticated(AuthnError::CertificateExpired)), false),
+            (0, Err(AccessError::Unauthenticated(AuthnError::CertificateExpired)), false),
         ] {
             let frame = |_| Ok::<_, StdError>(Frame::data(Bytes::from_static(b"a")));
             let body = StreamBody::new(stream::iter((0..frames).map(frame)));
-            let read = Judged { body, judge: || judged }.collect().await;
-            assert_eq!(read.is_ok(), is_whole, "{frames} {judged:?}");
+            let read = ReauthBody { body, authorize: || result }.collect().await;
+            assert_eq!(read.is_ok(), is_ok, "{frames} {result:?}");
             let status = read.err().map(|error| Status::from_error(error).code());
-            assert_eq!(status, (!is_whole).then_some(tonic::Code::Unauthenticated));
+            assert_eq!(status, (!is_ok).then_some(tonic::Code::Unauthenticated));
         }
     }
 }

@@ -4,68 +4,80 @@ use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
 use tollgate_service::http::v1::{PATHS, Verb, request, response};
 
-use super::operation::{Operation, STALE_TOKENS, Who, answer, header};
+use super::operation::{Operation, STALE_TOKENS, Security, header, json_response};
 use super::schemas::Schemas;
 
 /// Its operations.
-pub(super) fn all(schemas: &mut Schemas) -> Vec<Operation> {
-    PATHS.iter().map(|(path, verb)| one(schemas, path, *verb)).collect()
+pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
+    PATHS.iter().map(|(path, verb)| build(schemas, path, *verb)).collect()
 }
 
-fn one(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
-    let make = Make { path, schemas };
+fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
+    let builder = OperationBuilder { path, schemas };
     match verb {
-        Verb::Check => make
-            .of::<request::Check, response::Check<'static>>("check", Who::EverybodyOrToken)
-            .decides::<response::Check<'static>>()
-            .once()
+        Verb::Check => builder
+            .post::<request::Check, response::Check<'static>>("check", Security::OptionalToken)
+            .with_denial::<response::Check<'static>>()
+            .idempotent()
             .error(504, "`deadline_exceeded`: `timeout_seconds` was over before it was decided."),
-        Verb::CheckBatch => {
-            make.of::<request::Batch, response::Batch<'static>>("checkBatch", Who::EverybodyOrToken)
-        }
-        Verb::Peek => {
-            make.of::<request::Peek, response::Check<'static>>("peek", Who::EverybodyOrToken).asks()
-        }
-        Verb::Reserve => make
-            .of::<request::Reserve, response::Reserve<'static>>("reserve", Who::EverybodyOrToken)
-            .decides::<response::Reserve<'static>>()
-            .bounds_addresses()
+        Verb::CheckBatch => builder.post::<request::Batch, response::Batch<'static>>(
+            "checkBatch",
+            Security::OptionalToken,
+        ),
+        Verb::Peek => builder
+            .post::<request::Peek, response::Check<'static>>("peek", Security::OptionalToken)
+            .with_subject(),
+        Verb::Reserve => builder
+            .post::<request::Reserve, response::Reserve<'static>>(
+                "reserve",
+                Security::OptionalToken,
+            )
+            .with_denial::<response::Reserve<'static>>()
+            .with_address_bound()
             .settled_by(["commit", "cancel"])
-            .once(),
-        Verb::Commit => make
-            .of::<request::Commit, response::Commit<'static>>("commit", Who::Everybody)
+            .idempotent(),
+        Verb::Commit => builder
+            .post::<request::Commit, response::Commit<'static>>("commit", Security::Public)
             .settles()
-            .once(),
-        Verb::Cancel => make
-            .of::<request::Cancel, response::Cancel<'static>>("cancel", Who::Everybody)
+            .idempotent(),
+        Verb::Cancel => builder
+            .post::<request::Cancel, response::Cancel<'static>>("cancel", Security::Public)
             .settles()
-            .once(),
-        Verb::Refund => {
-            make.of::<request::Refund, response::Check<'static>>("refund", Who::Token).asks().once()
+            .idempotent(),
+        Verb::Refund => builder
+            .post::<request::Refund, response::Check<'static>>("refund", Security::Token)
+            .with_subject()
+            .idempotent(),
+        Verb::Reset => {
+            builder.post::<request::Reset, response::Reset>("reset", Security::Token).with_subject()
         }
-        Verb::Reset => make.of::<request::Reset, response::Reset>("reset", Who::Token).asks(),
     }
 }
 
-struct Make<'a> {
+struct OperationBuilder<'a> {
     path: &'a str,
     schemas: &'a mut Schemas,
 }
 
-impl Make<'_> {
-    fn of<Asked: JsonSchema, Told: JsonSchema>(self, id: &'static str, who: Who) -> Operation {
-        let body = self.schemas.read::<Asked>();
-        let told = answer("It was done, or it may pass.", &self.schemas.written::<Told>());
+impl OperationBuilder<'_> {
+    fn post<Body: JsonSchema, Reply: JsonSchema>(
+        self,
+        id: &'static str,
+        who: Security,
+    ) -> Operation {
+        let body = self.schemas.request::<Body>();
+        let reply =
+            json_response("It was done, or it may pass.", &self.schemas.response::<Reply>());
         let operation = Operation {
             path: self.path.to_owned(),
             method: "POST",
             id,
             tags: &["decisions"],
-            summary: self.schemas.about::<Asked>(),
-            who,
+            summary: self.schemas.description::<Body>(),
+            security: who,
             parameters: Vec::new(),
             body: Some(body),
-            responses: Map::from_iter([("200".to_owned(), told)]),
+            responses: Map::from_iter([("200".to_owned(), reply)]),
         };
         operation
             .error(400, "`bad_request`: the body is malformed or beyond a bound of the node.")
@@ -81,8 +93,8 @@ impl Make<'_> {
 }
 
 impl Operation {
-    /// It is about a subject.
-    fn asks(self) -> Self {
+    /// Adds the errors of operations that take a subject.
+    fn with_subject(self) -> Self {
         self.error(404, "`unknown_limit`: there is no named limit of that name.")
             .error(
                 401,
@@ -92,19 +104,19 @@ impl Operation {
             .error(503, STALE_TOKENS)
     }
 
-    /// It may be denied.
-    fn decides<Told: JsonSchema>(mut self) -> Self {
-        let told = json!({ "$ref": format!("#/components/schemas/{}", Told::schema_name()) });
+    /// Adds the 429 response and the rate-limit headers.
+    fn with_denial<Reply: JsonSchema>(mut self) -> Self {
+        let reply = json!({ "$ref": format!("#/components/schemas/{}", Reply::schema_name()) });
         if let Some(allowed) = self.responses.get_mut("200") {
-            *allowed = with_headers(answer("Allowed.", &told), false);
+            *allowed = with_headers(json_response("Allowed.", &reply), false);
         }
-        let denied = with_headers(answer("Denied: a limit says no.", &told), true);
+        let denied = with_headers(json_response("Denied: a limit says no.", &reply), true);
         self.responses.insert("429".to_owned(), denied);
-        self.asks()
+        self.with_subject()
     }
 
-    /// It is also refused, with the status of a denial, where its caller's address has its share.
-    fn bounds_addresses(mut self) -> Self {
+    /// Adds the 429 for a caller whose address has used up its share.
+    fn with_address_bound(mut self) -> Self {
         if let Some(denied) = self.responses.get_mut("429") {
             let decision = denied["content"]["application/json"]["schema"].take();
             let refused = json!({ "$ref": "#/components/schemas/Error" });
@@ -117,7 +129,7 @@ impl Operation {
         self
     }
 
-    /// It is about a reservation.
+    /// Adds the errors of operations on a reservation.
     fn settles(self) -> Self {
         self.error(404, "`unknown_reservation`: it ended, or was committed or cancelled.")
     }
@@ -132,8 +144,8 @@ impl Operation {
         self
     }
 
-    /// It may have an idempotency key.
-    fn once(self) -> Self {
+    /// Adds the idempotency conflict error.
+    fn idempotent(self) -> Self {
         let conflict = "`idempotency_conflict`: the key was used for another request in the last \
                         10 seconds.";
         self.error(409, conflict)

@@ -1,8 +1,8 @@
-//! The OpenAPI document of what is served over HTTP, made from the tables that route and the types
-//! that are read and written. A copy is committed as `docs/openapi.yaml`, and served.
+//! Generates the OpenAPI document from the routing tables and the request and response types. A
+//! copy is committed as `docs/openapi.yaml`, and served.
 //!
-//! `decisions`, `admin` and `plain` say what no type says: what an operation is called, which errors
-//! it has and who may. `/json` is envoyproxy/ratelimit's and stays out.
+//! `decisions`, `admin` and `plain` say what no type says: what an operation is called, which
+//! errors it has and who may call it. `/json` is envoyproxy/ratelimit's and stays out.
 
 mod admin;
 mod decisions;
@@ -46,17 +46,17 @@ pub fn yaml() -> Result<String, serde_saphyr::ser::Error> {
 fn document() -> Document {
     let mut schemas = Schemas::new();
     let mut paths = Map::new();
-    let all = decisions::all(&mut schemas)
+    let all = decisions::operations(&mut schemas)
         .into_iter()
-        .chain(admin::all(&mut schemas))
-        .chain(plain::all());
+        .chain(admin::operations(&mut schemas))
+        .chain(plain::operations());
     for operation in all {
         let Operation { path, method, .. } = &operation;
         let (path, method) = (path.clone(), method.to_ascii_lowercase());
         let item = paths.entry(path).or_insert_with(|| json!({}));
         item[method] = operation.into_value();
     }
-    schemas.written::<operation::Error>();
+    schemas.response::<operation::Error>();
     Document {
         openapi: "3.1.0",
         info: json!({

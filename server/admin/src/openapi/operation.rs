@@ -1,4 +1,4 @@
-//! One operation, and what all have in common.
+//! An OpenAPI operation, and helpers that all operations share.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -22,12 +22,12 @@ pub(super) struct Error {
 
 /// Who may call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Who {
+pub(super) enum Security {
     /// Everybody.
-    Everybody,
-    /// Everybody, and whoever brings a token may more.
-    EverybodyOrToken,
-    /// Whoever brings a token.
+    Public,
+    /// Anyone; a token allows more.
+    OptionalToken,
+    /// A token is required.
     Token,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Operation {
     pub(super) id: &'static str,
     pub(super) tags: &'static [&'static str],
     pub(super) summary: String,
-    pub(super) who: Who,
+    pub(super) security: Security,
     pub(super) parameters: Vec<Value>,
     /// The schema of its body, if it takes one.
     pub(super) body: Option<Value>,
@@ -49,14 +49,14 @@ pub(super) struct Operation {
 }
 
 impl Operation {
-    /// Adds an error with the words that it may have, beside those that its status has already.
-    pub(super) fn error(mut self, status: u16, words: &str) -> Self {
+    /// Adds an error response, appending its reasons to those that the status already has.
+    pub(super) fn error(mut self, status: u16, reasons: &str) -> Self {
         let earlier = self.responses.get(&status.to_string());
         let earlier = earlier.and_then(|response| response["description"].as_str());
-        let words =
-            earlier.map_or_else(|| words.to_owned(), |earlier| format!("{earlier} {words}"));
+        let reasons =
+            earlier.map_or_else(|| reasons.to_owned(), |earlier| format!("{earlier} {reasons}"));
         let mut response = json!({
-            "description": words,
+            "description": reasons,
             "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
         });
         if status == 401 {
@@ -66,17 +66,17 @@ impl Operation {
         self
     }
 
-    /// As it stands below its path and method.
+    /// The OpenAPI operation object.
     pub(super) fn into_value(self) -> Value {
         let mut value = json!({
             "operationId": self.id,
             "tags": self.tags,
             "summary": self.summary,
             "responses": self.responses,
-            "security": match self.who {
-                Who::Everybody => json!([]),
-                Who::EverybodyOrToken => json!([{}, { "bearer": [] }]),
-                Who::Token => json!([{ "bearer": [] }]),
+            "security": match self.security {
+                Security::Public => json!([]),
+                Security::OptionalToken => json!([{}, { "bearer": [] }]),
+                Security::Token => json!([{ "bearer": [] }]),
             },
         });
         if !self.parameters.is_empty() {
@@ -91,7 +91,7 @@ impl Operation {
 }
 
 /// A response with a body of JSON.
-pub(super) fn answer(description: &str, schema: &Value) -> Value {
+pub(super) fn json_response(description: &str, schema: &Value) -> Value {
     json!({
         "description": description,
         "content": { "application/json": { "schema": schema } },

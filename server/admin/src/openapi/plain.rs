@@ -1,15 +1,15 @@
-//! Probes and figures, which are texts, for everybody who reaches a listener.
+//! Public plain-text endpoints: probes and metrics.
 
 use serde_json::{Map, json};
 use tollgate_api::openapi::PATH;
 
-use super::operation::{Operation, Who};
+use super::operation::{Operation, Security};
 
 const BOTH: &[&str] = &["decisions", "admin"];
 const DECISIONS: &[&str] = &["decisions"];
 const ADMIN: &[&str] = &["admin"];
 
-/// A path with the status that it has when it is not well, if there is one.
+/// A path, with its unhealthy status if it has one.
 type Row = (&'static str, &'static str, &'static [&'static str], &'static str, Option<u16>);
 
 /// Every path of the two listeners that is in no other table.
@@ -24,19 +24,19 @@ pub(super) const PLAIN: [Row; 7] = [
 ];
 
 /// Its operations.
-pub(super) fn all() -> Vec<Operation> {
+pub(super) fn operations() -> Vec<Operation> {
     PLAIN
         .into_iter()
-        .map(|(path, id, tags, summary, unwell)| one(path, id, tags, summary, unwell))
+        .map(|(path, id, tags, summary, error_status)| build(path, id, tags, summary, error_status))
         .collect()
 }
 
-fn one(
+fn build(
     path: &str,
     id: &'static str,
     tags: &'static [&'static str],
     summary: &str,
-    unwell: Option<u16>,
+    error_status: Option<u16>,
 ) -> Operation {
     let (kind, schema) = match path {
         PATH => ("text/yaml", "object"),
@@ -47,7 +47,7 @@ fn one(
         json!({ "description": description, "content": content })
     };
     let mut responses = Map::from_iter([("200".to_owned(), text("The text."))]);
-    if let Some(status) = unwell {
+    if let Some(status) = error_status {
         responses.insert(status.to_string(), text("Not now, and why."));
     }
     Operation {
@@ -56,7 +56,7 @@ fn one(
         id,
         tags,
         summary: summary.to_owned(),
-        who: Who::Everybody,
+        security: Security::Public,
         parameters: Vec::new(),
         body: None,
         responses,

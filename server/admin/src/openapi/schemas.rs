@@ -1,5 +1,5 @@
-//! The schemas of what is read and of what is written, which differ: a default may be left out of
-//! the one and stands in the other.
+//! Request and response schemas. They differ: a field with a default is optional in one and always
+//! present in the other.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform as _};
@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 /// Collects what operations refer to.
 pub(super) struct Schemas {
-    read: SchemaGenerator,
-    written: SchemaGenerator,
+    request: SchemaGenerator,
+    response: SchemaGenerator,
 }
 
 impl Schemas {
@@ -20,39 +20,44 @@ impl Schemas {
             settings
         };
         Self {
-            read: settings().into_generator(),
-            written: settings().for_serialize().into_generator(),
+            request: settings().into_generator(),
+            response: settings().for_serialize().into_generator(),
         }
     }
 
-    /// The schema of a body that is read.
-    pub(super) fn read<T: JsonSchema>(&mut self) -> Value {
-        self.read.subschema_for::<T>().to_value()
+    /// The schema of a request body.
+    pub(super) fn request<T: JsonSchema>(&mut self) -> Value {
+        self.request.subschema_for::<T>().to_value()
     }
 
-    /// The schema of a body that is written.
-    pub(super) fn written<T: JsonSchema>(&mut self) -> Value {
-        self.written.subschema_for::<T>().to_value()
+    /// The schema of a response body.
+    pub(super) fn response<T: JsonSchema>(&mut self) -> Value {
+        self.response.subschema_for::<T>().to_value()
     }
 
-    /// The sentence that describes a type that has been read.
-    pub(super) fn about<T: JsonSchema>(&self) -> String {
-        let schema = self.read.definitions().get(&*T::schema_name());
+    /// The description of a registered request type.
+    pub(super) fn description<T: JsonSchema>(&self) -> String {
+        let schema = self.request.definitions().get(&*T::schema_name());
         let text = schema.and_then(|schema| schema.get("description")).and_then(Value::as_str);
         text.unwrap_or_default().replace('\n', " ")
     }
 
-    /// Names that stand for something read and for something written.
+    /// Names used by both a request and a response schema.
     #[cfg(test)]
     pub(super) fn shared(&self) -> Vec<String> {
-        let written = self.written.definitions();
-        self.read.definitions().keys().filter(|name| written.contains_key(*name)).cloned().collect()
+        let response = self.response.definitions();
+        self.request
+            .definitions()
+            .keys()
+            .filter(|name| response.contains_key(*name))
+            .cloned()
+            .collect()
     }
 
     /// All that was referred to, by name.
     pub(super) fn into_definitions(mut self) -> Map<String, Value> {
-        let mut all = self.read.take_definitions(true);
-        all.extend(self.written.take_definitions(true));
+        let mut all = self.request.take_definitions(true);
+        all.extend(self.response.take_definitions(true));
         for schema in all.values_mut() {
             if let Ok(schema) = <&mut Schema>::try_from(schema) {
                 RecursiveTransform(complete).transform(schema);
@@ -62,7 +67,7 @@ impl Schemas {
     }
 }
 
-/// Says what the width of a number means, and joins the lines of a doc comment.
+/// Adds bounds for integer formats and joins the lines of descriptions.
 fn complete(schema: &mut Schema) {
     let max = match schema.get("format").and_then(Value::as_str) {
         Some("uint32") => Some(u64::from(u32::MAX)),

@@ -1,4 +1,4 @@
-//! The document beside the tables that route, and beside its committed copy.
+//! Compares the document with the routing tables and its committed copy.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use tollgate_api::openapi::COMMITTED;
 use tollgate_service::http::v1::PATHS;
 
 use super::*;
-use crate::VERBS;
+use crate::ENDPOINTS;
 
 fn value() -> Value {
     serde_json::to_value(document()).unwrap()
@@ -25,26 +25,26 @@ fn operations(document: &Value) -> Vec<(String, &Value)> {
 }
 
 #[test]
-fn the_committed_document_is_what_is_made() {
+fn committed_document_is_current() {
     assert!(yaml().unwrap() == COMMITTED, "run cargo xtask fix");
 }
 
 #[test]
-fn it_has_every_path_and_method_of_the_tables_and_no_other() {
+fn document_matches_the_routing_tables() {
     let open =
         |path: &str| path.replace("KEY", "{key}").replace("ID", "{id}").replace("NAME", "{name}");
     let mut tables: BTreeSet<String> =
-        VERBS.iter().map(|verb| format!("{} {}", verb.method, open(verb.path))).collect();
+        ENDPOINTS.iter().map(|verb| format!("{} {}", verb.method, open(verb.path))).collect();
     tables.extend(PATHS.iter().map(|(path, _)| format!("POST {path}")));
     tables.extend(plain::PLAIN.iter().map(|row| format!("GET {}", row.0)));
     let document = value();
     let found: BTreeSet<_> = operations(&document).into_iter().map(|(name, _)| name).collect();
     assert_eq!(found, tables);
-    assert_eq!(tables.len(), VERBS.len() + PATHS.len() + plain::PLAIN.len());
+    assert_eq!(tables.len(), ENDPOINTS.len() + PATHS.len() + plain::PLAIN.len());
 }
 
 #[test]
-fn every_operation_has_a_name_of_its_own_and_every_error_its_shape() {
+fn ids_are_unique_and_errors_uniform() {
     let document = value();
     let mut names = BTreeSet::new();
     for (at, operation) in operations(&document) {
@@ -60,25 +60,25 @@ fn every_operation_has_a_name_of_its_own_and_every_error_its_shape() {
 }
 
 #[test]
-fn the_admin_api_and_what_needs_a_permission_want_a_token() {
+fn privileged_operations_require_a_token() {
     let document = value();
     let bearer = json!([{ "bearer": [] }]);
     for (at, operation) in operations(&document) {
-        let is_admin = VERBS.iter().any(|verb| at.ends_with(&path_of(verb.path)));
+        let is_admin = ENDPOINTS.iter().any(|verb| at.ends_with(&path_of(verb.path)));
         let needs = is_admin || at == "POST /v1/refund" || at == "POST /v1/reset";
         assert_eq!(operation["security"] == bearer, needs, "{at}");
     }
 }
 
 #[test]
-fn errors_of_one_status_are_all_described() {
+fn errors_sharing_a_status_are_described() {
     let document = value();
     let unavailable = |operation: &Value| {
         operation["responses"]["503"]["description"].as_str().unwrap_or_default().to_owned()
     };
     for (at, operation) in operations(&document) {
-        let judges_token = operation["responses"]["401"].is_object();
-        assert_eq!(unavailable(operation).contains("`stale_tokens`"), judges_token, "{at}");
+        let checks_token = operation["responses"]["401"].is_object();
+        assert_eq!(unavailable(operation).contains("`stale_tokens`"), checks_token, "{at}");
     }
     let words = unavailable(&document["paths"]["/v1/keys"]["post"]);
     for word in ["`no_room`", "`not_loaded`", "`no_leader`", "`removed`"] {
@@ -92,7 +92,7 @@ fn path_of(path: &str) -> String {
 }
 
 #[test]
-fn every_reference_leads_somewhere_and_everything_is_described() {
+fn references_resolve_and_have_descriptions() {
     fn references(value: &Value, found: &mut Vec<String>) {
         match value {
             Value::Object(all) => {
@@ -124,9 +124,9 @@ fn every_reference_leads_somewhere_and_everything_is_described() {
 }
 
 #[test]
-fn nothing_is_both_read_and_written_under_one_name() {
+fn request_and_response_names_differ() {
     let mut schemas = Schemas::new();
-    decisions::all(&mut schemas);
-    admin::all(&mut schemas);
+    decisions::operations(&mut schemas);
+    admin::operations(&mut schemas);
     assert_eq!(schemas.shared(), Vec::<String>::new());
 }

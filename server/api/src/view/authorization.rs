@@ -1,4 +1,4 @@
-//! Whether a request may go on, as operators see it.
+//! Types for explaining an authorization decision.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,13 +8,14 @@ use super::traffic::ChosenView;
 /// The body of `POST /v1/explain/request`: a request that a proxy would ask about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct RequestAsked {
+#[schemars(rename = "RequestAsked")]
+pub struct ExplainInput {
     /// To the letter. Default: `GET`.
     pub method: String,
     /// The whole URL: `https://api.example.com/orders/7?x=1`. Required.
     pub url: String,
     /// Its headers.
-    pub headers: Vec<HeaderAsked>,
+    pub headers: Vec<HeaderInput>,
     /// The client's address, as the proxy knows it.
     pub client_ip: Option<String>,
     /// What the client's certificate is for, as the proxy knows it.
@@ -26,7 +27,8 @@ pub struct RequestAsked {
 /// A header of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct HeaderAsked {
+#[schemars(rename = "HeaderAsked")]
+pub struct HeaderInput {
     /// Its name, in any case.
     pub name: String,
     /// Its value.
@@ -82,7 +84,8 @@ pub struct ExplainedRequest {
     #[serde(default)]
     pub counters: Vec<MetCounter>,
     /// Headers that the upstream would be told.
-    pub told: Vec<HeaderView>,
+    #[serde(rename = "told")]
+    pub upstream_headers: Vec<HeaderView>,
 }
 
 /// A request of the edge for a part of an answer.

@@ -1,4 +1,4 @@
-//! The shapes of what a node says of its cluster.
+//! Response types for cluster status and changes.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -28,7 +28,8 @@ pub struct ClusterView {
     /// By number. The first one knows the members, all others count.
     pub groups: Vec<GroupView>,
     /// What this node asks of the groups.
-    pub asked: AskedView,
+    #[serde(rename = "asked")]
+    pub gateway: GatewayView,
 }
 
 /// The answer of `POST /v1/cluster`: what is so now, or would be.
@@ -92,7 +93,8 @@ pub struct GroupView {
 
 /// What a node asks of the groups, since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct AskedView {
+#[schemars(rename = "AskedView")]
+pub struct GatewayView {
     /// Requests that were put into batches.
     pub calls: u64,
     /// Batches: one entry of a log each.

@@ -1,4 +1,4 @@
-//! The shapes of the admin API's answers: what a node writes and the command line reads.
+//! The admin API's response types, written by nodes and read by the CLI.
 //!
 //! They are API: a field is added, never renamed. Nothing here decides or looks anything up.
 
@@ -13,10 +13,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::authorization::{
-    ExplainedRequest, HeaderAsked, HeaderView, IdentityView, LegView, MetCounter, ProviderSays,
-    RequestAsked,
+    ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView, MetCounter,
+    ProviderSays,
 };
-pub use self::cluster::{AskedView, ClusterChanged, ClusterView, GroupView, MemberView};
+pub use self::cluster::{ClusterChanged, ClusterView, GatewayView, GroupView, MemberView};
 pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
     Revocations, SecretRow, Usage, UsageRow,
@@ -351,9 +351,9 @@ pub struct LedgerView {
 
 /// The body of every error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
-    /// A word that programs may match on.
+pub struct ErrorBody {
+    /// A machine-readable code.
     pub error: String,
-    /// A sentence for people.
+    /// A human-readable message.
     pub message: String,
 }

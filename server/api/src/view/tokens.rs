@@ -1,4 +1,4 @@
-//! The shapes of what is said of operators and their tokens.
+//! Response types for operators and their tokens.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Where requests of the edge go: rollouts, and servers that get none.
+//! Response types for edge traffic: rollouts and ejected endpoints.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `tollgate explain`: what a running node would tell a request, and why.
+//! `tollgate explain`: how a running node would decide a request, and why.
 
 mod request;
 
@@ -7,10 +7,10 @@ use serde_json::json;
 use tollgate_api::view::{Counters, EntryView, Explained, ExplainedDescriptor, ExplainedRequest};
 
 use self::request::RequestArgs;
+use super::client::AdminClient;
+use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
-use super::failure::{Ended, Failure};
-use super::output::{Style, Tone, clean, span};
-use super::reach::Reach;
+use super::output::{Style, Tone, human_time, sanitize};
 
 /// The answer to a request that is denied.
 const OVER: &str = "OVER_LIMIT";
@@ -56,23 +56,23 @@ pub(super) struct ExplainArgs {
     #[command(flatten)]
     request: RequestArgs,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Clone, Debug)]
 struct Descriptor(Vec<EntryView>);
 
 impl ExplainArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
         if let Some(url) = &self.request.url {
             let body = self.reach.post("/v1/explain/request", &self.request.body(url))?;
             self.reach.print(&body, request::names, request::text)?;
             let is_denied = self.exit_code && !body.read::<ExplainedRequest>()?.allowed;
-            return Ok(if is_denied { Exit::Denied } else { Exit::Done });
+            return Ok(if is_denied { Exit::Denied } else { Exit::Success });
         }
         let (domain, descriptors) = match &self.domain {
-            Some(domain) => (domain.clone(), self.asked()),
+            Some(domain) => (domain.clone(), self.given_descriptors()),
             None => self.nearest()?,
         };
         let descriptor =
@@ -82,24 +82,24 @@ impl ExplainArgs {
         let body = self.reach.post("/v1/explain", &request.to_string())?;
         self.reach.print(&body, names, text)?;
         let is_denied = self.exit_code && body.read::<Explained>()?.overall == OVER;
-        Ok(if is_denied { Exit::Denied } else { Exit::Done })
+        Ok(if is_denied { Exit::Denied } else { Exit::Success })
     }
 
     /// The descriptors that are named.
-    fn asked(&self) -> Vec<Vec<EntryView>> {
+    fn given_descriptors(&self) -> Vec<Vec<EntryView>> {
         let first = Some(&self.entries).filter(|entries| !entries.is_empty());
         let others = self.descriptors.iter().map(|Descriptor(entries)| entries);
         first.into_iter().chain(others).cloned().collect()
     }
 
     /// The domain and the descriptor of the counter that is nearest to its limit.
-    fn nearest(&self) -> Result<(String, Vec<Vec<EntryView>>), Failure> {
+    fn nearest(&self) -> Result<(String, Vec<Vec<EntryView>>), CliError> {
         let top: Counters = self.reach.get("/v1/counters/top?by=fill&n=20")?.read()?;
-        let mut asked =
+        let mut candidates =
             top.counters.into_iter().filter_map(|row| Some((row.domain?, row.entries?)));
-        let (domain, entries) = asked.next().ok_or_else(|| {
+        let (domain, entries) = candidates.next().ok_or_else(|| {
             let what = "nothing has been counted yet: name a domain and entries, or a URL";
-            Failure::new(Cause::Usage, what, "tollgate explain --help")
+            CliError::new(Cause::Usage, what, "tollgate explain --help")
         })?;
         Ok((domain, vec![entries]))
     }
@@ -120,7 +120,7 @@ fn names(explained: &Explained) -> Vec<String> {
 }
 
 fn code(code: &str, style: &Style) -> String {
-    style.tone(if code == OVER { Tone::Bad } else { Tone::Good }, clean(code))
+    style.tone(if code == OVER { Tone::Bad } else { Tone::Good }, sanitize(code))
 }
 
 fn text(explained: &Explained, style: &Style) -> String {
@@ -133,7 +133,7 @@ fn text(explained: &Explained, style: &Style) -> String {
     let mut text = format!(
         "answer  {}{shadowed}\ndomain  {}: {how}\n",
         code(&explained.overall, style),
-        clean(&explained.domain)
+        sanitize(&explained.domain)
     );
     for (index, descriptor) in explained.descriptors.iter().enumerate() {
         let entries = descriptor.entries.iter().map(pair).collect::<Vec<_>>().join(", ");
@@ -141,7 +141,7 @@ fn text(explained: &Explained, style: &Style) -> String {
         let code = code(&descriptor.code, style);
         text.push_str(&format!("\n{heading}  {entries}  {code}\n"));
         lines(descriptor, &mut |name, value| {
-            text.push_str(&format!("  {name:<8}{}\n", clean(&value)));
+            text.push_str(&format!("  {name:<8}{}\n", sanitize(&value)));
         });
     }
     text
@@ -175,17 +175,17 @@ fn lines(descriptor: &ExplainedDescriptor, line: &mut dyn FnMut(&str, String)) {
                 "{} hits, {} left, reset in {}",
                 counter.hits,
                 counter.remaining,
-                span(counter.reset_after_seconds)
+                human_time(counter.reset_after_seconds)
             ),
         );
     }
     if let (Some(remaining), Some(reset)) = (descriptor.remaining, descriptor.reset_after_seconds) {
-        let reset = span(reset);
+        let reset = human_time(reset);
         let quota = if descriptor.quota_mode { "; denies only with all other quotas" } else { "" };
         line("then", format!("{} with {remaining} left, reset in {reset}{quota}", descriptor.code));
     }
 }
 
 fn pair(entry: &EntryView) -> String {
-    clean(&format!("{}={}", entry.key, entry.value))
+    sanitize(&format!("{}={}", entry.key, entry.value))
 }

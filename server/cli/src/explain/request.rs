@@ -1,14 +1,14 @@
-//! What a whole request would be told that a proxy asks about.
+//! `tollgate explain --url`: explains the authorization of a whole request.
 
 use std::net::IpAddr;
 
 use clap::Args;
 use serde_json::json;
 use tollgate_api::view::{
-    ChosenView, ExplainedRequest, HeaderAsked, LegView, MetCounter, RequestAsked,
+    ChosenView, ExplainInput, ExplainedRequest, HeaderInput, LegView, MetCounter,
 };
 
-use super::super::output::{Style, Tone, clean, span};
+use super::super::output::{Style, Tone, human_time, sanitize};
 
 /// A request that a proxy would ask about.
 #[derive(Clone, Debug, Args)]
@@ -21,7 +21,7 @@ pub(super) struct RequestArgs {
     method: String,
     /// One of its headers; repeat it. What a credential is, is not shown
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header, requires = "url")]
-    headers: Vec<HeaderAsked>,
+    headers: Vec<HeaderInput>,
     /// The client's address, as the proxy knows it
     #[arg(long, value_name = "IP", requires = "url")]
     client_ip: Option<IpAddr>,
@@ -33,15 +33,15 @@ pub(super) struct RequestArgs {
     route: Option<String>,
 }
 
-fn header(text: &str) -> Result<HeaderAsked, String> {
+fn header(text: &str) -> Result<HeaderInput, String> {
     let (name, value) = text.split_once(':').ok_or("a header is `NAME: VALUE`")?;
-    Ok(HeaderAsked { name: name.trim().to_owned(), value: value.trim().to_owned() })
+    Ok(HeaderInput { name: name.trim().to_owned(), value: value.trim().to_owned() })
 }
 
 impl RequestArgs {
-    /// The body of the question.
+    /// The JSON request body.
     pub(super) fn body(&self, url: &str) -> String {
-        let asked = RequestAsked {
+        let request = ExplainInput {
             method: self.method.clone(),
             url: url.to_owned(),
             headers: self.headers.clone(),
@@ -49,7 +49,7 @@ impl RequestArgs {
             principal: self.principal.clone(),
             route: self.route.clone(),
         };
-        json!(asked).to_string()
+        json!(request).to_string()
     }
 }
 
@@ -58,18 +58,18 @@ pub(super) fn names(explained: &ExplainedRequest) -> Vec<String> {
     explained.route.iter().cloned().collect()
 }
 
-/// The answer for people.
+/// The human-readable output.
 pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
     let ExplainedRequest { allowed, status, result, reason, .. } = explained;
     let tone = if *allowed { Tone::Good } else { Tone::Bad };
-    let answer = style.tone(tone, format!("{status} {}", clean(result)));
-    let why = reason.as_ref().map_or(String::new(), |reason| format!(" ({})", clean(reason)));
-    let mut text = format!("answer    {answer}{why}\n");
+    let verdict = style.tone(tone, format!("{status} {}", sanitize(result)));
+    let why = reason.as_ref().map_or(String::new(), |reason| format!(" ({})", sanitize(reason)));
+    let mut text = format!("answer    {verdict}{why}\n");
     let mut line =
-        |name: &str, value: &str| text.push_str(&format!("{name:<10}{}\n", clean(value)));
+        |name: &str, value: &str| text.push_str(&format!("{name:<10}{}\n", sanitize(value)));
     line("route", explained.route.as_deref().unwrap_or("none"));
     explained.edge.iter().for_each(|edge| line("edge", edge));
-    explained.service.iter().for_each(|service| line("service", &chosen(service)));
+    explained.service.iter().for_each(|service| line("service", &service_text(service)));
     explained.legs.iter().for_each(|one| line("leg", &leg(one)));
     explained.changes.iter().for_each(|change| line("change", change));
     for provider in &explained.providers {
@@ -104,27 +104,28 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
         } else {
             format!("{remaining} left after this one")
         };
-        let reset = span(counter.reset_after_seconds);
+        let reset = human_time(counter.reset_after_seconds);
         line("limit", &format!("{limit}: {hits} of {number} spent, {left}, as new in {reset}"));
     }
-    for header in &explained.told {
+    for header in &explained.upstream_headers {
         line("upstream", &format!("{}: {}", header.name, header.value));
     }
     text
 }
 
-/// What a leg would ask, whom, and what becomes of the answer.
+/// Describes a leg's request, upstream and response handling.
 fn leg(leg: &LegView) -> String {
     let LegView { name, service, method, path, required, at, changes, .. } = leg;
     let optional = if *required { "" } else { ", optional" };
-    let mut text = format!("{name}: {method} {path} of {}, at {at}{optional}", chosen(service));
+    let mut text =
+        format!("{name}: {method} {path} of {}, at {at}{optional}", service_text(service));
     changes.iter().for_each(|change| text.push_str(&format!("; {change}")));
     text
 }
 
 /// Which version the edge sends it to, and why.
-fn chosen(chosen: &ChosenView) -> String {
-    let ChosenView { service, by, rollout, servers, servers_well, breaker } = chosen;
+fn service_text(service_text: &ChosenView) -> String {
+    let ChosenView { service, by, rollout, servers, servers_well, breaker } = service_text;
     let by = match &**by {
         "first" => ", which it gets before others do",
         "weight" => ", by the weights",
@@ -136,8 +137,8 @@ fn chosen(chosen: &ChosenView) -> String {
         text.push_str(&format!(", in the rollout {rollout}"));
     }
     if servers_well < servers {
-        let out = servers - servers_well;
-        text.push_str(&format!("; {out} of {servers} servers get no requests"));
+        let ejected = servers - servers_well;
+        text.push_str(&format!("; {ejected} of {servers} servers get no requests"));
     }
     if let Some(state) = breaker.as_ref().filter(|state| *state != "closed") {
         text.push_str(&format!("; the route's breaker is {}", state.replace('_', " ")));

@@ -1,9 +1,9 @@
-//! API keys that another software made.
+//! API keys issued by other software.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tollgate_api::keys::{judge_count, judge_field, judge_text};
+use tollgate_api::keys::{validate_count, validate_field, validate_key_text};
 use tollgate_api::placeholder::Placeholder;
 use tollgate_config::{Issue, Issues, excerpt};
 
@@ -12,32 +12,32 @@ pub(super) const KEYS_MAX: usize = 1_000_000;
 
 /// The keys of a file.
 #[derive(Debug, Default)]
-pub(crate) struct Keys {
-    pub(crate) keys: Vec<Key>,
-    /// What was not taken over.
+pub(crate) struct KeyFile {
+    pub(crate) keys: Vec<KeyEntry>,
+    /// What was not imported.
     pub(crate) notes: Vec<String>,
 }
 
-/// One of them.
-pub(crate) struct Key {
-    /// Where it stands, from 1.
+/// One key of a file.
+pub(crate) struct KeyEntry {
+    /// Its line, counted from 1.
     pub(crate) line: u64,
     /// Its text.
     pub(crate) key: String,
-    /// What is known of it.
-    pub(crate) of: Of,
+    /// Its metadata.
+    pub(crate) metadata: KeyMetadata,
 }
 
 /// Without its text.
-impl std::fmt::Debug for Key {
+impl std::fmt::Debug for KeyEntry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Key").field("of", &self.of).finish_non_exhaustive()
+        f.debug_struct("KeyEntry").field("of", &self.metadata).finish_non_exhaustive()
     }
 }
 
-/// What is known of a key, as the admin API takes it.
+/// A key's metadata, as the admin API takes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Of {
+pub(crate) struct KeyMetadata {
     pub(crate) client: String,
     pub(crate) name: String,
     pub(crate) user: String,
@@ -47,26 +47,26 @@ pub(crate) struct Of {
     pub(crate) expires_seconds: u64,
 }
 
-impl Of {
-    /// What is wrong with a key, with its client.
-    pub(crate) fn told(&self, why: &str) -> String {
+impl KeyMetadata {
+    /// Appends the client's name to an error message.
+    pub(crate) fn with_client(&self, reason: &str) -> String {
         match self.client.as_str() {
-            "" => why.to_owned(),
-            client => format!("{why} (client `{}`)", excerpt(client)),
+            "" => reason.to_owned(),
+            client => format!("{reason} (client `{}`)", excerpt(client)),
         }
     }
 }
 
-/// No more than there may be, and each the key of one client.
-pub(super) fn bounded(source: &str, keys: &[Key], issues: &mut Issues) {
+/// Checks the number of keys, and that no two clients share one.
+pub(super) fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
     let mut clients = BTreeMap::new();
-    for Key { key, of, line } in keys {
-        let first = *clients.entry(key).or_insert(&of.client);
-        if *first != of.client {
+    for KeyEntry { key, metadata, line } in keys {
+        let first = *clients.entry(key).or_insert(&metadata.client);
+        if *first != metadata.client {
             let message = format!(
                 "line {line}: `{}` and `{}` have the same key: whose is it?",
                 excerpt(first),
-                excerpt(&of.client)
+                excerpt(&metadata.client)
             );
             issues.push(Issue::with_file(source, message));
         }
@@ -77,26 +77,26 @@ pub(super) fn bounded(source: &str, keys: &[Key], issues: &mut Issues) {
     }
 }
 
-/// Whether a node would take a key, and nothing that is known of it is a placeholder.
+/// Checks that a node would accept the key and that none of its fields is a placeholder.
 ///
 /// # Errors
-/// Why not, and whose key it is; never with the key.
-pub(super) fn judge(key: &Key, takes_placeholders: bool) -> Result<(), String> {
-    judge_text(&key.key, takes_placeholders)
-        .and_then(|()| judge_known(&key.of, takes_placeholders))
-        .map_err(|why| key.of.told(&why))
+/// The reason and the key's client, never the key.
+pub(super) fn validate_key(key: &KeyEntry, allow_placeholders: bool) -> Result<(), String> {
+    validate_key_text(&key.key, allow_placeholders)
+        .and_then(|()| validate_metadata(&key.metadata, allow_placeholders))
+        .map_err(|reason| key.metadata.with_client(&reason))
 }
 
-fn judge_known(of: &Of, takes_placeholders: bool) -> Result<(), String> {
-    let Of { client, name, user, tier, roles, scopes, .. } = of;
-    judge_count("roles", roles.len())?;
-    judge_count("scopes", scopes.len())?;
+fn validate_metadata(metadata: &KeyMetadata, allow_placeholders: bool) -> Result<(), String> {
+    let KeyMetadata { client, name, user, tier, roles, scopes, .. } = metadata;
+    validate_count("roles", roles.len())?;
+    validate_count("scopes", scopes.len())?;
     let texts = [("client", client), ("name", name), ("user", user), ("tier", tier)].into_iter();
     let roles = roles.iter().map(|role| ("roles", role));
     let scopes = scopes.iter().map(|scope| ("scopes", scope));
     for (field, text) in texts.chain(roles).chain(scopes) {
-        judge_field(field, text)?;
-        let placeholder = Placeholder::of_template(text).filter(|_| !takes_placeholders);
+        validate_field(field, text)?;
+        let placeholder = Placeholder::in_template(text).filter(|_| !allow_placeholders);
         if let Some(placeholder) = placeholder {
             return Err(format!("`{field}` {placeholder}"));
         }

@@ -6,10 +6,10 @@ use super::super::{csv_keys, kong_keys};
 use super::*;
 
 fn file(name: &str, text: &[u8]) -> (tempfile::TempDir, std::path::PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(name);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(name);
     fs::write(&path, text).unwrap();
-    (folder, path)
+    (dir, path)
 }
 
 const KONG: &str = "
@@ -28,66 +28,66 @@ acls: [{consumer: beta, group: readers}]
 ";
 
 #[test]
-fn consumers_of_kong_bring_their_keys_and_groups() {
-    let (_folder, path) = file("kong.yaml", KONG.as_bytes());
-    let Keys { keys, notes } = kong_keys(&path, false).unwrap();
+fn kong_consumers_import_keys_and_groups() {
+    let (_dir, path) = file("kong.yaml", KONG.as_bytes());
+    let KeyFile { keys, notes } = kong_keys(&path, false).unwrap();
     let found: Vec<_> = keys
         .iter()
-        .map(|key| (key.key.as_str(), key.of.client.as_str(), &*key.of.roles[0]))
+        .map(|key| (key.key.as_str(), key.metadata.client.as_str(), &*key.metadata.roles[0]))
         .collect();
-    let due = [
+    let expected = [
         ("secret-1", "acme", "writers"),
         ("secret-2", "acme", "writers"),
         ("secret-3", "beta", "readers"),
     ];
-    assert_eq!(found, due);
-    assert_eq!([0, 1, 2].map(|at| keys[at].of.expires_seconds), [0, 60, 0]);
+    assert_eq!(found, expected);
+    assert_eq!([0, 1, 2].map(|at| keys[at].metadata.expires_seconds), [0, 60, 0]);
     let notes = notes.join("\n");
     assert!(
         ["rate-limiting", "`ttl`", "`gamma`"].iter().all(|part| notes.contains(part)),
         "{notes}"
     );
     assert!(!notes.contains("secret-"));
-    let (_folder, path) = file("kong.yaml", b"consumers: [{username: a}]");
+    let (_dir, path) = file("kong.yaml", b"consumers: [{username: a}]");
     assert!(kong_keys(&path, false).unwrap_err().to_string().contains("there is no key in it"));
 }
 
 /// A hexadecimal key may look like a number that is larger than any.
 #[test]
-fn a_key_that_is_no_finite_number_is_a_text() {
+fn non_finite_number_key_stays_text() {
     let text = "consumers: [{username: a, keyauth_credentials: [{key: 12345678e9012345}]}]";
-    let (_folder, path) = file("kong.yaml", text.as_bytes());
+    let (_dir, path) = file("kong.yaml", text.as_bytes());
     assert_eq!(kong_keys(&path, false).unwrap().keys[0].key, "12345678e9012345");
 }
 
-/// YAML has numbers where somebody wrote no quotes: the rest is not imported without them.
+/// YAML reads unquoted digits as a number. That fails the whole import.
 #[test]
-fn a_key_or_a_name_that_is_no_text_is_told_with_its_line() {
-    for (consumer, due) in [
+fn non_string_field_reports_its_line() {
+    for (consumer, expected) in [
         ("{username: a, keyauth_credentials: [{key: 1234567890}]}", "no text: write it in quotes"),
         ("{username: a, keyauth_credentials: [{key: 1e10}]}", "(client `a`)"),
         ("{username: 42, keyauth_credentials: [{key: secret-1}]}", "has no `username`"),
     ] {
         let text = KONG.replace("- username: beta\n", &format!("- {consumer}\n"));
-        let (_folder, path) = file("kong.yaml", text.as_bytes());
+        let (_dir, path) = file("kong.yaml", text.as_bytes());
         let report = kong_keys(&path, false).unwrap_err().to_string();
-        assert!(report.contains("kong.yaml:9:") && report.contains(due), "{report}");
+        assert!(report.contains("kong.yaml:9:") && report.contains(expected), "{report}");
         assert!(!report.contains("234567"), "{report}");
     }
 }
 
 #[test]
-fn what_is_left_out_of_a_consumer_is_told() {
+fn skipped_consumer_fields_are_noted() {
     let text = "
 consumers:
   - {username: a, groups: [{name: gold}], keyauth_credentials: [{key: secret-1}]}
 jwt_secrets: [{consumer: a, key: b}]
 ";
-    let (_folder, path) = file("kong.yaml", text.as_bytes());
+    let (_dir, path) = file("kong.yaml", text.as_bytes());
     let notes = kong_keys(&path, false).unwrap().notes;
-    let due =
+    let expected =
         ["groups", "jwt_secrets"].map(|of| format!("`{of}` of consumers were not taken over"));
-    assert_eq!(notes, due);
+    assert_eq!(notes, expected);
 }
 
 /// Supabase's file, decK's, and a spreadsheet that nobody has filled in.
@@ -96,7 +96,7 @@ fn a_placeholder_never_becomes_a_key() {
     let kong = |key: &str| {
         format!("consumers:\n  - username: a\n    keyauth_credentials:\n      - key: {key}\n")
     };
-    for (key, shown) in [
+    for (key, excerpt) in [
         ("$BACKEND_API_KEY", "`$BACKEND_API_KEY`"),
         ("${{ env \"DECK_KEY\" }}", "`${{ env \"DECK_KEY\" }}`"),
         ("'{{ .Values.apiKey }}'", "`{{ .Values.apiKey }}`"),
@@ -105,21 +105,21 @@ fn a_placeholder_never_becomes_a_key() {
         ("changeme", "`changeme`"),
         ("'$a8f3kd93jd83kd'", "has a placeholder"),
     ] {
-        let (_folder, path) = file("kong.yaml", kong(key).as_bytes());
+        let (_dir, path) = file("kong.yaml", kong(key).as_bytes());
         let report = kong_keys(&path, false).unwrap_err().to_string();
-        assert!(report.contains("kong.yaml:4:") && report.contains(shown), "{report}");
+        assert!(report.contains("kong.yaml:4:") && report.contains(excerpt), "{report}");
         assert!(!report.contains("a8f3"), "it may be a secret: {report}");
         let literal = kong_keys(&path, true).map(|found| found.keys.len());
         assert!(literal == Ok(1) || key.contains(' '), "{key}: {literal:?}");
 
         let key = key.trim_matches('\'').replace('"', "\"\"");
         let lines = format!("client,key\nb,k-0123456789\na,\"{key}\"\n");
-        let (_folder, path) = file("keys.csv", lines.as_bytes());
+        let (_dir, path) = file("keys.csv", lines.as_bytes());
         let report = csv_keys(&path, false).unwrap_err().to_string();
-        assert!(report.contains("line 3: `key`") && report.contains(shown), "{report}");
+        assert!(report.contains("line 3: `key`") && report.contains(excerpt), "{report}");
     }
     for line in ["$CLIENT,k-0123456789,", "a,k-0123456789,${TIER}"] {
-        let (_folder, path) = file("keys.csv", format!("client,key,tier\n{line}\n").as_bytes());
+        let (_dir, path) = file("keys.csv", format!("client,key,tier\n{line}\n").as_bytes());
         let report = csv_keys(&path, false).unwrap_err().to_string();
         assert!(report.contains("line 2: `") && report.contains('$'), "{report}");
         assert_eq!(csv_keys(&path, true).unwrap().keys.len(), 1);

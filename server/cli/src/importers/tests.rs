@@ -34,15 +34,15 @@ static_resources:
                 requires: {provider_name: partner}
 ";
 
-fn imported(text: &str) -> Result<Imported, Report> {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("envoy.yaml");
+fn imported(text: &str) -> Result<ImportedConfig, Report> {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("envoy.yaml");
     fs::write(&file, text).unwrap();
     jwt_authn(&file)
 }
 
 #[test]
-fn a_bootstrap_becomes_a_configuration_that_is_right() {
+fn bootstrap_becomes_a_valid_configuration() {
     let imported = imported(ENVOY).unwrap();
     let config = Config::parse("t.yaml", &imported.yaml, Path::new("")).unwrap();
     let authorization = &config.authorization;
@@ -67,7 +67,7 @@ fn a_bootstrap_becomes_a_configuration_that_is_right() {
 }
 
 #[test]
-fn a_file_without_the_filter_says_so() {
+fn missing_filter_is_reported() {
     let report = imported("static_resources: {listeners: []}").unwrap_err();
     assert!(report.to_string().contains("no jwt_authn"), "{report}");
 }

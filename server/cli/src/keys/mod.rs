@@ -1,9 +1,9 @@
-//! `tollgate keys`: what clients name themselves with.
+//! `tollgate keys`: manages API keys.
 
-mod importing;
+mod import;
 #[cfg(test)]
-mod shapes_tests;
-mod show;
+mod json_output_tests;
+mod render;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use tollgate_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_api::query::encode;
 use tollgate_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 
-use self::importing::Import;
-use super::consent::{Consent, Step};
+use self::import::ImportKeysArgs;
+use super::client::AdminClient;
+use super::confirm::{ConfirmArgs, RunMode};
+use super::duration;
+use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::failure::{Ended, Failure};
-use super::length;
-use super::output::{clean, words};
-use super::reach::Reach;
+use super::output::{print_err, sanitize};
 
 const AFTER_HELP: &str = "\
 A route takes API keys where its `require` names a provider with `api_key: {}`.
@@ -103,7 +103,7 @@ pub(super) struct KeysArgs {
     #[command(subcommand)]
     command: KeysCommand,
     #[command(flatten)]
-    reach: Reach,
+    reach: AdminClient,
 }
 
 #[derive(Debug, Subcommand)]
@@ -118,7 +118,7 @@ enum KeysCommand {
         #[arg(long, default_value = "")]
         user: String,
         #[command(flatten)]
-        known: Known,
+        known: KeyAttributes,
         /// Only print what would be made
         #[arg(long)]
         dry_run: bool,
@@ -154,7 +154,7 @@ enum KeysCommand {
         /// Its ID
         id: String,
         #[command(flatten)]
-        known: Known,
+        known: KeyAttributes,
         /// Take its own numbers away: its tier's count again
         #[arg(long, conflicts_with = "limits")]
         no_limits: bool,
@@ -176,7 +176,7 @@ enum KeysCommand {
     },
     /// Refuse a key until it is resumed
     #[command(after_help = SUSPEND_HELP)]
-    Suspend(Changed),
+    Suspend(ConfirmedKeyArgs),
     /// Let a suspended key count again
     #[command(after_help = RESUME_HELP)]
     Resume {
@@ -185,27 +185,27 @@ enum KeysCommand {
     },
     /// Refuse a key for ever
     #[command(after_help = REVOKE_HELP)]
-    Revoke(Changed),
+    Revoke(ConfirmedKeyArgs),
     /// Forget a key altogether
     #[command(after_help = FORGET_HELP)]
-    Forget(Changed),
+    Forget(ConfirmedKeyArgs),
     /// Take over keys that another software made
     #[command(after_help = IMPORT_HELP)]
-    Import(Import),
+    Import(ImportKeysArgs),
 }
 
 /// A key that is to be changed for the worse of its owner.
 #[derive(Debug, Args)]
-struct Changed {
+struct ConfirmedKeyArgs {
     /// Its ID: the ten digits before the last `_` of its text
     id: String,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConfirmArgs,
 }
 
 /// What is known of a key.
 #[derive(Debug, Args)]
-struct Known {
+struct KeyAttributes {
     /// What to call it in lists and audit events
     #[arg(long)]
     name: Option<String>,
@@ -219,10 +219,10 @@ struct Known {
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
     /// A number of its own for a limit that counts by `client` or `user`; repeat it for several
-    #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = number)]
+    #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = parse_quota)]
     limits: Vec<(String, String)>,
     /// How long it counts from now on, such as 12h or 90d, or never to let it count for ever
-    #[arg(long, value_name = "TIME", value_parser = life)]
+    #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
     expires: Option<Duration>,
 }
 
@@ -238,7 +238,7 @@ enum Status {
 }
 
 impl Status {
-    const fn word(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Self::Active => "active",
             Self::Suspended => "suspended",
@@ -247,7 +247,7 @@ impl Status {
     }
 }
 
-impl Known {
+impl KeyAttributes {
     /// The fields of a body, without those that are not given.
     fn fields(&self) -> Value {
         let mut fields = json!({});
@@ -260,7 +260,7 @@ impl Known {
             ("limits", json!(limits), !limits.is_empty()),
             (
                 "expires_seconds",
-                json!(self.expires.map(|life| life.as_secs())),
+                json!(self.expires.map(|ttl| ttl.as_secs())),
                 self.expires.is_some(),
             ),
         ] {
@@ -272,123 +272,127 @@ impl Known {
     }
 }
 
-fn number(text: &str) -> Result<(String, String), String> {
+fn parse_quota(text: &str) -> Result<(String, String), String> {
     let (limit, rate) = text.split_once('=').ok_or("expected LIMIT=RATE, such as plan=500/m")?;
     Ok((limit.to_owned(), rate.to_owned()))
 }
 
 fn overlap(text: &str) -> Result<Duration, String> {
-    length::within(text, Duration::ZERO..=ROTATION_OVERLAP_MAX)
+    duration::parse_within(text, Duration::ZERO..=ROTATION_OVERLAP_MAX)
 }
 
-/// The longest life of a key that ends at all.
-const LIFE_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+/// The longest finite key lifetime.
+const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
-/// Zero is for ever.
-fn life(text: &str) -> Result<Duration, String> {
+/// Zero means unlimited.
+fn parse_ttl(text: &str) -> Result<Duration, String> {
     if text == "never" {
         return Ok(Duration::ZERO);
     }
-    let life = length::within(text, Duration::from_secs(1)..=LIFE_MAX);
-    life.map_err(|error| format!("never, or {error}"))
+    let ttl = duration::parse_within(text, Duration::from_secs(1)..=TTL_MAX);
+    ttl.map_err(|error| format!("never, or {error}"))
 }
 
 impl KeysArgs {
-    /// Does what the command line says.
-    pub(super) fn run(&self) -> Ended {
-        let reach = &self.reach;
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let admin = &self.reach;
         match &self.command {
             KeysCommand::Create { client, user, known, dry_run } => {
                 let mut body = known.fields();
                 body["client"] = json!(client);
                 body["user"] = json!(user);
                 let target = format!("/v1/keys?dry_run={dry_run}");
-                self.issued(&target, &body)?;
+                self.issue(&target, &body)?;
             }
             KeysCommand::List { client, contains, status, n, after } => {
                 let [client, contains, after] = [client, contains, after].map(|text| encode(text));
-                let status = status.map_or("", Status::word);
+                let status = status.map_or("", Status::name);
                 let target = format!(
                     "/v1/keys?client={client}&contains={contains}&status={status}&limit={n}&after={after}"
                 );
                 let ids = |page: &Keys| page.keys.iter().map(|key| key.id.clone()).collect();
-                reach.print(&reach.get(&target)?, ids, show::list)?;
+                admin.print(&admin.get(&target)?, ids, render::list)?;
             }
             KeysCommand::Show { .. } => {
                 let id = |key: &KeyRow| vec![key.id.clone()];
-                reach.print(&reach.get(&self.target("", false))?, id, show::one)?;
+                admin.print(&admin.get(&self.target("", false))?, id, render::detail)?;
             }
             KeysCommand::Update { known, no_limits, dry_run, .. } => {
                 let mut body = known.fields();
                 if *no_limits {
                     body["limits"] = json!({});
                 }
-                self.changed(&reach.patch(&self.target("", *dry_run), &body.to_string())?)?;
+                self.print_change(&admin.patch(&self.target("", *dry_run), &body.to_string())?)?;
             }
             KeysCommand::Rotate { overlap, dry_run, .. } => {
                 let body = json!({"overlap_seconds": overlap.as_secs()});
-                self.issued(&self.target("/rotate", *dry_run), &body)?;
+                self.issue(&self.target("/rotate", *dry_run), &body)?;
             }
-            KeysCommand::Suspend(changed) => self.turn(changed, "suspended")?,
+            KeysCommand::Suspend(changed) => self.set_status(changed, "suspended")?,
             KeysCommand::Resume { .. } => {
                 let body = json!({"status": "active"}).to_string();
-                self.changed(&reach.patch(&self.target("", false), &body)?)?;
+                self.print_change(&admin.patch(&self.target("", false), &body)?)?;
             }
-            KeysCommand::Revoke(changed) => self.turn(changed, "revoked")?,
-            KeysCommand::Forget(Changed { id, consent }) => {
+            KeysCommand::Revoke(changed) => self.set_status(changed, "revoked")?,
+            KeysCommand::Forget(ConfirmedKeyArgs { id, consent }) => {
                 let change = format!("forgets the key {id}, which is unknown from then on");
-                let again = format!("tollgate keys forget {}", clean(id));
-                let dry_run = consent.step(&change, id, &again)? == Step::Show;
-                self.changed(&reach.delete(&self.target("", dry_run))?)?;
+                let command_line = format!("tollgate keys forget {}", sanitize(id));
+                let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
+                self.print_change(&admin.delete(&self.target("", dry_run))?)?;
             }
-            KeysCommand::Import(import) => importing::import(reach, import)?,
+            KeysCommand::Import(import) => import::import(admin, import)?,
         }
-        Ok(Exit::Done)
+        Ok(Exit::Success)
     }
 
-    /// Where the key of this command is.
-    fn target(&self, below: &str, dry_run: bool) -> String {
+    /// The URL path of this command's key.
+    fn target(&self, suffix: &str, dry_run: bool) -> String {
         let id = match &self.command {
             KeysCommand::Show { id }
             | KeysCommand::Update { id, .. }
             | KeysCommand::Rotate { id, .. }
             | KeysCommand::Resume { id }
-            | KeysCommand::Suspend(Changed { id, .. })
-            | KeysCommand::Revoke(Changed { id, .. })
-            | KeysCommand::Forget(Changed { id, .. }) => encode(id),
+            | KeysCommand::Suspend(ConfirmedKeyArgs { id, .. })
+            | KeysCommand::Revoke(ConfirmedKeyArgs { id, .. })
+            | KeysCommand::Forget(ConfirmedKeyArgs { id, .. }) => encode(id),
             KeysCommand::Create { .. } | KeysCommand::List { .. } | KeysCommand::Import(_) => {
                 String::new()
             }
         };
         let query = if dry_run { "?dry_run=true" } else { "" };
-        format!("/v1/keys/{id}{below}{query}")
+        format!("/v1/keys/{id}{suffix}{query}")
     }
 
-    fn turn(&self, Changed { id, consent }: &Changed, status: &str) -> Result<(), Failure> {
+    fn set_status(
+        &self,
+        ConfirmedKeyArgs { id, consent }: &ConfirmedKeyArgs,
+        status: &str,
+    ) -> Result<(), CliError> {
         let change = format!("makes the key {id} {status}, so that it is refused on every node");
         let verb = if status == "revoked" { "revoke" } else { "suspend" };
-        let again = format!("tollgate keys {verb} {}", clean(id));
-        let dry_run = consent.step(&change, id, &again)? == Step::Show;
+        let command_line = format!("tollgate keys {verb} {}", sanitize(id));
+        let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
         let body = json!({"status": status}).to_string();
-        self.changed(&self.reach.patch(&self.target("", dry_run), &body)?)
+        self.print_change(&self.reach.patch(&self.target("", dry_run), &body)?)
     }
 
-    fn issued(&self, target: &str, body: &Value) -> Result<(), Failure> {
-        let answered = self.reach.post(target, &body.to_string())?;
-        warn(&answered.read::<KeyIssued>()?.issued);
-        // The key, which nobody can ask for again, rather than its ID.
+    fn issue(&self, target: &str, body: &Value) -> Result<(), CliError> {
+        let response = self.reach.post(target, &body.to_string())?;
+        warn(&response.read::<KeyIssued>()?.issued);
+        // Print the key rather than its ID: it cannot be retrieved later.
         let key = |issued: &KeyIssued| issued.key.iter().cloned().collect();
-        self.reach.print(&answered, key, show::issued)
+        self.reach.print(&response, key, render::issued)
     }
 
-    fn changed(&self, answered: &super::output::Answered) -> Result<(), Failure> {
-        answered.read::<KeyChanged>()?.after.iter().for_each(warn);
+    fn print_change(&self, response: &super::output::JsonOutput) -> Result<(), CliError> {
+        response.read::<KeyChanged>()?.after.iter().for_each(warn);
         let id = |changed: &KeyChanged| vec![changed.before.id.clone()];
-        self.reach.print(answered, id, show::changed)
+        self.reach.print(response, id, render::changed)
     }
 }
 
-/// Tells what is doubtful about a key, beside what is printed of it.
+/// Prints a key's warnings.
 fn warn(key: &KeyRow) {
-    key.warnings.iter().for_each(|warning| words(&format!("warning: {}", clean(warning))));
+    key.warnings.iter().for_each(|warning| print_err(&format!("warning: {}", sanitize(warning))));
 }

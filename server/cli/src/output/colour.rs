@@ -1,7 +1,7 @@
-//! Colour: whether there is any, and the few things that have one.
+//! Terminal colour: when it is on, and the few styles.
 //!
-//! Sparing: what is refused or broken is red, what is well is green, headings are bold. Everything
-//! reads the same without.
+//! Used sparingly: red for refused or broken, green for healthy, bold for headings. Everything
+//! reads the same without it.
 
 use std::ffi::OsString;
 
@@ -9,7 +9,7 @@ use clap::ValueEnum;
 
 /// When to colour, as `--color` has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum When {
+pub(crate) enum ColourChoice {
     /// On a terminal, unless NO_COLOR, CLICOLOR=0 or TERM=dumb says no; with CLICOLOR_FORCE always
     #[default]
     Auto,
@@ -19,10 +19,10 @@ pub(crate) enum When {
     Never,
 }
 
-impl When {
+impl ColourChoice {
     /// Whether to colour. From the strongest: the flag, `NO_COLOR`, `CLICOLOR_FORCE`, `CLICOLOR=0`,
     /// `TERM=dumb`, whether a person reads. An empty variable is unset.
-    pub(super) fn paints(
+    pub(super) fn is_enabled(
         self,
         look_up: impl Fn(&str) -> Option<OsString>,
         is_terminal: bool,
@@ -40,24 +40,24 @@ impl When {
     }
 }
 
-/// What a piece of text is.
+/// The style of a piece of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tone {
-    /// Well.
+    /// Healthy.
     Good,
     /// Refused, broken or over.
     Bad,
-    /// What stands over other text.
+    /// A heading.
     Heading,
 }
 
-/// Paints text, or leaves it.
+/// Colours text if enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Paint(pub(super) bool);
 
 impl Paint {
     /// The text in its tone.
-    pub(crate) fn of(self, tone: Tone, text: &str) -> String {
+    pub(crate) fn apply(self, tone: Tone, text: &str) -> String {
         if !self.0 {
             return text.to_owned();
         }
@@ -75,9 +75,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_says_whether_there_is_colour() {
-        use When::{Always, Auto, Never};
-        type Case<'a> = (When, &'a [(&'a str, &'a str)], bool, bool);
+    fn colour_settings_follow_precedence() {
+        use ColourChoice::{Always, Auto, Never};
+        type Case<'a> = (ColourChoice, &'a [(&'a str, &'a str)], bool, bool);
         let cases: [Case<'_>; 18] = [
             (Auto, &[], true, true),
             (Auto, &[], false, false),
@@ -104,7 +104,7 @@ mod tests {
                 found.map(|(_, value)| OsString::from(value))
             };
             assert_eq!(
-                when.paints(look_up, is_terminal),
+                when.is_enabled(look_up, is_terminal),
                 expected,
                 "{when:?} {variables:?} on a terminal: {is_terminal}"
             );
@@ -112,8 +112,8 @@ mod tests {
     }
 
     #[test]
-    fn without_colour_text_is_as_it_was() {
-        assert_eq!(Paint(false).of(Tone::Bad, "over"), "over");
-        assert_eq!(Paint(true).of(Tone::Bad, "over"), "\u{1b}[31mover\u{1b}[0m");
+    fn disabled_colour_leaves_text_unchanged() {
+        assert_eq!(Paint(false).apply(Tone::Bad, "over"), "over");
+        assert_eq!(Paint(true).apply(Tone::Bad, "over"), "\u{1b}[31mover\u{1b}[0m");
     }
 }

@@ -1,12 +1,12 @@
-//! How results look: as a table for people, as JSON or YAML for programs, as names for `xargs`.
+//! Output formats: tables for people, JSON or YAML for programs, names for `xargs`.
 //!
-//! Results go to standard output, words about them to standard error.
+//! Results go to standard output, diagnostics to standard error.
 
-mod answer;
 mod colour;
-mod fold;
+mod json;
 mod table;
 pub(super) mod terminal;
+mod wrap;
 mod write;
 
 use std::fmt::Display;
@@ -14,15 +14,15 @@ use std::fmt::Display;
 use clap::{Args, ValueEnum};
 use serde::de::DeserializeOwned;
 
-pub(super) use self::answer::Answered;
 pub(super) use self::colour::{Paint, Tone};
+pub(super) use self::json::JsonOutput;
+pub use self::table::sanitize;
+pub(super) use self::table::{Cell, Table, cell, human_time};
 #[cfg(test)]
-pub(super) use self::fold::{COLUMNS, columns, folded};
-pub use self::table::clean;
-pub(super) use self::table::{Cell, Table, cell, span};
-pub(super) use self::write::clap_says;
-pub use self::write::{result, words};
-use super::failure::Failure;
+pub(super) use self::wrap::{COLUMNS, columns, wrap};
+pub(super) use self::write::print_clap;
+pub use self::write::{print_err, print_out};
+use super::error::CliError;
 
 /// How to print. Every command that prints a result has these flags.
 #[derive(Clone, Copy, Debug, Args)]
@@ -36,7 +36,7 @@ pub(super) struct Output {
     /// heeded), `always` or `never`
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
     #[arg(hide_possible_values = true)]
-    color: colour::When,
+    color: colour::ColourChoice,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -49,7 +49,7 @@ pub(super) enum Format {
     Name,
 }
 
-/// What text for people is made by.
+/// Settings for human-readable output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Style {
     /// All columns, every cell whole.
@@ -62,12 +62,12 @@ pub(super) struct Style {
 
 impl Output {
     /// Whether people read it.
-    pub(super) fn is_for_people(self) -> bool {
+    pub(super) fn is_human(self) -> bool {
         matches!(self.output, Format::Table | Format::Wide)
     }
 
-    /// What stands between two results of one command.
-    pub(super) fn between(self) -> &'static str {
+    /// The separator between two results of one command.
+    pub(super) fn separator(self) -> &'static str {
         match self.output {
             Format::Json => "", // each is a line
             Format::Yaml => "---\n",
@@ -75,33 +75,34 @@ impl Output {
         }
     }
 
-    /// How text for people is made now.
+    /// The style for the current terminal.
     pub(super) fn style(self) -> Style {
-        let paints = self.color.paints(|name| std::env::var_os(name), terminal::reads());
+        let is_coloured =
+            self.color.is_enabled(|name| std::env::var_os(name), terminal::is_stdout_tty());
         let wide = self.output == Format::Wide;
         let width = if wide { None } else { terminal::width(&std::io::stdout()) };
-        Style { wide, width, paint: Paint(paints) }
+        Style { wide, width, paint: Paint(is_coloured) }
     }
 
     /// The text of a result: `names` are its keys or names, `table` makes it readable.
     ///
     /// # Errors
-    /// If this version does not know its form.
+    /// If the result cannot be parsed.
     pub(super) fn text<T: DeserializeOwned>(
         self,
-        answered: &Answered,
+        result: &JsonOutput,
         names: impl FnOnce(&T) -> Vec<String>,
         table: impl FnOnce(&T, &Style) -> String,
-    ) -> Result<String, Failure> {
+    ) -> Result<String, CliError> {
         let mut text = match self.output {
-            Format::Json => answered.json(),
-            Format::Yaml => answered.yaml()?,
-            Format::Name => lines(&names(&answered.read()?)),
+            Format::Json => result.json(),
+            Format::Yaml => result.yaml()?,
+            Format::Name => lines(&names(&result.read()?)),
             Format::Table | Format::Wide => {
                 let style = self.style();
-                let text = table(&answered.read()?, &style);
+                let text = table(&result.read()?, &style);
                 match style.width {
-                    Some(width) => fold::folded(&text, width),
+                    Some(width) => wrap::wrap(&text, width),
                     None => text,
                 }
             }
@@ -115,23 +116,23 @@ impl Output {
     /// Prints a result: see [`Self::text`].
     pub(super) fn print<T: DeserializeOwned>(
         self,
-        answered: &Answered,
+        json: &JsonOutput,
         names: impl FnOnce(&T) -> Vec<String>,
         table: impl FnOnce(&T, &Style) -> String,
-    ) -> Result<(), Failure> {
-        result(&self.text(answered, names, table)?)
+    ) -> Result<(), CliError> {
+        print_out(&self.text(json, names, table)?)
     }
 }
 
 impl Style {
     /// The text in its tone.
     pub(super) fn tone(&self, tone: Tone, text: impl Display) -> String {
-        self.paint.of(tone, &text.to_string())
+        self.paint.apply(tone, &text.to_string())
     }
 }
 
 fn lines(names: &[String]) -> String {
-    names.iter().map(|name| clean(name) + "\n").collect()
+    names.iter().map(|name| sanitize(name) + "\n").collect()
 }
 
 #[cfg(test)]
@@ -139,11 +140,11 @@ mod tests {
     use super::*;
 
     fn text(output: Format) -> String {
-        let output = Output { output, color: colour::When::Never };
-        let answered = Answered::of(&[3, 5]).unwrap();
+        let output = Output { output, color: colour::ColourChoice::Never };
+        let result = JsonOutput::from_value(&[3, 5]).unwrap();
         let names = |numbers: &Vec<u8>| numbers.iter().map(ToString::to_string).collect();
         let table = |numbers: &Vec<u8>, style: &Style| format!("{numbers:?} {}", style.wide);
-        output.text(&answered, names, table).unwrap()
+        output.text(&result, names, table).unwrap()
     }
 
     #[test]

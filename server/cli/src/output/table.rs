@@ -1,5 +1,5 @@
-//! Tables: columns as wide as their widest cell, cut to the terminal's width where there is one so
-//! that rows stay apart, nothing from a client that a terminal would obey.
+//! Text tables. Columns fit their widest cell, are truncated to the terminal's width so that rows
+//! stay distinguishable, and have control characters removed.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -8,15 +8,15 @@ use tollgate_core::plan::is_unprintable;
 
 use super::Style;
 use super::colour::Tone;
-use super::fold::{INDENT_BELOW, stands_alone};
+use super::wrap::{INDENT_BELOW, needs_own_line};
 
-/// Columns that a cut cell keeps at least, its mark included.
-const CUT_WIDTH_MIN: usize = 8;
+/// The minimum width of a truncated cell, ellipsis included.
+const TRUNCATED_WIDTH_MIN: usize = 8;
 
 /// Between two columns.
 const GAP: &str = "  ";
 
-/// What is in one place of a table.
+/// One table cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cell {
     text: String,
@@ -26,7 +26,7 @@ pub(crate) struct Cell {
 impl Cell {
     /// A cell in a tone, if there is one.
     pub(crate) fn toned(text: impl Into<String>, tone: Option<Tone>) -> Self {
-        Self { text: clean(&text.into()), tone }
+        Self { text: sanitize(&text.into()), tone }
     }
 
     fn width(&self) -> usize {
@@ -40,30 +40,30 @@ impl From<String> for Cell {
     }
 }
 
-/// A column: what its heading said of it.
+/// A column's options, parsed from its heading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Column {
-    /// Of numbers: they stand on the right, and are never cut.
+    /// Numeric: right-aligned and never truncated.
     right: bool,
-    /// Never cut: somebody copies it.
+    /// Never truncated, because users copy it.
     whole: bool,
     /// Only in wide tables.
     wide: bool,
-    /// Only where no cell has to be cut for it.
-    spare: bool,
+    /// Dropped before any cell is truncated.
+    optional: bool,
 }
 
-/// What is left of a cell that is cut.
+/// Which part of a truncated cell remains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kept {
-    Start,
-    End,
-    Both,
-    /// What follows so many characters, with which all cells begin.
-    Behind(usize),
+enum Truncation {
+    KeepStart,
+    KeepEnd,
+    KeepEnds,
+    /// The text after a common prefix of this length.
+    SkipPrefix(usize),
 }
 
-/// A table in the making.
+/// A table under construction.
 #[derive(Debug)]
 pub(crate) struct Table {
     columns: Vec<Column>,
@@ -72,8 +72,8 @@ pub(crate) struct Table {
 
 impl Table {
     /// A table with these headings. Before its name a heading may have `+` for a column of wide
-    /// tables only or `~` for one that is left out where a terminal has no room for all, then `>` for
-    /// one of numbers or `=` for one that is never cut.
+    /// tables only or `~` for one that is left out where a terminal has no room for all, then `>`
+    /// for one of numbers or `=` for one that is never cut.
     pub(crate) fn new(headings: &[&str]) -> Self {
         let (columns, names) = headings.iter().map(|heading| column(heading)).unzip();
         Self { columns, rows: vec![names] }
@@ -90,20 +90,23 @@ impl Table {
             return format!("{empty}\n");
         }
         let is =
-            |index: &usize, what: fn(&Column) -> bool| self.columns.get(*index).is_some_and(what);
+            |index: &usize, test: fn(&Column) -> bool| self.columns.get(*index).is_some_and(test);
         let all = (0..self.columns.len()).filter(|index| style.wide || !is(index, |it| it.wide));
-        let mut shown: Vec<_> = all.collect();
-        if style.width.is_some_and(|width| line_width(&self.widths(&shown, None)) > width) {
-            shown.retain(|index| !is(index, |it| it.spare));
+        let mut visible: Vec<_> = all.collect();
+        if style.width.is_some_and(|width| line_width(&self.widths(&visible, None)) > width) {
+            visible.retain(|index| !is(index, |it| it.optional));
         }
-        let widths = self.widths(&shown, style.width);
-        let kept: Vec<_> =
-            shown.iter().zip(&widths).map(|(index, width)| self.kept(*index, *width)).collect();
+        let widths = self.widths(&visible, style.width);
+        let mode: Vec<_> = visible
+            .iter()
+            .zip(&widths)
+            .map(|(index, width)| self.best_truncation(*index, *width))
+            .collect();
         let mut text = String::new();
         for row in &self.rows {
-            let cells = shown.iter().zip(widths.iter().zip(&kept));
-            let cells = cells.filter_map(|(index, (width, kept))| {
-                Some((row.get(*index)?, self.columns.get(*index)?, (*width, *kept)))
+            let cells = visible.iter().zip(widths.iter().zip(&mode));
+            let cells = cells.filter_map(|(index, (width, mode))| {
+                Some((row.get(*index)?, self.columns.get(*index)?, (*width, *mode)))
             });
             text.push_str(&line(cells, style));
             text.push('\n');
@@ -113,18 +116,19 @@ impl Table {
 
     /// The width of each shown column: of its widest cell, or less where the line would be wider
     /// than the terminal. What cannot be cut makes it wider all the same.
-    fn widths(&self, shown: &[usize], most: Option<usize>) -> Vec<usize> {
+    fn widths(&self, visible: &[usize], max: Option<usize>) -> Vec<usize> {
         let widest = |index: &usize| {
             let cells = self.rows.iter().filter_map(|row| row.get(*index));
             cells.map(Cell::width).max().unwrap_or(0)
         };
-        let mut widths: Vec<_> = shown.iter().map(widest).collect();
-        let Some(most) = most else { return widths };
-        let mut excess = line_width(&widths).saturating_sub(self.room(shown, &widths, most));
+        let mut widths: Vec<_> = visible.iter().map(widest).collect();
+        let Some(max) = max else { return widths };
+        let mut excess = line_width(&widths).saturating_sub(self.available(visible, &widths, max));
         while excess > 0 {
-            let cuttable = shown.iter().zip(&mut widths);
-            let cuttable = cuttable
-                .filter(|(index, width)| **width > CUT_WIDTH_MIN && self.is_cuttable(**index));
+            let cuttable = visible.iter().zip(&mut widths);
+            let cuttable = cuttable.filter(|(index, width)| {
+                **width > TRUNCATED_WIDTH_MIN && self.can_truncate(**index)
+            });
             let Some((_, width)) = cuttable.max_by_key(|(_, width)| **width) else { break };
             *width -= 1;
             excess -= 1;
@@ -132,36 +136,37 @@ impl Table {
         widths
     }
 
-    fn is_cuttable(&self, index: usize) -> bool {
+    fn can_truncate(&self, index: usize) -> bool {
         self.columns.get(index).is_some_and(|it| !it.right && !it.whole)
     }
 
-    /// What a line may take of a terminal with `most` columns. If the first cell leaves the others no room, they
-    /// get a line of their own when it is folded.
-    fn room(&self, shown: &[usize], widths: &[usize], most: usize) -> usize {
-        let least = shown.iter().zip(widths).map(|(index, width)| {
-            if self.is_cuttable(*index) { CUT_WIDTH_MIN.min(*width) } else { *width }
+    /// What a line may take of a terminal with `max` columns. If the first cell leaves the others
+    /// no room, they get a line of their own when it is folded.
+    fn available(&self, visible: &[usize], widths: &[usize], max: usize) -> usize {
+        let min = visible.iter().zip(widths).map(|(index, width)| {
+            if self.can_truncate(*index) { TRUNCATED_WIDTH_MIN.min(*width) } else { *width }
         });
-        let least: Vec<_> = least.collect();
-        let head = least.first().map_or(0, |first| first + GAP.len());
-        if line_width(&least) <= most || !stands_alone(head, most) {
-            return most;
+        let min: Vec<_> = min.collect();
+        let head = min.first().map_or(0, |first| first + GAP.len());
+        if line_width(&min) <= max || !needs_own_line(head, max) {
+            return max;
         }
-        head + most.saturating_sub(INDENT_BELOW)
+        head + max.saturating_sub(INDENT_BELOW)
     }
 
-    /// What tells most cells of a column apart once they are cut: counters of one limit begin alike.
-    fn kept(&self, index: usize, width: usize) -> Kept {
+    /// The truncation that keeps the most cells distinct: counters of one limit share a prefix.
+    fn best_truncation(&self, index: usize, width: usize) -> Truncation {
         let cells = || self.rows.iter().filter_map(move |row| row.get(index));
-        let apart =
-            |kept| cells().map(|cell| cut(&cell.text, width, kept)).collect::<HashSet<_>>().len();
-        let mut best = (Kept::Start, apart(Kept::Start));
+        let distinct = |mode| {
+            cells().map(|cell| truncate(&cell.text, width, mode)).collect::<HashSet<_>>().len()
+        };
+        let mut best = (Truncation::KeepStart, distinct(Truncation::KeepStart));
         // The first row is the headings.
-        let shared = shared_start(cells().skip(1).map(|cell| cell.text.as_str()));
-        for kept in [Kept::End, Kept::Both, Kept::Behind(shared)] {
-            let apart = apart(kept);
-            if apart > best.1 {
-                best = (kept, apart);
+        let shared = common_prefix_len(cells().skip(1).map(|cell| cell.text.as_str()));
+        for mode in [Truncation::KeepEnd, Truncation::KeepEnds, Truncation::SkipPrefix(shared)] {
+            let distinct = distinct(mode);
+            if distinct > best.1 {
+                best = (mode, distinct);
             }
         }
         best.0
@@ -169,10 +174,10 @@ impl Table {
 }
 
 /// How many characters all texts begin with.
-fn shared_start<'a>(mut texts: impl Iterator<Item = &'a str>) -> usize {
+fn common_prefix_len<'a>(mut texts: impl Iterator<Item = &'a str>) -> usize {
     let Some(first) = texts.next() else { return 0 };
-    texts.fold(first.chars().count(), |most, text| {
-        let pairs = first.chars().zip(text.chars()).take(most);
+    texts.fold(first.chars().count(), |max, text| {
+        let pairs = first.chars().zip(text.chars()).take(max);
         pairs.take_while(|(one, other)| one == other).count()
     })
 }
@@ -186,27 +191,27 @@ fn column(heading: &str) -> (Column, Cell) {
     let rest = heading.trim_start_matches(['+', '~']);
     let name = rest.trim_start_matches(['>', '=']);
     let (right, whole) = (rest.starts_with('>'), rest.starts_with('='));
-    let (wide, spare) = (heading.starts_with('+'), heading.starts_with('~'));
-    let column = Column { right, whole, wide, spare };
+    let (wide, optional) = (heading.starts_with('+'), heading.starts_with('~'));
+    let column = Column { right, whole, wide, optional };
     (column, Cell::toned(name, Some(Tone::Heading)))
 }
 
 fn line<'a>(
-    cells: impl Iterator<Item = (&'a Cell, &'a Column, (usize, Kept))>,
+    cells: impl Iterator<Item = (&'a Cell, &'a Column, (usize, Truncation))>,
     style: &Style,
 ) -> String {
     let mut line = String::new();
     // Padding is written before the next cell, so that no line ends with it.
     let mut padding = 0;
-    for (cell, column, (width, kept)) in cells {
-        let text = cut(&cell.text, width, kept);
+    for (cell, column, (width, mode)) in cells {
+        let text = truncate(&cell.text, width, mode);
         let free = width.saturating_sub(text.chars().count());
         if column.right {
             padding += free;
         }
         line.push_str(&" ".repeat(padding));
         match cell.tone {
-            Some(tone) if !text.is_empty() => line.push_str(&style.paint.of(tone, &text)),
+            Some(tone) if !text.is_empty() => line.push_str(&style.paint.apply(tone, &text)),
             _ => line.push_str(&text),
         }
         padding = GAP.len() + if column.right { 0 } else { free };
@@ -214,25 +219,26 @@ fn line<'a>(
     line
 }
 
-fn cut(text: &str, width: usize, kept: Kept) -> Cow<'_, str> {
+fn truncate(text: &str, width: usize, mode: Truncation) -> Cow<'_, str> {
     let length = text.chars().count();
     if length <= width {
         return Cow::Borrowed(text);
     }
-    let room = width.saturating_sub(1);
-    let first = match kept {
-        Kept::Start => room,
-        Kept::End => 0,
-        Kept::Both => room / 2,
-        Kept::Behind(shared) if shared + room < length => {
-            let part: String = text.chars().skip(shared).take(room.saturating_sub(1)).collect();
+    let available = width.saturating_sub(1);
+    let first = match mode {
+        Truncation::KeepStart => available,
+        Truncation::KeepEnd => 0,
+        Truncation::KeepEnds => available / 2,
+        Truncation::SkipPrefix(shared) if shared + available < length => {
+            let part: String =
+                text.chars().skip(shared).take(available.saturating_sub(1)).collect();
             return Cow::Owned(format!("…{part}…"));
         }
         // All that follows has room.
-        Kept::Behind(_) => 0,
+        Truncation::SkipPrefix(_) => 0,
     };
     let start: String = text.chars().take(first).collect();
-    let end: String = text.chars().skip(length - (room - first)).collect();
+    let end: String = text.chars().skip(length - (available - first)).collect();
     Cow::Owned(format!("{start}…{end}"))
 }
 
@@ -241,8 +247,8 @@ pub(crate) fn cell<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// A length of time in its two greatest units.
-pub(crate) fn span(seconds: f64) -> String {
+/// A duration in its two largest units.
+pub(crate) fn human_time(seconds: f64) -> String {
     let whole = seconds.ceil() as u64;
     match whole {
         _ if seconds < 60.0 => format!("{}s", (seconds * 10.0).ceil() / 10.0),
@@ -255,8 +261,8 @@ pub(crate) fn span(seconds: f64) -> String {
     .replace(" 0h", "")
 }
 
-/// Text without characters that a terminal obeys: values come from clients.
-pub fn clean(text: &str) -> String {
+/// Replaces control characters, since values come from clients.
+pub fn sanitize(text: &str) -> String {
     text.replace(is_unprintable, "\u{fffd}")
 }
 
@@ -268,7 +274,7 @@ mod tests {
     const PLAIN: Style = Style { wide: false, width: None, paint: Paint(false) };
 
     #[test]
-    fn columns_line_up_and_numbers_stand_on_the_right() {
+    fn columns_align_with_numbers_right() {
         let mut table = Table::new(&["NAME", ">HITS", "WHY"]);
         table.row(["a".to_owned(), "10".into(), "x".into()]);
         table.row(["änne".to_owned(), "7".into(), cell::<u8>(None)]);
@@ -278,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_shrinks_to_the_terminal_and_keeps_what_somebody_copies() {
+    fn shrinking_preserves_keys_and_numbers() {
         let mut table = Table::new(&["=KEY", "LABEL", ">HITS", "PATH", "+WIDE"]);
         let row = ["0123456789abcdef", "a label of some length", "1234567890", "a.path", "w"];
         table.row(row.map(str::to_owned));
@@ -300,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_cut_that_has_room_on_a_line_of_its_own() {
+    fn wrapping_is_preferred_to_truncation() {
         let mut table = Table::new(&["=ID", "ISSUER", "UNTIL"]);
         let (issuer, until) = ("https://idp.example.com", "2026-12-21T22:42:46Z");
         table.row(["i".repeat(64), issuer.to_owned(), until.to_owned()]);
@@ -310,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn spare_columns_go_before_a_cell_is_cut() {
+    fn optional_columns_drop_before_truncation() {
         let mut table = Table::new(&["=KEY", "LABEL", "~>LIMIT", ">HITS"]);
         table.row(["k", "user=alice", "100", "7"].map(str::to_owned));
         let text = |width| table.text(&Style { width, ..PLAIN }, "");
@@ -321,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_differ_stay_apart_when_they_are_cut() {
+    fn truncated_rows_stay_distinct() {
         for labels in [
             ["edge user=alice path=/login", "edge user=bobby path=/login"],
             ["edge limit=demo client=alice", "edge limit=demo client=bobby"],
@@ -360,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_of_time_reads_in_its_greatest_units() {
+    fn duration_uses_largest_units() {
         for (seconds, text) in [
             (0.0, "0s"),
             (0.001, "0.1s"),
@@ -373,7 +379,7 @@ mod tests {
             (31_536_000.0, "365d"),
             (90_000.0, "1d 1h"),
         ] {
-            assert_eq!(span(seconds), text);
+            assert_eq!(human_time(seconds), text);
         }
     }
 
@@ -382,6 +388,6 @@ mod tests {
         let mut table = Table::new(&["NAME"]);
         table.row(["\u{1b}[31mred\n".to_owned()]);
         assert_eq!(table.text(&PLAIN, ""), "NAME\n\u{fffd}[31mred\u{fffd}\n");
-        assert_eq!(clean("a\u{202e}b\u{2028}c\u{2066}d\u{200f}é"), "a�b�c�d�é");
+        assert_eq!(sanitize("a\u{202e}b\u{2028}c\u{2066}d\u{200f}é"), "a�b�c�d�é");
     }
 }

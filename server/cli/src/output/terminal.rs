@@ -1,24 +1,25 @@
-//! Whether a person reads, and how much fits in a line.
+//! Terminal detection and width.
 
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 
 /// Whether standard output is a terminal.
-pub(crate) fn reads() -> bool {
+pub(crate) fn is_stdout_tty() -> bool {
     io::stdout().is_terminal()
 }
 
-/// Whether somebody can be asked: the question is on standard error, the answer on standard input.
-pub(crate) fn answers() -> bool {
+/// Whether a prompt is possible: it goes to standard error, and the reply comes from standard
+/// input.
+pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Whether the terminal can be told to draw anew where it drew before.
-pub(crate) fn redraws() -> bool {
-    reads() && std::env::var_os("TERM").is_none_or(|terminal| terminal != "dumb")
+/// Whether the terminal can redraw in place.
+pub(crate) fn can_redraw() -> bool {
+    is_stdout_tty() && std::env::var_os("TERM").is_none_or(|terminal| terminal != "dumb")
 }
 
-/// Columns of an output; nothing where it is no terminal, or one that does not tell.
+/// The terminal's width; `None` if it is unknown or there is no terminal.
 pub(super) fn width(output: &(impl IsTerminal + AsFd)) -> Option<usize> {
     if !output.is_terminal() {
         return None;

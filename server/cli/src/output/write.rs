@@ -1,59 +1,58 @@
-//! Writing results and words about them. A reader that has seen enough is no failure, a full disk is
-//! one, and neither ends the process with a panic as `print!` does.
+//! Writes results and diagnostics. A broken pipe is no error, a full disk is, and neither panics as
+//! `print!` does.
 
 use std::io::{self, IsTerminal as _, Write};
 
-use super::colour::When;
-use super::fold::{COLUMNS, folded};
+use super::colour::ColourChoice;
 use super::terminal;
+use super::wrap::{COLUMNS, wrap};
+use crate::error::{CliError, next};
 use crate::exit::Cause;
-use crate::failure::{Failure, next};
 
 /// Writes a result to standard output.
 ///
 /// # Errors
-/// If it cannot be written though somebody still reads.
-pub fn result(text: &str) -> Result<(), Failure> {
+/// On any write error but a broken pipe.
+pub fn print_out(text: &str) -> Result<(), CliError> {
     write(&mut io::stdout().lock(), text)
 }
 
-/// Writes words about a result, as a line of standard error. Where that is not possible, there is
-/// nobody to tell.
-pub fn words(text: &str) {
+/// Writes a diagnostic line to standard error, ignoring write errors.
+pub fn print_err(text: &str) {
     let mut to = io::stderr().lock();
     drop(match terminal::width(&to) {
-        Some(width) => writeln!(to, "{}", folded(text, width)),
+        Some(width) => writeln!(to, "{}", wrap(text, width)),
         None => writeln!(to, "{text}"),
     });
 }
 
-/// Writes what `clap` says: what is wrong with a call to standard error, or help to standard output. That is for
-/// people wherever it goes, so a pager gets it folded, too.
-pub(crate) fn clap_says(error: &clap::Error) {
-    let is_wrong = error.use_stderr();
-    let is_terminal = if is_wrong { io::stderr().is_terminal() } else { terminal::reads() };
-    let (said, look_up) = (error.render(), |name: &str| std::env::var_os(name));
-    let paints = When::Auto.paints(look_up, is_terminal);
-    let text = if paints { said.ansi().to_string() } else { said.to_string() };
-    if is_wrong {
-        // The next line says it for the very command.
+/// Writes `clap`'s usage error to standard error, or its help to standard output. Help is always
+/// wrapped, even for a pager.
+pub(crate) fn print_clap(error: &clap::Error) {
+    let is_error = error.use_stderr();
+    let is_terminal = if is_error { io::stderr().is_terminal() } else { terminal::is_stdout_tty() };
+    let (rendered, look_up) = (error.render(), |name: &str| std::env::var_os(name));
+    let is_coloured = ColourChoice::Auto.is_enabled(look_up, is_terminal);
+    let text = if is_coloured { rendered.ansi().to_string() } else { rendered.to_string() };
+    if is_error {
+        // Our `next:` line replaces this hint.
         let text = text.split("\nFor more information").next().unwrap_or_default();
-        words(text.trim_end());
+        print_err(text.trim_end());
     } else {
         let width = terminal::width(&io::stdout()).unwrap_or(COLUMNS);
-        // Nobody can be told who does not read.
-        drop(result(&folded(&text, width)));
+        // A write error cannot be reported.
+        drop(print_out(&wrap(&text, width)));
     }
 }
 
-fn write(to: &mut impl Write, text: &str) -> Result<(), Failure> {
+fn write(to: &mut impl Write, text: &str) -> Result<(), CliError> {
     match to.write_all(text.as_bytes()).and_then(|()| to.flush()) {
         Ok(()) => Ok(()),
         // `| head` has seen enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         Err(error) => {
-            let what = format!("cannot write the answer: {error}");
-            Err(Failure::new(Cause::Other, what, next::STATUS))
+            let message = format!("cannot write the answer: {error}");
+            Err(CliError::new(Cause::Other, message, next::STATUS))
         }
     }
 }
@@ -65,10 +64,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_device_is_a_failure_and_a_reader_that_left_is_none() {
+    fn only_broken_pipe_is_ignored() {
         let mut full = OpenOptions::new().write(true).open("/dev/full").unwrap();
         let failure = write(&mut full, "text").unwrap_err();
-        assert!(failure.what().starts_with("cannot write the answer: "), "{failure}");
+        assert!(failure.message().starts_with("cannot write the answer: "), "{failure}");
         let (reader, mut writer) = io::pipe().unwrap();
         drop(reader);
         write(&mut writer, "text").unwrap();

@@ -1,4 +1,4 @@
-//! Types from text: what is accepted, and that every error is told at once in plain words.
+//! Tests of what decodes, and that all errors are reported at once in plain words.
 
 use std::collections::BTreeMap;
 
@@ -50,34 +50,34 @@ fn decoded(text: &str) -> (Option<Root>, String) {
     (value, report)
 }
 
-fn right(text: &str) -> Root {
+fn decode_ok(text: &str) -> Root {
     let (value, report) = decoded(text);
     assert_eq!(report, "");
     value.unwrap()
 }
 
-fn wrong(text: &str) -> String {
+fn decode_errors(text: &str) -> String {
     decoded(text).1
 }
 
 #[test]
-fn a_plain_scalar_serves_as_what_is_wanted() {
+fn plain_scalar_coerces_to_expected_type() {
     let root =
-        right("text: 5\nnumber: 0x10\nflag: true\nmaybe: 7\ncolor: dark_green\nlist: [1, 2]");
+        decode_ok("text: 5\nnumber: 0x10\nflag: true\nmaybe: 7\ncolor: dark_green\nlist: [1, 2]");
     assert_eq!(root.text, "5");
     assert_eq!((root.number, root.flag, root.maybe), (16, true, Some(7)));
     assert_eq!((root.color, root.list), (Color::DarkGreen, vec![1, 2]));
-    assert_eq!(right("text: true").text, "true");
+    assert_eq!(decode_ok("text: true").text, "true");
 }
 
 #[test]
-fn what_is_empty_stands_for_an_empty_section_list_or_option() {
-    assert_eq!(right("section:\nlist:\nnamed:\nmaybe:\n"), Root::default());
-    assert_eq!(right(""), Root::default());
+fn null_decodes_as_empty_value() {
+    assert_eq!(decode_ok("section:\nlist:\nnamed:\nmaybe:\n"), Root::default());
+    assert_eq!(decode_ok(""), Root::default());
 }
 
 #[test]
-fn a_wrong_type_is_told_in_plain_words() {
+fn type_mismatch_is_reported_plainly() {
     for (text, message) in [
         ("number: ten", "expected a whole number from 0 to 4294967295, found text \"ten\""),
         ("number: -1", "expected a whole number from 0 to 4294967295, found -1"),
@@ -98,32 +98,32 @@ fn a_wrong_type_is_told_in_plain_words() {
         ("list: 5", "expected a list, found 5"),
         ("color: [red]", "expected `red` or `dark_green`, found a list"),
     ] {
-        let shown = wrong(text);
-        let shown = shown.split_once(": ").unwrap().1.split_once(": ").unwrap().1;
-        assert_eq!(shown, message, "{text}");
+        let rendered = decode_errors(text);
+        let rendered = rendered.split_once(": ").unwrap().1.split_once(": ").unwrap().1;
+        assert_eq!(rendered, message, "{text}");
     }
 }
 
 #[test]
-fn what_only_quotes_make_wrong_says_so() {
-    assert!(wrong("number: \"5\"").ends_with("\n    help: write 5 without quotes"));
-    assert!(wrong("flag: 'true'").ends_with("\n    help: write true without quotes"));
+fn needless_quotes_get_a_hint() {
+    assert!(decode_errors("number: \"5\"").ends_with("\n    help: write 5 without quotes"));
+    assert!(decode_errors("flag: 'true'").ends_with("\n    help: write true without quotes"));
 }
 
 #[test]
-fn an_unknown_word_names_the_nearest_one_and_all_that_are_known() {
+fn unknown_word_suggests_nearest_match() {
     assert_eq!(
-        wrong("section: {dpeth: 5}"),
+        decode_errors("section: {dpeth: 5}"),
         "a.yaml:1:11: section.dpeth: unknown key `dpeth`\n    help: did you mean `depth`? (known keys: depth)"
     );
     assert_eq!(
-        wrong("color: darkgreen"),
+        decode_errors("color: darkgreen"),
         "a.yaml:1:8: color: expected `red` or `dark_green`, found text \"darkgreen\"\n    help: did you mean `dark_green`?"
     );
 }
 
 #[test]
-fn all_errors_are_told_at_once_and_the_rest_is_decoded() {
+fn all_errors_reported_and_rest_decoded() {
     let text = "\
 number: ten
 text: kept
@@ -152,22 +152,22 @@ extra: 1
 }
 
 #[test]
-fn a_document_that_is_no_mapping_is_one_error() {
-    assert_eq!(wrong("- a"), "a.yaml:1:1: expected a mapping, found a list");
+fn non_mapping_document_is_one_error() {
+    assert_eq!(decode_errors("- a"), "a.yaml:1:1: expected a mapping, found a list");
     assert_eq!(decoded("- a").0, None);
 }
 
 #[test]
-fn a_key_that_is_no_text_is_refused() {
+fn non_string_key_is_rejected() {
     assert_eq!(
-        wrong("named: {[a]: {limit: 1, window: x}}"),
+        decode_errors("named: {[a]: {limit: 1, window: x}}"),
         "a.yaml:1:9: named[\"?\"]: expected text, found a list"
     );
-    assert_eq!(wrong("~: 1"), "a.yaml:1:1: [\"~\"]: expected a key, found nothing");
+    assert_eq!(decode_errors("~: 1"), "a.yaml:1:1: [\"~\"]: expected a key, found nothing");
 }
 
 #[test]
-fn the_number_of_tries_is_bounded() {
+fn decoding_passes_are_bounded() {
     let text: String = (0..500).map(|i| format!("key{i}: x\n")).collect();
     let (value, report) = decoded(&text);
     assert_eq!(value, None);

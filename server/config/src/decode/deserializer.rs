@@ -1,4 +1,5 @@
-//! serde's view of a document's node: scalars typed on demand, errors with their place.
+//! A serde deserializer over a document node. Scalars are typed on demand and errors carry
+//! positions.
 
 use std::slice;
 
@@ -9,26 +10,26 @@ use serde::de::{
 };
 use serde::forward_to_deserialize_any;
 
-use super::LeftOut;
+use super::Skipped;
 use super::error::DecodeError;
-use crate::document::{Kind, Node, Place, Resolved, Trail};
+use crate::document::{KeyPath, Kind, Node, Position, Resolved};
 use crate::report::excerpt;
 
 /// A node with what an error about it needs.
 #[derive(Clone, Copy)]
 pub(super) struct NodeDeserializer<'a> {
     pub(super) node: &'a Node,
-    /// The place to name.
-    pub(super) place: Place,
-    pub(super) trail: &'a Trail<'a>,
+    /// The position to report.
+    pub(super) position: Position,
+    pub(super) key_path: &'a KeyPath<'a>,
     /// The node to leave out if this one is wrong: itself, or the key of the entry.
     pub(super) cause: &'a Node,
-    pub(super) left_out: &'a LeftOut,
+    pub(super) skipped: &'a Skipped,
 }
 
 impl NodeDeserializer<'_> {
     fn located<T>(&self, result: Result<T, DecodeError>) -> Result<T, DecodeError> {
-        result.map_err(|error| error.at(self.trail, self.place, self.cause))
+        result.map_err(|error| error.at(self.key_path, self.position, self.cause))
     }
 
     fn visit<'de, V: Visitor<'de>>(&self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -67,7 +68,7 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         self.located(self.visit(visitor))
     }
 
-    /// Any scalar serves as text, except nothing.
+    /// Any scalar except null is accepted as a string.
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let text = self.node.as_text().filter(|_| !self.node.is_null());
         self.located(match text {
@@ -166,30 +167,37 @@ impl<'de> SeqAccess<'de> for Elements<'_> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, DecodeError> {
-        let left_out = self.parent.left_out;
-        let Some((index, node)) = self.rest.find(|(_, node)| !left_out.contains(node)) else {
+        let skipped = self.parent.skipped;
+        let Some((index, node)) = self.rest.find(|(_, node)| !skipped.contains(node)) else {
             return Ok(None);
         };
-        let trail = self.parent.trail.index(index);
-        let element =
-            NodeDeserializer { node, place: node.place, trail: &trail, cause: node, left_out };
-        seed.deserialize(element).map_err(|error| error.at(&trail, node.place, node)).map(Some)
+        let key_path = self.parent.key_path.index(index);
+        let element = NodeDeserializer {
+            node,
+            position: node.position,
+            key_path: &key_path,
+            cause: node,
+            skipped,
+        };
+        seed.deserialize(element)
+            .map_err(|error| error.at(&key_path, node.position, node))
+            .map(Some)
     }
 }
 
-/// The entries of a mapping that are not left out, then what stands in for missing ones.
+/// A mapping's entries that are not skipped, then placeholders for missing ones.
 struct Entries<'a> {
     parent: NodeDeserializer<'a>,
     rest: slice::Iter<'a, (Node, Node)>,
     current: Option<&'a (Node, Node)>,
-    blanks: slice::Iter<'a, String>,
-    blank: Option<&'a str>,
+    placeholders: slice::Iter<'a, String>,
+    placeholder: Option<&'a str>,
 }
 
 impl<'a> Entries<'a> {
     fn new(parent: NodeDeserializer<'a>, entries: &'a [(Node, Node)]) -> Self {
-        let blanks = parent.left_out.blanks(parent.cause).iter();
-        Self { parent, rest: entries.iter(), current: None, blanks, blank: None }
+        let placeholders = parent.skipped.placeholders(parent.cause).iter();
+        Self { parent, rest: entries.iter(), current: None, placeholders, placeholder: None }
     }
 }
 
@@ -200,23 +208,29 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, DecodeError> {
-        let left_out = self.parent.left_out;
-        self.current = self.rest.find(|(key, _)| !left_out.contains(key));
+        let skipped = self.parent.skipped;
+        self.current = self.rest.find(|(key, _)| !skipped.contains(key));
         let Some((key, _)) = self.current else {
-            self.blank = self.blanks.next().map(String::as_str);
-            let Some(name) = self.blank else { return Ok(None) };
+            self.placeholder = self.placeholders.next().map(String::as_str);
+            let Some(name) = self.placeholder else { return Ok(None) };
             let name: StrDeserializer<'_, DecodeError> = name.into_deserializer();
             return seed.deserialize(name).map(Some);
         };
         let name = key.as_text().unwrap_or("?");
-        let trail = self.parent.trail.key(name);
-        let node =
-            NodeDeserializer { node: key, place: key.place, trail: &trail, cause: key, left_out };
+        let key_path = self.parent.key_path.key(name);
+        let node = NodeDeserializer {
+            node: key,
+            position: key.position,
+            key_path: &key_path,
+            cause: key,
+            skipped,
+        };
         let entries = self.parent.node;
         let located = |mut error: DecodeError| {
-            // What is there already was not meant.
-            error.0.meant = error.0.meant.filter(|meant| entries.entry(meant).is_none());
-            error.at(&trail, key.place, key)
+            // Do not suggest a key that is already present.
+            error.0.suggestion =
+                error.0.suggestion.filter(|suggestion| entries.entry(suggestion).is_none());
+            error.at(&key_path, key.position, key)
         };
         seed.deserialize(node).map_err(located).map(Some)
     }
@@ -225,24 +239,26 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         &mut self,
         seed: V,
     ) -> Result<V::Value, DecodeError> {
-        if let Some(name) = self.blank.take() {
-            return seed.deserialize(Blank).map_err(|_| DecodeError::missing(name));
+        if let Some(name) = self.placeholder.take() {
+            return seed.deserialize(Placeholder).map_err(|_| DecodeError::missing(name));
         }
         let Some((key, value)) = self.current else {
             return Err(DecodeError::custom("a value was requested before its key"));
         };
-        let trail = self.parent.trail.key(key.as_text().unwrap_or("?"));
-        let place = value.place_under(key);
-        let left_out = self.parent.left_out;
-        let node = NodeDeserializer { node: value, place, trail: &trail, cause: key, left_out };
-        seed.deserialize(node).map_err(|error| error.at(&trail, place, key))
+        let key_path = self.parent.key_path.key(key.as_text().unwrap_or("?"));
+        let position = value.position_under(key);
+        let skipped = self.parent.skipped;
+        let node =
+            NodeDeserializer { node: value, position, key_path: &key_path, cause: key, skipped };
+        seed.deserialize(node).map_err(|error| error.at(&key_path, position, key))
     }
 }
 
-/// What stands in for a key that is missing, so that the rest of its section can be judged: an empty text or list.
-struct Blank;
+/// An empty string or list in place of a missing key, so that the rest of its section can be
+/// validated.
+struct Placeholder;
 
-impl<'de> Deserializer<'de> for Blank {
+impl<'de> Deserializer<'de> for Placeholder {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {

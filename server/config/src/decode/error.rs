@@ -1,46 +1,46 @@
-//! The error of decoding: serde's words turned into a configuration's, and the place they are about.
+//! Decode errors: serde's messages reworded for configuration files, with their position.
 
 use std::fmt::{self, Display};
 
 use serde::de::{self, Expected, Unexpected};
 
-use super::LeftOut;
-use super::found::{expected, found};
-use crate::document::{Node, Place, Trail};
+use super::Skipped;
+use super::describe::{describe_expected, describe_found};
+use crate::document::{KeyPath, Node, Position};
 use crate::report::excerpt;
 use crate::suggest::{did_you_mean, nearest};
 
-/// What decoding failed of. Boxed, because serde returns it from everywhere.
+/// A decoding failure. Boxed, because serde returns it from everywhere.
 #[derive(Debug)]
-pub(super) struct DecodeError(pub(super) Box<Fault>);
+pub(super) struct DecodeError(pub(super) Box<ErrorDetails>);
 
 /// What is wrong, and where, once that is known.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct ErrorDetails {
     pub(super) message: String,
     pub(super) help: Option<String>,
     /// The key that is missing; the path ends in its name.
     pub(super) missing: Option<String>,
     /// The key that an unknown one most likely stands for.
-    pub(super) meant: Option<&'static str>,
-    pub(super) at: Option<At>,
+    pub(super) suggestion: Option<&'static str>,
+    pub(super) at: Option<ErrorLocation>,
 }
 
 /// The node that an error is about.
 #[derive(Debug)]
-pub(super) struct At {
+pub(super) struct ErrorLocation {
     pub(super) path: String,
     /// The path of the key that was meant.
-    pub(super) meant: Option<String>,
-    pub(super) place: Place,
+    pub(super) suggestion: Option<String>,
+    pub(super) position: Position,
     /// The address of the node that is left out for the next try.
     pub(super) cause: usize,
 }
 
 impl DecodeError {
     fn new(message: impl Into<String>) -> Self {
-        let (message, help, missing, meant, at) = (message.into(), None, None, None, None);
-        Self(Box::new(Fault { message, help, missing, meant, at }))
+        let (message, help, missing, suggestion, at) = (message.into(), None, None, None, None);
+        Self(Box::new(ErrorDetails { message, help, missing, suggestion, at }))
     }
 
     pub(super) fn missing(name: &str) -> Self {
@@ -49,9 +49,9 @@ impl DecodeError {
         error
     }
 
-    /// None of the known words was found, but this.
-    pub(super) fn none_of(known: &[&str], found: &str) -> Self {
-        Self::new(format!("expected {}, found {found}", one_of(known)))
+    /// The value is none of the allowed words.
+    pub(super) fn none_of(candidates: &[&str], found: &str) -> Self {
+        Self::new(format!("expected {}, found {found}", one_of(candidates)))
     }
 
     fn with_help(mut self, help: impl Into<String>) -> Self {
@@ -59,21 +59,21 @@ impl DecodeError {
         self
     }
 
-    /// The same error, about this node unless it is about one inside it already.
-    pub(super) fn at(mut self, trail: &Trail<'_>, place: Place, cause: &Node) -> Self {
+    /// Attaches this node's location, unless an inner node's is already attached.
+    pub(super) fn at(mut self, key_path: &KeyPath<'_>, position: Position, cause: &Node) -> Self {
         if self.0.at.is_some() {
             return self;
         }
         let path = match &self.0.missing {
-            Some(name) => trail.key(name).to_string(),
-            None => trail.to_string(),
+            Some(name) => key_path.key(name).to_string(),
+            None => key_path.to_string(),
         };
-        let meant = match (trail, self.0.meant) {
-            (Trail::Key(parent, _), Some(name)) => Some(parent.key(name).to_string()),
+        let suggestion = match (key_path, self.0.suggestion) {
+            (KeyPath::Key(parent, _), Some(name)) => Some(parent.key(name).to_string()),
             _ => None,
         };
-        let cause = LeftOut::address(cause);
-        self.0.at = Some(At { path, meant, place, cause });
+        let cause = Skipped::address(cause);
+        self.0.at = Some(ErrorLocation { path, suggestion, position, cause });
         self
     }
 }
@@ -91,33 +91,42 @@ impl de::Error for DecodeError {
         Self::new(message.to_string())
     }
 
-    fn invalid_type(unexpected: Unexpected<'_>, wanted: &dyn Expected) -> Self {
-        let wanted = expected(wanted);
-        let error = Self::new(format!("expected {wanted}, found {}", found(unexpected)));
+    fn invalid_type(unexpected: Unexpected<'_>, expectation: &dyn Expected) -> Self {
+        let expectation = describe_expected(expectation);
+        let error =
+            Self::new(format!("expected {expectation}, found {}", describe_found(unexpected)));
         match unexpected {
-            Unexpected::Str(text) if is_quoted_value(text, &wanted) => {
+            Unexpected::Str(text) if is_quoted_value(text, &expectation) => {
                 error.with_help(format!("write {text} without quotes"))
             }
             _ => error,
         }
     }
 
-    fn invalid_value(unexpected: Unexpected<'_>, wanted: &dyn Expected) -> Self {
-        Self::new(format!("expected {}, found {}", expected(wanted), found(unexpected)))
+    fn invalid_value(unexpected: Unexpected<'_>, expectation: &dyn Expected) -> Self {
+        Self::new(format!(
+            "expected {}, found {}",
+            describe_expected(expectation),
+            describe_found(unexpected)
+        ))
     }
 
-    fn unknown_variant(variant: &str, known: &'static [&'static str]) -> Self {
-        hint(Self::none_of(known, &found(Unexpected::Str(variant))), variant, known)
+    fn unknown_variant(variant: &str, candidates: &'static [&'static str]) -> Self {
+        hint(
+            Self::none_of(candidates, &describe_found(Unexpected::Str(variant))),
+            variant,
+            candidates,
+        )
     }
 
-    fn unknown_field(field: &str, known: &'static [&'static str]) -> Self {
+    fn unknown_field(field: &str, candidates: &'static [&'static str]) -> Self {
         let mut error = Self::new(format!("unknown key `{}`", excerpt(field)));
-        error.0.meant = nearest(field, known.iter().copied());
-        let error = hint(error, field, known);
-        let known = format!("known keys: {}", known.join(", "));
+        error.0.suggestion = nearest(field, candidates.iter().copied());
+        let error = hint(error, field, candidates);
+        let candidates = format!("known keys: {}", candidates.join(", "));
         let help = match &error.0.help {
-            Some(hint) => format!("{hint} ({known})"),
-            None => known,
+            Some(hint) => format!("{hint} ({candidates})"),
+            None => candidates,
         };
         error.with_help(help)
     }
@@ -127,15 +136,15 @@ impl de::Error for DecodeError {
     }
 }
 
-fn hint(error: DecodeError, word: &str, known: &'static [&'static str]) -> DecodeError {
-    match did_you_mean(word, known.iter().copied()) {
-        Some(question) => error.with_help(question),
+fn hint(error: DecodeError, word: &str, candidates: &'static [&'static str]) -> DecodeError {
+    match did_you_mean(word, candidates.iter().copied()) {
+        Some(help) => error.with_help(help),
         None => error,
     }
 }
 
-fn one_of(known: &[&str]) -> String {
-    let quoted: Vec<_> = known.iter().map(|word| format!("`{word}`")).collect();
+fn one_of(candidates: &[&str]) -> String {
+    let quoted: Vec<_> = candidates.iter().map(|word| format!("`{word}`")).collect();
     match quoted.split_last() {
         Some((last, [])) => last.clone(),
         Some((last, others)) => format!("{} or {last}", others.join(", ")),
@@ -143,9 +152,9 @@ fn one_of(known: &[&str]) -> String {
     }
 }
 
-/// Whether quotes alone make `text` something else than what is wanted.
-fn is_quoted_value(text: &str, wanted: &str) -> bool {
+/// Whether `text` would have the expected type without its quotes.
+fn is_quoted_value(text: &str, expectation: &str) -> bool {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let is_boolean = matches!(text, "true" | "false");
-    (is_number && wanted.contains("number")) || (is_boolean && wanted == "true or false")
+    (is_number && expectation.contains("number")) || (is_boolean && expectation == "true or false")
 }

@@ -1,26 +1,26 @@
-//! The tree from the parser's events: no recursion, and every bound checked before memory is spent.
+//! Builds the tree from parser events, without recursion and checking every bound before
+//! allocating.
 //!
-//! Aliases are written out as they are met, so readers of the tree need not know of them; what
-//! they stand for counts against the bounds each time. Merge keys are resolved when their mapping
-//! ends.
+//! Aliases are expanded immediately, so readers of the tree never see them; each expansion counts
+//! against the bounds. Merge keys are resolved when their mapping ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag as RawTag};
 
-use super::trail::{push_index, push_key};
+use super::key_path::{push_index, push_key};
 use super::{
-    DEPTH_MAX, Document, FILE_BYTES_MAX, Kind, NODES_MAX, Node, Place, Scalar, TEXT_BYTES_MAX, Tag,
-    merge, tag,
+    DEPTH_MAX, Document, FILE_BYTES_MAX, Kind, NODES_MAX, Node, Position, Scalar, TEXT_BYTES_MAX,
+    Tag, merge, tag,
 };
 use crate::report::{Issue, Issues, Report, excerpt};
 
 /// The tree of `text`, which came from `source`.
 ///
 /// # Errors
-/// Everything that makes the text no single YAML document of known tags within the bounds. Of
-/// mistakes in the syntax only the first is told: what follows it could mean anything.
+/// The text is not a single YAML document with known tags within the bounds. Only the first syntax
+/// error is reported, because what follows it is ambiguous.
 pub(crate) fn parse(source: &str, text: &str) -> Result<Document, Report> {
     let mut builder = Builder::new(source);
     match builder.run(text) {
@@ -28,9 +28,9 @@ pub(crate) fn parse(source: &str, text: &str) -> Result<Document, Report> {
         Err(issue) => builder.issues.push(issue),
     }
     let Builder { source, root, spent, issues, .. } = builder;
-    let empty = || scalar_node(Place { line: 1, column: 1 }, "", true, None);
+    let empty = || scalar_node(Position { line: 1, column: 1 }, "", true, None);
     let root = root.unwrap_or_else(empty);
-    issues.or_else_value(Document { source, root, nodes: spent.nodes })
+    issues.into_result(Document { source, root, nodes: spent.nodes })
 }
 
 struct Builder {
@@ -40,10 +40,10 @@ struct Builder {
     /// Everything made so far, copies for anchors included.
     spent: Cost,
     /// Where the document begins that is being read.
-    begun: Place,
+    document_start: Position,
     /// Where the text ends. The parser puts what is missing there behind a line break that need not
     /// be in the file.
-    end: Place,
+    end: Position,
     root: Option<Node>,
     issues: Issues,
 }
@@ -51,8 +51,8 @@ struct Builder {
 /// A collection that has not ended.
 struct Frame {
     anchor: usize,
-    place: Place,
-    /// Collections inside each other below this one.
+    position: Position,
+    /// Nesting depth below this collection.
     height: usize,
     /// What was made before this one.
     spent_before: Cost,
@@ -64,14 +64,14 @@ enum Content {
     Mapping { entries: Vec<(Node, Node)>, key: Option<Node> },
 }
 
-/// What an alias stands for, and what writing it out costs.
+/// An anchored node and the cost of expanding it.
 struct Anchored {
     node: Node,
     cost: Cost,
     height: usize,
 }
 
-/// What nodes cost those who keep or copy them.
+/// The cost of storing or copying nodes.
 #[derive(Clone, Copy, Default)]
 struct Cost {
     nodes: usize,
@@ -80,7 +80,7 @@ struct Cost {
 
 impl Cost {
     /// A scalar or the head of a collection.
-    fn of_one(text: &str) -> Self {
+    fn single(text: &str) -> Self {
         Self { nodes: 1, text_bytes: text.len() }
     }
 
@@ -103,8 +103,8 @@ impl Builder {
             frames: Vec::new(),
             anchors: BTreeMap::new(),
             spent: Cost::default(),
-            begun: Place { line: 1, column: 1 },
-            end: Place { line: 1, column: 1 },
+            document_start: Position { line: 1, column: 1 },
+            end: Position { line: 1, column: 1 },
             root: None,
             issues: Issues::default(),
         }
@@ -117,55 +117,55 @@ impl Builder {
         }
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         self.refuse_nul(text)?;
-        self.end = Place::behind(text);
+        self.end = Position::after(text);
         let mut parser = Parser::new_from_str(text);
         while let Some(next) = parser.next_event() {
-            let (event, span) = next.map_err(|error| self.syntax(&error))?;
+            let (event, span) = next.map_err(|error| self.syntax_error(&error))?;
             if matches!(event, Event::StreamEnd) {
                 break;
             }
-            self.take(event, span)?;
+            self.on_event(event, span)?;
         }
         Ok(())
     }
 
-    /// The parser takes a NUL for the end, so what follows would be left out without a word.
+    /// The parser treats NUL as end of input and would silently drop the rest.
     fn refuse_nul(&self, text: &str) -> Result<(), Issue> {
         let Some(at) = text.find('\0') else {
             return Ok(());
         };
         let before = &text[..at];
         let message = "a NUL character, which YAML does not allow";
-        Err(self.issue(Place::behind(before), message).with_help("save the file as UTF-8"))
+        Err(self.issue(Position::after(before), message).with_help("save the file as UTF-8"))
     }
 
-    fn take(&mut self, event: Event<'_>, span: Span) -> Result<(), Issue> {
-        let place = self.place(span.start);
+    fn on_event(&mut self, event: Event<'_>, span: Span) -> Result<(), Issue> {
+        let position = self.position(span.start);
         if self.frames.is_empty() && self.has_value() && is_value(&event) {
-            return Err(self.issue(self.begun, "a second document; a file holds one"));
+            return Err(self.issue(self.document_start, "a second document; a file holds one"));
         }
         match event {
             Event::DocumentStart(_) => {
-                self.begun = place;
+                self.document_start = position;
                 Ok(())
             }
             Event::Scalar(text, style, anchor, tag) => {
-                let tag = self.scalar_tag(place, tag.as_deref())?;
-                let cost = Cost::of_one(&text);
-                self.spend(cost, place)?;
-                let node = scalar_node(place, &text, style == ScalarStyle::Plain, tag);
+                let tag = self.scalar_tag(position, tag.as_deref())?;
+                let cost = Cost::single(&text);
+                self.spend(cost, position)?;
+                let node = scalar_node(position, &text, style == ScalarStyle::Plain, tag);
                 self.close(node, anchor, cost, 0)
             }
             Event::SequenceStart(anchor, tag) => {
-                self.collection_tag(place, tag.as_deref(), "seq")?;
-                self.open(anchor, place, Content::Sequence(Vec::new()))
+                self.collection_tag(position, tag.as_deref(), "seq")?;
+                self.open(anchor, position, Content::Sequence(Vec::new()))
             }
             Event::MappingStart(anchor, tag) => {
-                self.collection_tag(place, tag.as_deref(), "map")?;
-                self.open(anchor, place, Content::Mapping { entries: Vec::new(), key: None })
+                self.collection_tag(position, tag.as_deref(), "map")?;
+                self.open(anchor, position, Content::Mapping { entries: Vec::new(), key: None })
             }
             Event::SequenceEnd | Event::MappingEnd => self.end_collection(),
-            Event::Alias(anchor) => self.write_out(anchor, place),
+            Event::Alias(anchor) => self.expand_alias(anchor, position),
             Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentEnd => Ok(()),
         }
     }
@@ -176,13 +176,13 @@ impl Builder {
         self.root.as_ref().is_some_and(|root| !root.is_null())
     }
 
-    fn open(&mut self, anchor: usize, place: Place, content: Content) -> Result<(), Issue> {
+    fn open(&mut self, anchor: usize, position: Position, content: Content) -> Result<(), Issue> {
         if self.frames.len() >= DEPTH_MAX {
-            return Err(self.too_deep(place));
+            return Err(self.too_deep(position));
         }
         let spent_before = self.spent;
-        self.spend(Cost::of_one(""), place)?;
-        self.frames.push(Frame { anchor, place, height: 0, spent_before, content });
+        self.spend(Cost::single(""), position)?;
+        self.frames.push(Frame { anchor, position, height: 0, spent_before, content });
         Ok(())
     }
 
@@ -194,7 +194,7 @@ impl Builder {
             Content::Sequence(elements) => Kind::Sequence(elements),
             Content::Mapping { entries, .. } => Kind::Mapping(self.finish_mapping(entries)),
         };
-        let node = Node { kind, place: frame.place };
+        let node = Node { kind, position: frame.position };
         let cost = self.spent.since(frame.spent_before);
         self.close(node, frame.anchor, cost, frame.height + 1)
     }
@@ -203,36 +203,36 @@ impl Builder {
         for (key, first) in merge::duplicates(&entries) {
             let name = key.as_text().unwrap_or_default();
             let message = format!("the key is given twice: first on line {}", first.line);
-            let mut issue = self.issue(key.place, message).with_help("keep one of the two");
+            let mut issue = self.issue(key.position, message).with_help("keep one of the two");
             push_key(&mut issue.path, name);
             self.issues.push(issue);
         }
-        merge::resolve(entries).unwrap_or_else(|place| {
+        merge::resolve(entries).unwrap_or_else(|position| {
             let message = "`<<` takes a mapping or a list of mappings";
-            self.issues.push(self.issue(place, message));
+            self.issues.push(self.issue(position, message));
             Vec::new()
         })
     }
 
-    /// Puts a complete node where it belongs, and aside if it has an anchor.
+    /// Adds a complete node to its parent, and saves a copy if it has an anchor.
     fn close(&mut self, node: Node, anchor: usize, cost: Cost, height: usize) -> Result<(), Issue> {
         if anchor > 0 {
-            self.spend(cost, node.place)?;
+            self.spend(cost, node.position)?;
             self.anchors.insert(anchor, Anchored { node: node.clone(), cost, height });
         }
         self.add(node, height);
         Ok(())
     }
 
-    fn write_out(&mut self, anchor: usize, place: Place) -> Result<(), Issue> {
+    fn expand_alias(&mut self, anchor: usize, position: Position) -> Result<(), Issue> {
         let Some(anchored) = self.anchors.get(&anchor) else {
-            return Err(self.issue(place, "an alias inside what it stands for"));
+            return Err(self.issue(position, "an alias inside what it stands for"));
         };
         let (cost, height) = (anchored.cost, anchored.height);
         if self.frames.len() + height > DEPTH_MAX {
-            return Err(self.too_deep(place));
+            return Err(self.too_deep(position));
         }
-        self.spend(cost, place)?;
+        self.spend(cost, position)?;
         if let Some(anchored) = self.anchors.get(&anchor) {
             let node = anchored.node.clone();
             self.add(node, height);
@@ -253,9 +253,9 @@ impl Builder {
             Content::Mapping { entries, key } => match key.take() {
                 None => *key = Some(node),
                 Some(key) => {
-                    // A value that is not there has no place of its own worth naming.
+                    // An absent value has no useful position of its own.
                     if node.is_null() && node.as_text() == Some("") {
-                        node.place = key.place;
+                        node.position = key.position;
                     }
                     entries.push((key, node));
                 }
@@ -263,69 +263,72 @@ impl Builder {
         }
     }
 
-    fn spend(&mut self, cost: Cost, place: Place) -> Result<(), Issue> {
+    fn spend(&mut self, cost: Cost, position: Position) -> Result<(), Issue> {
         self.spent = self.spent.plus(cost);
         if self.spent.nodes > NODES_MAX {
             let message = format!("more than {NODES_MAX} values, with every alias written out");
-            return Err(self.issue(place, message));
+            return Err(self.issue(position, message));
         }
         if self.spent.text_bytes > TEXT_BYTES_MAX {
-            let most = TEXT_BYTES_MAX >> 20;
-            let message = format!("more than {most} MiB of text, with every alias written out");
-            return Err(self.issue(place, message));
+            let max = TEXT_BYTES_MAX >> 20;
+            let message = format!("more than {max} MiB of text, with every alias written out");
+            return Err(self.issue(position, message));
         }
         Ok(())
     }
 
-    fn scalar_tag(&self, place: Place, tag: Option<&RawTag>) -> Result<Option<Tag>, Issue> {
-        let known = tag.map(|raw| tag::of_scalar(raw).ok_or_else(|| self.unknown_tag(place, raw)));
-        known.transpose()
+    fn scalar_tag(&self, position: Position, tag: Option<&RawTag>) -> Result<Option<Tag>, Issue> {
+        let parsed =
+            tag.map(|raw| tag::scalar_tag(raw).ok_or_else(|| self.unknown_tag(position, raw)));
+        parsed.transpose()
     }
 
     fn collection_tag(
         &self,
-        place: Place,
+        position: Position,
         tag: Option<&RawTag>,
         expected: &str,
     ) -> Result<(), Issue> {
         match tag {
-            Some(raw) if !tag::names(raw, expected) => Err(self.unknown_tag(place, raw)),
+            Some(raw) if !tag::is_collection_tag(raw, expected) => {
+                Err(self.unknown_tag(position, raw))
+            }
             _ => Ok(()),
         }
     }
 
-    fn unknown_tag(&self, place: Place, tag: &RawTag) -> Issue {
+    fn unknown_tag(&self, position: Position, tag: &RawTag) -> Issue {
         let RawTag { handle, suffix } = tag;
         let message =
             format!("the tag `{}` is not known here", excerpt(&format!("{handle}{suffix}")));
-        self.issue(place, message).with_help("quote the text if it is meant as it stands")
+        self.issue(position, message).with_help("quote the text if it is meant as it stands")
     }
 
-    fn too_deep(&self, place: Place) -> Issue {
-        self.issue(place, format!("more than {DEPTH_MAX} lists and mappings inside each other"))
+    fn too_deep(&self, position: Position) -> Issue {
+        self.issue(position, format!("more than {DEPTH_MAX} lists and mappings inside each other"))
     }
 
-    fn syntax(&self, error: &ScanError) -> Issue {
-        let place = self.place(*error.marker());
-        // The scanner looks ahead, so its own bound may speak before ours.
+    fn syntax_error(&self, error: &ScanError) -> Issue {
+        let position = self.position(*error.marker());
+        // The scanner looks ahead, so its own limit may trigger before ours.
         if error.info() == "recursion limit exceeded" {
-            return self.too_deep(place);
+            return self.too_deep(position);
         }
         let message = format!("not valid YAML: {}", excerpt(error.info()));
-        self.issue(place, message)
+        self.issue(position, message)
     }
 
     /// The parser counts columns from 0.
-    fn place(&self, marker: Marker) -> Place {
+    fn position(&self, marker: Marker) -> Position {
         let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
-        Place { line: number(marker.line()), column: number(marker.col() + 1) }.min(self.end)
+        Position { line: number(marker.line()), column: number(marker.col() + 1) }.min(self.end)
     }
 
-    /// An issue inside what the parser is in.
-    fn issue(&self, place: Place, message: impl Into<String>) -> Issue {
+    /// An issue at the parser's current path.
+    fn issue(&self, position: Position, message: impl Into<String>) -> Issue {
         Issue {
-            line: place.line,
-            column: place.column,
+            line: position.line,
+            column: position.column,
             path: self.path(),
             ..Issue::with_file(&self.source, message)
         }
@@ -346,12 +349,12 @@ impl Builder {
     }
 }
 
-fn scalar_node(place: Place, text: &str, plain: bool, tag: Option<Tag>) -> Node {
-    Node { kind: Kind::Scalar(Scalar { text: text.into(), plain, tag }), place }
+fn scalar_node(position: Position, text: &str, plain: bool, tag: Option<Tag>) -> Node {
+    Node { kind: Kind::Scalar(Scalar { text: text.into(), plain, tag }), position }
 }
 
-/// Whether an event begins a value that somebody wrote: of a document without one, the parser makes
-/// an empty text.
+/// Whether an event starts an explicit value. The parser emits an empty scalar for an empty
+/// document.
 fn is_value(event: &Event<'_>) -> bool {
     match event {
         Event::Scalar(text, style, ..) => !text.is_empty() || *style != ScalarStyle::Plain,

@@ -3,15 +3,15 @@
 //! These are the encodings that envoyproxy/ratelimit reads (`readerc.go` of go-yaml). No other one
 //! is guessed: the same bytes could be another text.
 
-use super::Place;
+use super::Position;
 use crate::report::Issue;
 
 const HELP: &str = "save the file as UTF-8";
 
-/// The text that `bytes` are, which came from `source`.
+/// Decodes `bytes`, which came from `source`.
 ///
 /// # Errors
-/// The place from which on they are no text.
+/// The position of the first invalid byte.
 pub(super) fn decode(source: &str, bytes: Vec<u8>) -> Result<String, Issue> {
     let (encoding, decoded) = match *bytes {
         // The mark of UTF-16 and a NUL, which no YAML file begins with.
@@ -24,7 +24,7 @@ pub(super) fn decode(source: &str, bytes: Vec<u8>) -> Result<String, Issue> {
         _ => ("UTF-8", utf8(bytes)),
     };
     decoded.map_err(|valid| {
-        let Place { line, column } = Place::behind(&valid);
+        let Position { line, column } = Position::after(&valid);
         let message = format!("is not {encoding} from here on");
         Issue { line, column, ..Issue::with_file(source, message).with_help(HELP) }
     })
@@ -60,7 +60,7 @@ mod tests {
 
     const TEXT: &str = "domain: ä\r\nb: 𝄞";
 
-    fn marked(mark: [u8; 2], unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    fn with_bom(mark: [u8; 2], unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
         mark.into_iter().chain(TEXT.encode_utf16().flat_map(unit)).collect()
     }
 
@@ -71,20 +71,20 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_decides_over_the_encoding() {
+    fn bom_selects_the_encoding() {
         for bytes in [
             TEXT.as_bytes().to_vec(),
-            marked([0xff, 0xfe], u16::to_le_bytes),
-            marked([0xfe, 0xff], u16::to_be_bytes),
+            with_bom([0xff, 0xfe], u16::to_le_bytes),
+            with_bom([0xfe, 0xff], u16::to_be_bytes),
         ] {
             assert_eq!(decode("a.yaml", bytes).unwrap(), TEXT);
         }
     }
 
     #[test]
-    fn the_place_of_a_wrong_byte_is_named() {
+    fn invalid_byte_position_is_reported() {
         assert_eq!(message_for(b"a: b\n\xc3\xa4\xff"), "2:2 is not UTF-8 from here on");
-        let mut half = marked([0xff, 0xfe], u16::to_le_bytes);
+        let mut half = with_bom([0xff, 0xfe], u16::to_le_bytes);
         half.truncate(half.len() - 2);
         assert_eq!(message_for(&half), "2:4 is not UTF-16 from here on");
         half.truncate(half.len() - 1);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn other_encodings_are_named_and_not_guessed() {
+    fn other_encodings_are_rejected() {
         assert_eq!(message_for(b"\xff\xfe\0\0a\0\0\0"), "0:0 is UTF-32, which is not read here");
         assert_eq!(message_for(b"domain: caf\xe9"), "1:12 is not UTF-8 from here on");
     }

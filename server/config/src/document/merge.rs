@@ -1,15 +1,15 @@
-//! What holds for a mapping as a whole: no key twice, and `<<` brings in the keys of others.
+//! Duplicate key detection and `<<` merge keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Kind, Node, Place};
+use super::{Kind, Node, Position};
 
 /// The key whose value is merged.
 const MERGE: &str = "<<";
 
-/// Keys that are there already, each with the place of the first. Keys that are no scalars are not
-/// compared: no configuration has any. `<<` may stand there several times, as for the reference.
-pub(super) fn duplicates(entries: &[(Node, Node)]) -> Vec<(&Node, Place)> {
+/// Duplicate keys, each with the position of its first occurrence. Non-scalar keys are not
+/// compared: no configuration has any. `<<` may repeat, as in the reference.
+pub(super) fn duplicates(entries: &[(Node, Node)]) -> Vec<(&Node, Position)> {
     let mut first_by_text = BTreeMap::new();
     let mut twice = Vec::new();
     for (key, _) in entries.iter().filter(|(key, _)| !is_merge(key)) {
@@ -17,7 +17,7 @@ pub(super) fn duplicates(entries: &[(Node, Node)]) -> Vec<(&Node, Place)> {
         match first_by_text.get(text) {
             Some(first) => twice.push((key, *first)),
             None => {
-                first_by_text.insert(text, key.place);
+                first_by_text.insert(text, key.position);
             }
         }
     }
@@ -29,7 +29,7 @@ pub(super) fn duplicates(entries: &[(Node, Node)]) -> Vec<(&Node, Place)> {
 ///
 /// # Errors
 /// The place of a `<<` that is neither a mapping nor a list of mappings.
-pub(super) fn resolve(entries: Vec<(Node, Node)>) -> Result<Vec<(Node, Node)>, Place> {
+pub(super) fn resolve(entries: Vec<(Node, Node)>) -> Result<Vec<(Node, Node)>, Position> {
     if !entries.iter().any(|(key, _)| is_merge(key)) {
         return Ok(entries);
     }
@@ -37,7 +37,7 @@ pub(super) fn resolve(entries: Vec<(Node, Node)>) -> Result<Vec<(Node, Node)>, P
     let mut merges = Vec::new();
     for (key, value) in entries {
         if is_merge(&key) {
-            merges.push(mappings(value).ok_or(key.place)?);
+            merges.push(mappings(value).ok_or(key.position)?);
         } else {
             own.push((key, value));
         }

@@ -1,17 +1,17 @@
-//! A YAML file as a tree in which everything knows its line and column.
+//! A YAML file as a tree whose nodes carry line and column.
 //!
 //! Configuration is read through this tree instead of straight into types, so that every error can
-//! name its place and all of them can be told at once. A file is treated as hostile: its size, its
-//! nodes (with every alias written out) and its depth are bounded, and nothing in it makes the
-//! reader panic. What the keys mean is not known here.
+//! name its position and all can be reported at once. A file is treated as hostile: its size, its
+//! nodes (with every alias expanded) and its depth are bounded, and nothing in it makes the reader
+//! panic. What the keys mean is not known here.
 
 mod build;
 mod encoding;
+mod key_path;
 mod merge;
 mod read;
 mod scalar;
 mod tag;
-mod trail;
 
 use std::sync::Arc;
 
@@ -19,24 +19,23 @@ use serde_json::Value;
 
 use super::report::Issue;
 pub(crate) use build::parse;
+pub use key_path::KeyPath;
+pub(crate) use key_path::{push_index, push_key};
 pub(crate) use read::{read, read_regular};
 pub(crate) use scalar::{Resolved, Scalar, Tag};
-pub use trail::Trail;
-pub(crate) use trail::{push_index, push_key};
 
 /// Bytes of one file. A thousand descriptors take about 100 KiB.
 pub(crate) const FILE_BYTES_MAX: usize = 4 << 20;
 
-/// Nodes of one file, with every alias and merge written out: what a file full of aliases would
-/// otherwise multiply without end.
+/// Maximum nodes per file after expanding aliases and merges, which could otherwise multiply
+/// without bound.
 const NODES_MAX: usize = 1_000_000;
 
-/// Bytes of all scalars of one file, with every alias written out: whoever takes the texts over
-/// copies them.
+/// Maximum scalar bytes per file after expanding aliases, because consumers copy the strings.
 const TEXT_BYTES_MAX: usize = 4 * FILE_BYTES_MAX;
 
-/// Collections inside each other, the root included. Keeps every walk that recurses within a small
-/// part of a thread's stack; enough for 31 levels of descriptors.
+/// Maximum nesting depth, the root included. Keeps every walk that recurses within a small part of
+/// a thread's stack; enough for 31 levels of descriptors.
 const DEPTH_MAX: usize = 64;
 
 /// One file.
@@ -50,11 +49,11 @@ pub struct Document {
     pub(crate) nodes: usize,
 }
 
-/// A value with its place. What an alias stands for keeps the place where it was written.
+/// A value with its position. An expanded alias keeps the position of its anchor.
 #[derive(Clone, Debug)]
 pub struct Node {
     pub(crate) kind: Kind,
-    pub(crate) place: Place,
+    pub(crate) position: Position,
 }
 
 #[derive(Clone, Debug)]
@@ -67,14 +66,14 @@ pub(crate) enum Kind {
 
 /// A position in a file. Lines and columns count from 1, columns in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct Position {
     pub line: u32,
     pub(crate) column: u32,
 }
 
-impl Place {
-    /// The place of what follows `text` in a file.
-    fn behind(text: &str) -> Self {
+impl Position {
+    /// The position just after `text`.
+    fn after(text: &str) -> Self {
         // The parser ends a line at a lone carriage return, too.
         let breaks = |text: &str| {
             let pairs = text.matches("\r\n").count();
@@ -88,34 +87,39 @@ impl Place {
 }
 
 impl Document {
-    /// The place to name for what is wrong at `trail`: that of the deepest part that exists.
-    pub fn locate(&self, trail: &Trail<'_>) -> Place {
+    /// The position to report for a key path: that of its deepest existing part.
+    pub fn locate(&self, key_path: &KeyPath<'_>) -> Position {
         let mut node = &self.root;
-        let mut place = node.place;
-        for step in trail.steps() {
+        let mut position = node.position;
+        for step in key_path.steps() {
             let next = match *step {
-                Trail::Root => None,
-                Trail::Key(_, name) => node.entry(name),
-                Trail::Index(_, index) => node.element(index),
+                KeyPath::Root => None,
+                KeyPath::Key(_, name) => node.entry(name),
+                KeyPath::Index(_, index) => node.element(index),
             };
             let Some(next) = next else { break };
-            (place, node) = next;
+            (position, node) = next;
         }
-        place
+        position
     }
 
-    /// An issue at `trail`.
-    pub(crate) fn issue(&self, trail: &Trail<'_>, message: impl Into<String>) -> Issue {
-        self.issue_at(self.locate(trail), trail, message)
+    /// An issue at a key path.
+    pub(crate) fn issue(&self, key_path: &KeyPath<'_>, message: impl Into<String>) -> Issue {
+        self.issue_at(self.locate(key_path), key_path, message)
     }
 
-    /// An issue at `trail` whose place is known already.
-    pub fn issue_at(&self, place: Place, trail: &Trail<'_>, message: impl Into<String>) -> Issue {
+    /// An issue at a key path whose position is already known.
+    pub fn issue_at(
+        &self,
+        position: Position,
+        key_path: &KeyPath<'_>,
+        message: impl Into<String>,
+    ) -> Issue {
         Issue {
             source: Arc::clone(&self.source),
-            line: place.line,
-            column: place.column,
-            path: trail.to_string(),
+            line: position.line,
+            column: position.column,
+            path: key_path.to_string(),
             message: message.into(),
             help: None,
         }
@@ -123,33 +127,33 @@ impl Document {
 }
 
 impl Node {
-    /// The value of the key `name`, with the place to name for it.
-    pub(crate) fn entry(&self, name: &str) -> Option<(Place, &Self)> {
+    /// The value of the key `name` and the position to report for it.
+    pub(crate) fn entry(&self, name: &str) -> Option<(Position, &Self)> {
         let Kind::Mapping(entries) = &self.kind else {
             return None;
         };
         let named = |(key, _): &&(Self, Self)| key.as_text() == Some(name);
-        entries.iter().find(named).map(|(key, value)| (value.place_under(key), value))
+        entries.iter().find(named).map(|(key, value)| (value.position_under(key), value))
     }
 
     /// As [`Self::entry`], but a key without a value counts as absent.
-    pub(crate) fn given(&self, name: &str) -> Option<(Place, &Self)> {
+    pub(crate) fn non_null_entry(&self, name: &str) -> Option<(Position, &Self)> {
         self.entry(name).filter(|(_, node)| !node.is_null())
     }
 
-    pub(crate) fn element(&self, index: usize) -> Option<(Place, &Self)> {
+    pub(crate) fn element(&self, index: usize) -> Option<(Position, &Self)> {
         let Kind::Sequence(elements) = &self.kind else {
             return None;
         };
-        elements.get(index).map(|element| (element.place, element))
+        elements.get(index).map(|element| (element.position, element))
     }
 
-    /// The place to name for the value of `key`: its own if it stands in one line, else that of the
-    /// key, because a block's own place is that of its first line.
-    pub(crate) fn place_under(&self, key: &Self) -> Place {
+    /// The position to report for the value of `key`: its own for a scalar, otherwise the key's,
+    /// because a block's position is that of its first line.
+    pub(crate) fn position_under(&self, key: &Self) -> Position {
         match self.kind {
-            Kind::Scalar(_) => self.place,
-            Kind::Sequence(_) | Kind::Mapping(_) => key.place,
+            Kind::Scalar(_) => self.position,
+            Kind::Sequence(_) | Kind::Mapping(_) => key.position,
         }
     }
 
@@ -190,7 +194,7 @@ impl Node {
         }
     }
 
-    /// What this is, in a message's words.
+    /// Describes the node for an error message.
     pub(crate) fn describe(&self) -> String {
         match &self.kind {
             Kind::Scalar(scalar) => scalar.describe(),

@@ -1,4 +1,4 @@
-//! A file's text, read with a bound.
+//! Reads a file's text with a size limit.
 //!
 //! The bound holds whatever the file system says about the length: the file may be a pipe, or grow
 //! while it is read. What a node reads again and again must be a regular file: a pipe gives its
@@ -57,8 +57,8 @@ mod tests {
     use super::*;
 
     fn message_for(bytes: &[u8]) -> String {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.yaml");
         fs::write(&path, bytes).unwrap();
         let issue = read(&path).unwrap_err();
         assert_eq!(*issue.source, *path.display().to_string());
@@ -66,21 +66,21 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_too_large_is_refused() {
+    fn oversized_file_is_rejected() {
         let fits = vec![b' '; FILE_BYTES_MAX];
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.yaml");
         fs::write(&path, &fits).unwrap();
         assert_eq!(read(&path).unwrap().len(), FILE_BYTES_MAX);
         assert_eq!(message_for(&[fits, vec![b' ']].concat()), "0:0 is larger than 4 MiB");
     }
 
     #[test]
-    fn a_pipe_is_refused_without_waiting_for_its_writer_where_it_would_be_read_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("pipe");
-        let made = std::process::Command::new("mkfifo").arg(&path).status().unwrap();
-        assert!(made.success());
+    fn read_regular_rejects_pipe_without_blocking() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("pipe");
+        let status = std::process::Command::new("mkfifo").arg(&path).status().unwrap();
+        assert!(status.success());
         let error = read_regular(&path).unwrap_err().to_string();
         assert!(error.contains("a node reads its file again, so it cannot be a pipe"), "{error}");
         assert!(read_regular(Path::new("/dev/null")).is_err());
@@ -93,12 +93,12 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_and_a_missing_file_are_said_to_be_so() {
-        let folder = tempfile::tempdir().unwrap();
+    fn directory_and_missing_file_are_reported() {
+        let dir = tempfile::tempdir().unwrap();
         for read in [read, read_regular] {
-            assert_eq!(read(folder.path()).unwrap_err().message, "is a folder, not a file");
+            assert_eq!(read(dir.path()).unwrap_err().message, "is a folder, not a file");
         }
-        let missing = read(&folder.path().join("none")).unwrap_err();
+        let missing = read(&dir.path().join("none")).unwrap_err();
         assert!(missing.message.starts_with("cannot be read: "), "{}", missing.message);
     }
 }

@@ -1,7 +1,7 @@
-//! Scalars: text as it was written, and what a plain one stands for in YAML 1.2's core schema.
+//! YAML scalars: their source text, and their type under YAML 1.2's core schema.
 //!
-//! A scalar is given a type only when someone asks, so that `5` serves as text where text is
-//! wanted. Quoted text is never a number.
+//! A scalar is typed only on demand, so `5` works where a string is expected. Quoted text is never
+//! a number.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ impl Scalar {
         }
     }
 
-    /// The value in a message's words.
+    /// Describes the value for an error message.
     pub(crate) fn describe(&self) -> String {
         match self.resolve() {
             Resolved::Null => "nothing".to_owned(),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_text_is_typed_as_the_core_schema_says() {
+    fn plain_scalars_follow_core_schema() {
         for (text, value) in [
             ("", Resolved::Null),
             ("~", Resolved::Null),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_looks_like_a_number_is_text() {
+    fn number_lookalikes_are_text() {
         for text in [
             "ten", "1.2.3", "0x", "0xg", "--5", "+-5", "inf", "nan", "1_000", "yes", "e5", "-", ".",
         ] {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn quotes_and_tags_decide_over_looks() {
+    fn quotes_and_tags_override_inference() {
         let quoted = Scalar { plain: false, ..plain("5") };
         assert_eq!(quoted.resolve(), Resolved::Text("5"));
         let text = Scalar { tag: Some(Tag::Text), ..plain("5") };
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_beyond_every_type_do_not_overflow() {
+    fn huge_numbers_do_not_overflow() {
         let digits = "9".repeat(400);
         assert_eq!(plain(&digits).resolve(), Resolved::Float(f64::INFINITY));
         assert!(plain(&digits).describe().ends_with('…'));

@@ -5,7 +5,7 @@ use saphyr_parser::Tag as RawTag;
 use super::Tag;
 
 /// The scalar tag that `raw` stands for.
-pub(super) fn of_scalar(raw: &RawTag) -> Option<Tag> {
+pub(super) fn scalar_tag(raw: &RawTag) -> Option<Tag> {
     if is_non_specific(raw) {
         return Some(Tag::Text);
     }
@@ -20,7 +20,7 @@ pub(super) fn of_scalar(raw: &RawTag) -> Option<Tag> {
 }
 
 /// Whether `raw` is the collection tag of this name.
-pub(super) fn names(raw: &RawTag, name: &str) -> bool {
+pub(super) fn is_collection_tag(raw: &RawTag, name: &str) -> bool {
     is_non_specific(raw) || core_name(raw) == Some(name)
 }
 

@@ -1,7 +1,7 @@
-//! The variables of what envoyproxy/ratelimit keeps its counters in.
+//! The storage backend variables of envoyproxy/ratelimit.
 
-use super::table::Effect::{self, Ignored};
-use super::table::{Variable, variable};
+use super::variables::Effect::{self, Ignored};
+use super::variables::{Variable, variable};
 
 const NO_REDIS: Effect = Ignored("there is no Redis");
 const NO_MEMCACHED: Effect = Ignored("there is no Memcached");

@@ -14,10 +14,10 @@ const UNITS: [(&str, u64); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Digits behind a point that count: a nanosecond of the longest unit.
+/// Significant fraction digits: a nanosecond of the longest unit.
 const FRACTION_DIGITS_MAX: usize = 13;
 
-/// The duration that `text` spells; none for a negative one, any other text, and beyond 584 years.
+/// Parses a duration; `None` if it is negative, malformed or over 584 years.
 pub(super) fn parse(text: &str) -> Option<Duration> {
     let text = text.strip_prefix('+').unwrap_or(text);
     if text == "0" {
@@ -26,21 +26,20 @@ pub(super) fn parse(text: &str) -> Option<Duration> {
     let mut rest = text;
     let mut nanos = 0_u64;
     while !rest.is_empty() {
-        let (whole, behind) = digits(rest);
-        let (fraction, behind) = match behind.strip_prefix('.') {
-            Some(behind) => digits(behind),
-            None => ("", behind),
+        let (whole, tail) = digits(rest);
+        let (fraction, tail) = match tail.strip_prefix('.') {
+            Some(tail) => digits(tail),
+            None => ("", tail),
         };
         if whole.is_empty() && fraction.is_empty() {
             return None;
         }
-        let unit =
-            UNITS.iter().find_map(|(name, length)| Some((behind.strip_prefix(name)?, length)));
-        let (behind, length) = unit?;
+        let unit = UNITS.iter().find_map(|(name, length)| Some((tail.strip_prefix(name)?, length)));
+        let (tail, length) = unit?;
         let whole = if whole.is_empty() { 0 } else { whole.parse::<u64>().ok()? };
         nanos = nanos.checked_add(whole.checked_mul(*length)?)?;
-        nanos = nanos.checked_add(part(fraction, *length)?)?;
-        rest = behind;
+        nanos = nanos.checked_add(fraction_nanos(fraction, *length)?)?;
+        rest = tail;
     }
     (!text.is_empty()).then_some(Duration::from_nanos(nanos))
 }
@@ -49,8 +48,8 @@ fn digits(text: &str) -> (&str, &str) {
     text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
 }
 
-/// The part of a unit that digits behind a point are, rounded down.
-fn part(fraction: &str, length: u64) -> Option<u64> {
+/// The nanoseconds in a fraction of a unit, rounded down.
+fn fraction_nanos(fraction: &str, length: u64) -> Option<u64> {
     let mut divisor = 1_u128;
     let mut number = 0_u128;
     for digit in fraction.bytes().take(FRACTION_DIGITS_MAX) {
@@ -65,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_reads_them() {
+    fn durations_parse_as_in_go() {
         for (text, nanos) in [
             ("10s", Some(10_000_000_000)),
             ("+5s", Some(5_000_000_000)),

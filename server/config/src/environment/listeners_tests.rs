@@ -1,4 +1,4 @@
-//! Variables of the listeners, and what is said of wrong ones.
+//! Tests of the listener variables and their errors.
 
 use std::fs;
 
@@ -6,17 +6,17 @@ use super::*;
 use crate::Report;
 use crate::environment::settings::Settings;
 
-/// A folder with a certificate, its key and an authority.
+/// A directory with a certificate, its key and a CA.
 struct Files(tempfile::TempDir);
 
 impl Files {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let made = rcgen::generate_simple_self_signed(["node".to_owned()]).unwrap();
-        fs::write(folder.path().join("cert"), made.cert.pem()).unwrap();
-        fs::write(folder.path().join("key"), made.signing_key.serialize_pem()).unwrap();
-        fs::write(folder.path().join("ca"), made.cert.pem()).unwrap();
-        Self(folder)
+        let dir = tempfile::tempdir().unwrap();
+        let generated = rcgen::generate_simple_self_signed(["node".to_owned()]).unwrap();
+        fs::write(dir.path().join("cert"), generated.cert.pem()).unwrap();
+        fs::write(dir.path().join("key"), generated.signing_key.serialize_pem()).unwrap();
+        fs::write(dir.path().join("ca"), generated.cert.pem()).unwrap();
+        Self(dir)
     }
 
     fn path(&self, name: &str) -> String {
@@ -26,25 +26,25 @@ impl Files {
     /// Reads variables; a value that names one of the files stands for its path.
     fn read(&self, set: &[(&str, &str)]) -> Result<Settings, Report> {
         crate::environment::read(|name: &str| {
-            let (_, value) = set.iter().find(|(known, _)| *known == name)?;
+            let (_, value) = set.iter().find(|(key, _)| *key == name)?;
             let is_file = ["cert", "key", "ca", "none"].contains(value);
             Some(if is_file { self.path(value) } else { (*value).to_owned() })
         })
     }
 
-    fn wrong(&self, set: &[(&str, &str)]) -> Vec<String> {
+    fn errors(&self, set: &[(&str, &str)]) -> Vec<String> {
         let report = self.read(set).unwrap_err();
         report.issues().iter().map(|issue| format!("{}: {}", issue.source, issue.message)).collect()
     }
 }
 
-const SERVED: [(&str, &str); 3] = [(USE_TLS, "true"), (CERT, "cert"), (KEY, "key")];
+const TLS_VARS: [(&str, &str); 3] = [(USE_TLS, "true"), (CERT, "cert"), (KEY, "key")];
 
 #[test]
-fn tls_is_served_as_the_variables_say() {
+fn variables_configure_listener_tls() {
     let files = Files::new();
     let tls = |more: &[(&str, &str)]| {
-        let set: Vec<_> = SERVED.iter().chain(more).copied().collect();
+        let set: Vec<_> = TLS_VARS.iter().chain(more).copied().collect();
         files.read(&set).unwrap().config.listeners.decide_tls.unwrap()
     };
     assert_eq!(tls(&[]).pair.key, PathBuf::from(files.path("key")));
@@ -67,42 +67,43 @@ fn tls_is_served_as_the_variables_say() {
 }
 
 #[test]
-fn what_would_be_less_safe_than_it_looks_is_refused() {
+fn ineffective_client_auth_is_rejected() {
     let files = Files::new();
     let off = format!("goes with {USE_TLS}, which is not true");
     for name in [CLIENT_CA, CLIENT_SAN, CLIENT_AUTH] {
-        assert_eq!(files.wrong(&[(name, "ca")]), [format!("{name}: {off}")]);
+        assert_eq!(files.errors(&[(name, "ca")]), [format!("{name}: {off}")]);
     }
     for (name, value) in [(CLIENT_SAN, "envoy"), (CLIENT_AUTH, "require")] {
-        let set: Vec<_> = SERVED.into_iter().chain([(name, value)]).collect();
+        let set: Vec<_> = TLS_VARS.into_iter().chain([(name, value)]).collect();
         let expected = format!("{name}: goes with {CLIENT_CA} or {SERVER_CA}, and neither is set");
-        assert_eq!(files.wrong(&set), [expected]);
+        assert_eq!(files.errors(&set), [expected]);
     }
-    let set: Vec<_> = SERVED.into_iter().chain([(CLIENT_CA, "ca"), (CLIENT_SAN, "::1")]).collect();
+    let set: Vec<_> =
+        TLS_VARS.into_iter().chain([(CLIENT_CA, "ca"), (CLIENT_SAN, "::1")]).collect();
     let expected = format!("{CLIENT_SAN}: expected a DNS name or a URI, found \"::1\"");
-    assert_eq!(files.wrong(&set), [expected]);
+    assert_eq!(files.errors(&set), [expected]);
 }
 
 #[test]
-fn files_that_are_missing_or_wrong_are_told_with_their_variable() {
+fn file_errors_name_their_variable() {
     let files = Files::new();
     let needed = format!("{USE_TLS} needs it");
     let expected = [format!("{CERT}: {needed}"), format!("{KEY}: {needed}")];
-    assert_eq!(files.wrong(&[(USE_TLS, "true")]), expected);
+    assert_eq!(files.errors(&[(USE_TLS, "true")]), expected);
     for (set, name) in [
         ([(USE_TLS, "true"), (CERT, "none"), (KEY, "key"), (CLIENT_CA, "ca")], CERT),
         ([(USE_TLS, "true"), (CERT, "cert"), (KEY, "ca"), (CLIENT_CA, "cert")], KEY),
         ([(USE_TLS, "true"), (CERT, "cert"), (KEY, "key"), (CLIENT_CA, "none")], CLIENT_CA),
         ([(USE_TLS, "true"), (CERT, "cert"), (KEY, "key"), (SERVER_CA, "none")], SERVER_CA),
     ] {
-        let wrong = files.wrong(&set);
-        assert_eq!(wrong.len(), 1, "{wrong:?}");
-        assert!(wrong[0].starts_with(&format!("{name}: ")), "{wrong:?}");
+        let errors = files.errors(&set);
+        assert_eq!(errors.len(), 1, "{errors:?}");
+        assert!(errors[0].starts_with(&format!("{name}: ")), "{errors:?}");
     }
 }
 
 #[test]
-fn ages_are_those_of_the_reference_unless_set() {
+fn connection_ages_default_to_reference() {
     let files = Files::new();
     let age = |set: &[(&str, &str)]| {
         let age = files.read(set).unwrap().config.listeners.decide_age;
@@ -112,33 +113,33 @@ fn ages_are_those_of_the_reference_unless_set() {
     assert_eq!(age(&[]), [Some(86_400_000), Some(3_600_000)]);
     assert_eq!(age(&[(max, "1h30m"), (grace, "300ms")]), [Some(5_400_000), Some(300)]);
     assert_eq!(age(&[(max, "0"), (grace, "0s")]), [None, None]);
-    let wrong = files.wrong(&[(max, "24"), (grace, "-1h"), ("TOLLGATE_DRAIN_NOTICE", "1h")]);
-    assert_eq!(wrong.len(), 3, "{wrong:?}");
+    let errors = files.errors(&[(max, "24"), (grace, "-1h"), ("TOLLGATE_DRAIN_NOTICE", "1h")]);
+    assert_eq!(errors.len(), 3, "{errors:?}");
 }
 
 #[test]
-fn a_socket_stands_in_for_the_port() {
+fn unix_socket_replaces_the_port() {
     let files = Files::new();
     let set = [("GRPC_UDS", "/run/rls.sock"), ("GRPC_PORT", "8080")];
-    let at = files.read(&set).unwrap().config.listeners;
-    assert_eq!(at.decide_socket, Some(PathBuf::from("/run/rls.sock")));
+    let listeners = files.read(&set).unwrap().config.listeners;
+    assert_eq!(listeners.decide_socket, Some(PathBuf::from("/run/rls.sock")));
     assert_eq!(files.read(&[("GRPC_UDS", "")]).unwrap().config.listeners.decide_socket, None);
 }
 
 #[test]
-fn callers_of_the_named_networks_alone_are_let_in() {
+fn allow_from_restricts_caller_networks() {
     let files = Files::new();
-    let at = files.read(&[(ALLOW_FROM, "10.0.0.0/8, 127.0.0.1,")]).unwrap().config.listeners;
+    let listeners = files.read(&[(ALLOW_FROM, "10.0.0.0/8, 127.0.0.1,")]).unwrap().config.listeners;
     let expected = ["10.0.0.0/8", "127.0.0.1/32"].map(|network| network.parse().unwrap());
     assert_eq!(
-        (&at.decide_allow_from[..], &at.http_allow_from[..]),
+        (&listeners.decide_allow_from[..], &listeners.http_allow_from[..]),
         (&expected[..], &expected[..])
     );
-    assert!(at.admin_allow_from.is_empty());
-    let at = files.read(&[(ALLOW_FROM, "")]).unwrap().config.listeners;
-    assert!(at.http_allow_from.is_empty());
-    let wrong = files.wrong(&[(ALLOW_FROM, "10.0.0.0/8;127.0.0.1")]);
+    assert!(listeners.admin_allow_from.is_empty());
+    let listeners = files.read(&[(ALLOW_FROM, "")]).unwrap().config.listeners;
+    assert!(listeners.http_allow_from.is_empty());
+    let errors = files.errors(&[(ALLOW_FROM, "10.0.0.0/8;127.0.0.1")]);
     let expected =
         "TOLLGATE_ALLOW_FROM: expected addresses and networks, found \"10.0.0.0/8;127.0.0.1\"";
-    assert_eq!(wrong, [expected]);
+    assert_eq!(errors, [expected]);
 }

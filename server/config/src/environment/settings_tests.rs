@@ -1,38 +1,38 @@
-//! Variables as tables: what they make of a configuration, and what is said of wrong ones.
+//! Table tests of the configuration that variables produce, and of their errors.
 
 use super::*;
 use crate::{LogFormat, LogLevel};
 
-fn strings(set: &[(&'static str, &'static str)]) -> impl Fn(&str) -> Option<String> {
+fn env(set: &[(&'static str, &'static str)]) -> impl Fn(&str) -> Option<String> {
     let set = set.to_vec();
-    move |name| set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+    move |name| set.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
 }
 
 fn settings(set: &[(&'static str, &'static str)]) -> Settings {
-    read(strings(set)).unwrap()
+    read(env(set)).unwrap()
 }
 
-fn wrong(set: &[(&'static str, &'static str)]) -> Vec<String> {
-    let report = read(strings(set)).unwrap_err();
+fn errors(set: &[(&'static str, &'static str)]) -> Vec<String> {
+    let report = read(env(set)).unwrap_err();
     report.issues().iter().map(|issue| format!("{}: {}", issue.source, issue.message)).collect()
 }
 
 #[test]
-fn nothing_set_is_an_empty_file_and_the_reference_s_folder() {
+fn empty_environment_gives_the_defaults() {
     let Settings { config, health, xds } = settings(&[]);
     assert_eq!(xds, None);
-    let bare = Config::bare();
+    let bare = Config::empty();
     assert_eq!(config.listeners, bare.listeners);
-    let says = (config.telemetry.log_level, config.telemetry.log_format);
-    assert_eq!(says, (bare.telemetry.log_level, bare.telemetry.log_format));
-    assert_eq!((config.answers.clone(), config.merge_domains), (bare.answers, false));
+    let logging = (config.telemetry.log_level, config.telemetry.log_format);
+    assert_eq!(logging, (bare.telemetry.log_level, bare.telemetry.log_format));
+    assert_eq!((config.responses.clone(), config.merge_domains), (bare.responses, false));
     assert_eq!(config.ratelimit_files, [Path::new("/srv/runtime_data/current/config.*")]);
     assert_eq!(config.domains().unwrap_err().issues().len(), 1);
-    assert_eq!(health, HealthRule::Always);
+    assert_eq!(health, HealthPolicy::Always);
 }
 
 #[test]
-fn listeners_have_the_hosts_and_ports_that_are_set() {
+fn variables_set_listener_addresses() {
     for (set, [decide, http, admin]) in [
         (&[] as &[_], ["[::]:8081", "[::]:8080", "127.0.0.1:6070"]),
         (
@@ -56,7 +56,7 @@ fn listeners_have_the_hosts_and_ports_that_are_set() {
 }
 
 #[test]
-fn files_lie_where_the_three_variables_say() {
+fn runtime_variables_locate_the_files() {
     for (root, subdirectory, app, expected) in [
         (Some("/data"), None, None, "/data/config.*"),
         (Some("/data/"), Some("ratelimit"), None, "/data/ratelimit/config.*"),
@@ -65,7 +65,7 @@ fn files_lie_where_the_three_variables_say() {
         (Some(""), None, None, "./config.*"),
         (None, Some("x"), None, "/srv/runtime_data/current/x/config.*"),
     ] {
-        let strings = |name: &str| {
+        let env = |name: &str| {
             let value = match name {
                 "RUNTIME_ROOT" => root,
                 "RUNTIME_SUBDIRECTORY" => subdirectory,
@@ -74,7 +74,7 @@ fn files_lie_where_the_three_variables_say() {
             };
             value.map(ToOwned::to_owned)
         };
-        let files = read(strings).unwrap().config.ratelimit_files;
+        let files = read(env).unwrap().config.ratelimit_files;
         assert_eq!(files, [Path::new(expected)]);
     }
     let files = settings(&[("RUNTIME_WATCH_ROOT", "false")]).config.ratelimit_files;
@@ -82,7 +82,7 @@ fn files_lie_where_the_three_variables_say() {
 }
 
 #[test]
-fn answers_are_made_as_the_variables_say() {
+fn variables_set_response_options() {
     let config = settings(&[
         ("SHADOW_MODE", "1"),
         ("QUOTA_MODE", "t"),
@@ -93,38 +93,38 @@ fn answers_are_made_as_the_variables_say() {
         ("NEAR_LIMIT_RATIO", "0.5"),
     ])
     .config;
-    assert!(config.answers.modes.shadow && config.answers.modes.quota && config.merge_domains);
-    assert!(config.answers.dynamic_metadata && config.answers.near_limit_ratio == 0.5);
-    assert_eq!(config.answers.headers, HeaderStyle::RateLimit);
-    let names = &config.answers.header_names;
+    assert!(config.responses.modes.shadow && config.responses.modes.quota && config.merge_domains);
+    assert!(config.responses.dynamic_metadata && config.responses.near_limit_ratio == 0.5);
+    assert_eq!(config.responses.headers, HeaderStyle::RateLimit);
+    let names = &config.responses.header_names;
     assert_eq!((&*names.limit, &*names.reset), ("RateLimit-Limit", "X-Reset"));
     for no in ["0", "f", "F", "false", "FALSE", "False"] {
         let config = settings(&[("SHADOW_MODE", no), ("LIMIT_RESPONSE_HEADERS_ENABLED", no)]);
-        assert_eq!(config.config.answers, Config::bare().answers, "{no}");
+        assert_eq!(config.config.responses, Config::empty().responses, "{no}");
     }
 }
 
 #[test]
-fn logs_are_as_the_variables_say() {
+fn variables_set_log_options() {
     for (text, level) in [
         ("WARN", LogLevel::Warn),
         ("warning", LogLevel::Warn),
         ("Fatal", LogLevel::Error),
         ("debug", LogLevel::Debug),
     ] {
-        let says = settings(&[("LOG_LEVEL", text), ("LOG_FORMAT", "JSON")]).config.telemetry;
-        assert_eq!((says.log_level, says.log_format), (level, LogFormat::Json));
+        let logging = settings(&[("LOG_LEVEL", text), ("LOG_FORMAT", "JSON")]).config.telemetry;
+        assert_eq!((logging.log_level, logging.log_format), (level, LogFormat::Json));
     }
 }
 
 #[test]
-fn health_may_wait_for_files_that_are_right() {
+fn health_can_wait_for_valid_config() {
     let health = settings(&[("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", "true")]).health;
-    assert_eq!(health, HealthRule::OnceLoaded);
+    assert_eq!(health, HealthPolicy::OnceLoaded);
 }
 
 #[test]
-fn everything_wrong_is_told_at_once() {
+fn all_errors_are_reported_at_once() {
     let set = [
         ("PORT", "http"),
         ("GRPC_PORT", "65536"),
@@ -140,19 +140,19 @@ fn everything_wrong_is_told_at_once() {
         ("GRPC_SERVER_USE_TLS", "please"),
         ("GRPC_MAX_CONNECTION_AGE", "1d"),
     ];
-    let wrong = wrong(&set);
+    let errors = errors(&set);
     for (name, _) in set {
         let prefix = format!("{name}: ");
-        assert_eq!(wrong.iter().filter(|line| line.starts_with(&prefix)).count(), 1, "{wrong:?}");
+        assert_eq!(errors.iter().filter(|line| line.starts_with(&prefix)).count(), 1, "{errors:?}");
     }
-    assert_eq!(wrong.len(), set.len());
-    assert!(wrong.contains(&"PORT: expected a port, found \"http\"".to_owned()), "{wrong:?}");
+    assert_eq!(errors.len(), set.len());
+    assert!(errors.contains(&"PORT: expected a port, found \"http\"".to_owned()), "{errors:?}");
 }
 
 #[test]
-fn two_listeners_do_not_share_a_port() {
+fn listeners_cannot_share_a_port() {
     assert_eq!(
-        wrong(&[("PORT", "8081"), ("DEBUG_PORT", "8081")]),
+        errors(&[("PORT", "8081"), ("DEBUG_PORT", "8081")]),
         [
             "PORT: [::]:8081 is taken by GRPC_PORT, which has [::]:8081",
             "DEBUG_PORT: 127.0.0.1:8081 is taken by GRPC_PORT, which has [::]:8081",

@@ -1,20 +1,20 @@
-//! Which variables send figures where.
+//! Tests of the variables that select metric sinks.
 
 use super::*;
 use crate::environment::{Settings, read as read_all};
 
-fn strings(set: &[(&'static str, &'static str)]) -> impl Fn(&str) -> Option<String> {
+fn env(set: &[(&'static str, &'static str)]) -> impl Fn(&str) -> Option<String> {
     let set = set.to_vec();
-    move |name| set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+    move |name| set.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
 }
 
 fn config(set: &[(&'static str, &'static str)]) -> Config {
-    let Settings { config, .. } = read_all(strings(set)).unwrap();
+    let Settings { config, .. } = read_all(env(set)).unwrap();
     config
 }
 
-fn wrong(set: &[(&'static str, &'static str)]) -> Vec<String> {
-    let report = read_all(strings(set)).unwrap_err();
+fn errors(set: &[(&'static str, &'static str)]) -> Vec<String> {
+    let report = read_all(env(set)).unwrap_err();
     report.issues().iter().map(|issue| format!("{}: {}", issue.source, issue.message)).collect()
 }
 
@@ -24,7 +24,7 @@ fn sinks(set: &[(&'static str, &'static str)]) -> (Option<Protocol>, bool) {
 }
 
 #[test]
-fn statsd_is_on_unless_something_else_is() {
+fn statsd_is_the_default_sink() {
     let (statsd, prometheus, dog) =
         (("USE_STATSD", "true"), ("USE_PROMETHEUS", "true"), ("USE_DOG_STATSD", "true"));
     let off = ("USE_STATSD", "false");
@@ -44,14 +44,14 @@ fn statsd_is_on_unless_something_else_is() {
     ] {
         assert_eq!(sinks(&set), (protocol, page), "{set:?}");
     }
-    let both = wrong(&[statsd, dog]);
+    let both = errors(&[statsd, dog]);
     assert_eq!(both, ["USE_DOG_STATSD: USE_STATSD asks for the same peer in another way"]);
 }
 
 #[test]
-fn a_peer_is_the_reference_s_unless_it_is_named() {
+fn statsd_peer_defaults_to_reference() {
     let statsd = config(&[]).telemetry.statsd.unwrap();
-    assert_eq!((&*statsd.host, statsd.port, statsd.is_asked_for), ("localhost", 8_125, false));
+    assert_eq!((&*statsd.host, statsd.port, statsd.is_explicit), ("localhost", 8_125, false));
     assert_eq!((statsd.flush_interval, statsd.tags), (Duration::from_secs(10), vec![]));
     let statsd = config(&[
         ("STATSD_HOST", "statsd.example"),
@@ -60,7 +60,7 @@ fn a_peer_is_the_reference_s_unless_it_is_named() {
         ("EXTRA_TAGS", "b:1,a:x:y,c:,:d,a:z"),
     ]);
     let statsd = statsd.telemetry.statsd.unwrap();
-    assert_eq!((&*statsd.host, statsd.port, statsd.is_asked_for), ("statsd.example", 9_125, true));
+    assert_eq!((&*statsd.host, statsd.port, statsd.is_explicit), ("statsd.example", 9_125, true));
     assert_eq!(statsd.flush_interval, Duration::from_secs(90));
     let tags: Vec<_> = statsd.tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
     assert_eq!(tags, ["a=z", "b=1"]);
@@ -92,15 +92,15 @@ fn mogrifiers_are_read_by_their_names() {
         ("DOG_STATSD_MOGRIFIER_B_NAME", "n"),
         ("DOG_STATSD_MOGRIFIER_C_TAGS", "no-colon"),
     ];
-    let wrong = wrong(&broken);
-    assert_eq!(wrong.len(), 3, "{wrong:?}");
-    assert!(wrong[0].starts_with("DOG_STATSD_MOGRIFIER_A: the pattern is not"), "{wrong:?}");
-    assert_eq!(wrong[1], "DOG_STATSD_MOGRIFIER_B: the pattern cannot be empty");
-    assert_eq!(wrong[2], "DOG_STATSD_MOGRIFIER_C_TAGS: expected tags");
+    let errors = errors(&broken);
+    assert_eq!(errors.len(), 3, "{errors:?}");
+    assert!(errors[0].starts_with("DOG_STATSD_MOGRIFIER_A: the pattern is not"), "{errors:?}");
+    assert_eq!(errors[1], "DOG_STATSD_MOGRIFIER_B: the pattern cannot be empty");
+    assert_eq!(errors[2], "DOG_STATSD_MOGRIFIER_C_TAGS: expected tags");
 }
 
 #[test]
-fn the_page_listens_where_go_would() {
+fn prometheus_address_parses_as_in_go() {
     for (address, expected) in [
         ("", "[::]:9090"),
         (":19001", "[::]:19001"),
@@ -120,20 +120,20 @@ fn the_page_listens_where_go_would() {
     ];
     let page = config(&set).telemetry.ratelimit_prometheus.unwrap();
     assert_eq!((&*page.path, page.unit), ("/stats/prometheus", TimeUnit::Milliseconds));
-    let taken = wrong(&[("USE_PROMETHEUS", "true"), ("PROMETHEUS_ADDR", ":8080")]);
+    let taken = errors(&[("USE_PROMETHEUS", "true"), ("PROMETHEUS_ADDR", ":8080")]);
     assert_eq!(taken, ["PROMETHEUS_ADDR: [::]:8080 is taken by PORT, which has [::]:8080"]);
 }
 
 #[test]
-fn a_mapper_file_goes_before_the_variable_for_the_unit() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("conf.yaml");
+fn mapper_file_overrides_unit_variable() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("conf.yaml");
     let unit = |file: &str, in_milliseconds: &str| {
         std::fs::write(&path, file).unwrap();
         let settings = read_all(|name| match name {
             "USE_PROMETHEUS" => Some("true".to_owned()),
             "PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS" => Some(in_milliseconds.to_owned()),
-            mapper::NAME => Some(path.display().to_string()),
+            prometheus_mapper::NAME => Some(path.display().to_string()),
             _ => None,
         });
         settings.unwrap().config.telemetry.ratelimit_prometheus.unwrap().unit
@@ -146,7 +146,7 @@ fn a_mapper_file_goes_before_the_variable_for_the_unit() {
 }
 
 #[test]
-fn every_wrong_value_is_told_by_its_name() {
+fn invalid_values_are_reported_by_name() {
     let set = [
         ("STATSD_PORT", "0"),
         ("STATSD_PROTOCOL", "sctp"),
@@ -156,9 +156,9 @@ fn every_wrong_value_is_told_by_its_name() {
         ("PROMETHEUS_ADDR", "prometheus:9090"),
         ("PROMETHEUS_PATH", "metrics"),
     ];
-    let wrong = wrong(&set);
-    assert_eq!(wrong.len(), set.len(), "{wrong:?}");
+    let errors = errors(&set);
+    assert_eq!(errors.len(), set.len(), "{errors:?}");
     for (name, _) in set {
-        assert!(wrong.iter().any(|line| line.starts_with(name)), "{name}: {wrong:?}");
+        assert!(errors.iter().any(|line| line.starts_with(name)), "{name}: {errors:?}");
     }
 }

@@ -4,17 +4,17 @@ use super::*;
 use crate::environment::read;
 
 fn settings(variables: &[(&str, &str)]) -> Result<Settings, String> {
-    let strings = |name: &str| {
+    let env = |name: &str| {
         let all = variables.iter().chain(&[("CONFIG_TYPE", "GRPC_XDS_SOTW")]);
         all.copied().find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
     };
-    let read = read(strings).map_err(|report| report.to_string())?;
+    let read = read(env).map_err(|report| report.to_string())?;
     assert!(read.config.ratelimit_files.is_empty());
     Ok(read.xds.unwrap())
 }
 
 #[test]
-fn nothing_but_the_type_gives_the_references_server_and_our_waits() {
+fn defaults_apply_without_other_variables() {
     let read = settings(&[]).unwrap();
     assert_eq!((read.target.to_string(), &*read.node_id), ("localhost:18000".into(), "default"));
     assert_eq!((read.tls, read.backoff), (None, Backoff::default()));
@@ -22,7 +22,7 @@ fn nothing_but_the_type_gives_the_references_server_and_our_waits() {
 }
 
 #[test]
-fn the_environment_of_envoy_gateway_is_taken_over() {
+fn envoy_gateway_environment_is_accepted() {
     let read = settings(&[
         ("CONFIG_GRPC_XDS_SERVER_URL", "envoy-gateway:18001"),
         ("CONFIG_GRPC_XDS_NODE_ID", "envoy-ratelimit"),
@@ -33,13 +33,13 @@ fn the_environment_of_envoy_gateway_is_taken_over() {
     ])
     .unwrap();
     assert_eq!(read.node_id, "envoy-ratelimit");
-    let identity = PairFiles { cert: "/certs/tls.crt".into(), key: "/certs/tls.key".into() };
+    let identity = KeyPairFiles { cert: "/certs/tls.crt".into(), key: "/certs/tls.key".into() };
     let tls = ClientTls { identity: Some(identity), roots: Some("/certs/ca.crt".into()) };
     assert_eq!((read.tls, read.server_name), (Some(tls), None));
 }
 
 #[test]
-fn metadata_headers_waits_and_sizes_are_read() {
+fn metadata_headers_backoff_and_size_parse() {
     let read = settings(&[
         ("CONFIG_GRPC_XDS_NODE_METADATA", "a=1,b=c=d"),
         ("CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS", "authorization:Bearer x:y,a:b"),
@@ -60,7 +60,7 @@ fn metadata_headers_waits_and_sizes_are_read() {
 }
 
 #[test]
-fn a_bound_that_is_set_alone_keeps_the_other_on_its_side() {
+fn one_backoff_bound_adjusts_the_other() {
     let seconds = Duration::from_secs;
     let read = settings(&[("XDS_CLIENT_BACKOFF_INITIAL_INTERVAL", "20s")]).unwrap();
     assert_eq!((read.backoff.first, read.backoff.longest), (seconds(20), seconds(20)));
@@ -69,8 +69,8 @@ fn a_bound_that_is_set_alone_keeps_the_other_on_its_side() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_and_no_secret_is() {
-    let told = settings(&[
+fn errors_are_reported_without_secrets() {
+    let errors = settings(&[
         ("CONFIG_GRPC_XDS_NODE_METADATA", "key1:val1"),
         ("CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS", "a:b,hunter2"),
         ("CONFIG_GRPC_XDS_SERVER_USE_TLS", "true"),
@@ -92,10 +92,10 @@ fn everything_that_is_wrong_is_told_and_no_secret_is() {
         "XDS_CLIENT_BACKOFF_JITTER: expected a boolean, found \"yes\"",
         "XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES: expected a whole number from 1 to 1073741824, found",
     ] {
-        assert!(told.contains(line), "no `{line}` in\n{told}");
+        assert!(errors.contains(line), "no `{line}` in\n{errors}");
     }
-    assert!(!told.contains("hunter2"), "{told}");
-    let told = settings(&[("CONFIG_GRPC_XDS_SERVER_URL", "http://user:hunter2@gw")]).unwrap_err();
-    assert!(told.contains("CONFIG_GRPC_XDS_SERVER_URL: expected a host"), "{told}");
-    assert!(!told.contains("hunter2"), "{told}");
+    assert!(!errors.contains("hunter2"), "{errors}");
+    let errors = settings(&[("CONFIG_GRPC_XDS_SERVER_URL", "http://user:hunter2@gw")]).unwrap_err();
+    assert!(errors.contains("CONFIG_GRPC_XDS_SERVER_URL: expected a host"), "{errors}");
+    assert!(!errors.contains("hunter2"), "{errors}");
 }

@@ -1,4 +1,4 @@
-//! The domains of a set of files: their rules, and how each answers as its files say together.
+//! Merges the rules and options of each domain across files.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,28 +6,28 @@ use std::sync::Arc;
 
 use tollgate_core::limit::{self, HeaderStyle, Rules};
 
-use super::rules::File;
-use crate::document::{Node, Trail};
+use super::rules::FileParser;
+use crate::document::{KeyPath, Node};
 use crate::raw::RawHeaderStyle;
 use crate::report::excerpt;
 
 /// Domains with their rules, in the order of the files.
 #[derive(Default)]
 pub(super) struct Domains {
-    list: Vec<(Arc<str>, Draft)>,
+    list: Vec<(Arc<str>, DomainBuilder)>,
     index_by_name: BTreeMap<Arc<str>, usize>,
 }
 
-/// A domain in the making.
+/// A domain under construction.
 #[derive(Default)]
-pub(super) struct Draft {
+pub(super) struct DomainBuilder {
     pub(super) rules: Rules,
-    atomic: Option<Statement<bool>>,
-    headers: Option<Statement<HeaderStyle>>,
+    atomic: Option<Setting<bool>>,
+    headers: Option<Setting<HeaderStyle>>,
 }
 
-/// What a file says about its domain.
-struct Statement<T> {
+/// A domain option and where it was set.
+struct Setting<T> {
     value: T,
     text: String,
     source: Arc<str>,
@@ -39,72 +39,78 @@ impl Domains {
         self.index_by_name.contains_key(domain)
     }
 
-    /// What earlier files of this domain made, to be added to and put back.
-    pub(super) fn take(&mut self, domain: &str) -> Option<Draft> {
+    /// Takes what earlier files built for this domain, to extend it and put it back.
+    pub(super) fn take(&mut self, domain: &str) -> Option<DomainBuilder> {
         let at = self.index_by_name.get(domain)?;
-        self.list.get_mut(*at).map(|(_, draft)| std::mem::take(draft))
+        self.list.get_mut(*at).map(|(_, builder)| std::mem::take(builder))
     }
 
-    pub(super) fn put(&mut self, domain: &Arc<str>, draft: Draft) {
+    pub(super) fn put(&mut self, domain: &Arc<str>, builder: DomainBuilder) {
         let next = self.list.len();
         let at = *self.index_by_name.entry(Arc::clone(domain)).or_insert(next);
         match self.list.get_mut(at) {
-            Some((_, old)) => *old = draft,
-            None => self.list.push((Arc::clone(domain), draft)),
+            Some((_, old)) => *old = builder,
+            None => self.list.push((Arc::clone(domain), builder)),
         }
     }
 
     pub(super) fn finish(self) -> crate::Domains {
-        let domain = |(name, draft): (Arc<str>, Draft)| {
+        let domain = |(name, builder): (Arc<str>, DomainBuilder)| {
             let options = limit::Options {
-                atomic: draft.atomic.is_some_and(|statement| statement.value),
-                headers: draft.headers.map(|statement| statement.value),
+                atomic: builder.atomic.is_some_and(|setting| setting.value),
+                headers: builder.headers.map(|setting| setting.value),
             };
-            (name, draft.rules, options)
+            (name, builder.rules, options)
         };
         self.list.into_iter().map(domain).collect()
     }
 }
 
-impl File<'_> {
-    /// Takes over what the file says about how its domain answers. Files of one domain may repeat
-    /// each other there, not contradict.
-    pub(super) fn options(&mut self, root: &Node, draft: &mut Draft) {
-        let atomic = root.given("atomic").map(|_| self.boolean(root, &Trail::Root, "atomic"));
-        self.state(root, "atomic", atomic, &mut draft.atomic);
+impl FileParser<'_> {
+    /// Reads the file's domain options. Files of one domain may repeat an option but not contradict
+    /// it.
+    pub(super) fn options(&mut self, root: &Node, builder: &mut DomainBuilder) {
+        let atomic =
+            root.non_null_entry("atomic").map(|_| self.boolean(root, &KeyPath::Root, "atomic"));
+        self.set_option(root, "atomic", atomic, &mut builder.atomic);
         let headers: Option<RawHeaderStyle> =
-            self.own(root, &Trail::Root, "response_headers").ok().flatten();
-        self.state(root, "response_headers", headers.map(HeaderStyle::from), &mut draft.headers);
+            self.extension(root, &KeyPath::Root, "response_headers").ok().flatten();
+        self.set_option(
+            root,
+            "response_headers",
+            headers.map(HeaderStyle::from),
+            &mut builder.headers,
+        );
     }
 
-    fn state<T: PartialEq>(
+    fn set_option<T: PartialEq>(
         &mut self,
         root: &Node,
         name: &str,
         value: Option<T>,
-        known: &mut Option<Statement<T>>,
+        current: &mut Option<Setting<T>>,
     ) {
-        let (Some(value), Some((place, node))) = (value, root.given(name)) else {
+        let (Some(value), Some((position, node))) = (value, root.non_null_entry(name)) else {
             return;
         };
-        let statement = Statement {
+        let setting = Setting {
             value,
             text: format!("{name}: {}", excerpt(node.as_text().unwrap_or_default())),
             source: Arc::clone(&self.document.source),
-            line: place.line,
+            line: position.line,
         };
-        match known {
-            None => *known = Some(statement),
-            Some(earlier) if earlier.value == statement.value => {}
+        match current {
+            None => *current = Some(setting),
+            Some(earlier) if earlier.value == setting.value => {}
             Some(earlier) => {
-                let message = format!("`{}` contradicts {earlier}", statement.text);
-                self.wrong(place, &Trail::Root.key(name), message);
+                let message = format!("`{}` contradicts {earlier}", setting.text);
+                self.report(position, &KeyPath::Root.key(name), message);
             }
         }
     }
 }
 
-impl<T> fmt::Display for Statement<T> {
+impl<T> fmt::Display for Setting<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { text, source, line, .. } = self;
         write!(f, "`{text}` of {source}:{line}, a file of the same domain")

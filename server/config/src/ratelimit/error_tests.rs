@@ -1,6 +1,6 @@
-//! Every error text of the reference, behind our places and paths.
+//! Every error text of the reference, prefixed with our positions and paths.
 
-use super::tests::{descriptor, read_all, read_text, wrong};
+use super::tests::{descriptor, errors_for, read_all, read_text};
 use super::*;
 
 /// Whole files, each with its one error.
@@ -45,26 +45,26 @@ fn cases(table: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 #[test]
-fn every_error_is_told_in_the_words_of_the_reference() {
+fn errors_use_the_reference_wording() {
     for (text, expected) in cases(FILES) {
-        assert_eq!(wrong(text), [expected], "{text}");
+        assert_eq!(errors_for(text), [expected], "{text}");
     }
     for (keys, expected) in cases(DESCRIPTORS) {
-        assert_eq!(wrong(&descriptor(keys)), [expected], "{keys}");
+        assert_eq!(errors_for(&descriptor(keys)), [expected], "{keys}");
     }
 }
 
 #[test]
-fn a_mistake_in_the_syntax_is_told_in_the_words_of_the_reference() {
-    let [line] = &wrong("'''\n")[..] else { panic!() };
+fn syntax_errors_use_the_reference_wording() {
+    let [line] = &errors_for("'''\n")[..] else { panic!() };
     assert!(line.contains(": error loading config file: not valid YAML: "), "{line}");
     let expected =
         "2:1: domain: error loading config file: the key is given twice: first on line 1";
-    assert_eq!(wrong("domain: a\ndomain: b\n"), [expected]);
+    assert_eq!(errors_for("domain: a\ndomain: b\n"), [expected]);
 }
 
 #[test]
-fn a_mistyped_word_is_told_with_the_one_that_was_meant() {
+fn typo_gets_a_suggestion() {
     let report = read_text(&descriptor("{key: a, ratelimit: 1}")).unwrap_err();
     assert!(report.ends_with("\n    help: did you mean `rate_limit`?"), "{report}");
     let report = read_text(&descriptor("{key: a, rate_limit: {unit: minutes}}")).unwrap_err();
@@ -72,12 +72,12 @@ fn a_mistyped_word_is_told_with_the_one_that_was_meant() {
 }
 
 #[test]
-fn all_errors_of_all_files_are_told_by_file_and_position() {
+fn errors_sort_by_file_and_position() {
     let first = "domain: d\ndescriptors:\n- {key: a, rate_limit: {unit: foo}}\n- {valeu: b}\n- c\n";
     let second = "domain: d\ndescriptors: [{value: x, shadow_mode: maybe}]\n";
     let report = read_all(&[first, second, "'"], Options::default()).unwrap_err();
     let lines: Vec<_> = report.lines().filter(|line| !line.starts_with(' ')).collect();
-    let places: Vec<_> = lines.iter().map(|line| line.split(": ").next().unwrap()).collect();
+    let positions: Vec<_> = lines.iter().map(|line| line.split(": ").next().unwrap()).collect();
     let expected = [
         "0.yaml:3:31",
         "0.yaml:4:3",
@@ -88,6 +88,6 @@ fn all_errors_of_all_files_are_told_by_file_and_position() {
         "1.yaml:2:39",
         "2.yaml:1:1",
     ];
-    assert_eq!(places, expected, "{report}");
+    assert_eq!(positions, expected, "{report}");
     assert_eq!(lines[4], "1.yaml:1:9: domain: duplicate domain 'd' in config file");
 }

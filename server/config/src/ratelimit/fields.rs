@@ -1,136 +1,148 @@
-//! Typed reading of a mapping's keys, as the reference's parser does it: a key that is absent or
-//! empty has its type's zero, and any scalar serves as text. Keys of our own that hold more than a
-//! number or a truth value are read as in `tollgate.yaml`.
+//! Typed reading of a mapping's keys, as in the reference's parser: an absent or empty key has its
+//! type's zero value, and any scalar is a string. Tollgate's extension keys, other than numbers and
+//! booleans, are read as in `tollgate.yaml`.
 
 use serde::de::DeserializeOwned;
 
 use super::error_loading;
-use super::leaf::Leaf;
-use super::rules::File;
+use super::go_yaml::GoScalar;
+use super::rules::FileParser;
 use crate::decode::decode_node;
-use crate::document::{Kind, Node, Place, Trail};
+use crate::document::{KeyPath, Kind, Node, Position};
 
-/// What is wrong with a value is among the issues.
-pub(super) struct Told;
+/// The value's error has already been added to the issues.
+pub(super) struct ReportedError;
 
-impl File<'_> {
+impl FileParser<'_> {
     /// The text of the key `name`; empty if there is none.
-    pub(super) fn text<'n>(&mut self, node: &'n Node, trail: &Trail<'_>, name: &str) -> &'n str {
-        let Some((place, value)) = node.entry(name) else {
+    pub(super) fn text<'n>(
+        &mut self,
+        node: &'n Node,
+        key_path: &KeyPath<'_>,
+        name: &str,
+    ) -> &'n str {
+        let Some((position, value)) = node.entry(name) else {
             return "";
         };
         match &value.kind {
-            Kind::Scalar(scalar) => match Leaf::of(scalar) {
-                Leaf::Null => "",
+            Kind::Scalar(scalar) => match GoScalar::resolve(scalar) {
+                GoScalar::Null => "",
                 _ => &scalar.text,
             },
             Kind::Sequence(_) | Kind::Mapping(_) => {
-                self.unexpected(place, &trail.key(name), "text", value);
+                self.unexpected(position, &key_path.key(name), "text", value);
                 ""
             }
         }
     }
 
-    /// The truth of the key `name`; false if there is none.
-    pub(super) fn boolean(&mut self, node: &Node, trail: &Trail<'_>, name: &str) -> bool {
-        let Some((place, value)) = node.entry(name) else {
+    /// The boolean at key `name`; false if absent.
+    pub(super) fn boolean(&mut self, node: &Node, key_path: &KeyPath<'_>, name: &str) -> bool {
+        let Some((position, value)) = node.entry(name) else {
             return false;
         };
-        match leaf(value) {
-            Some(Leaf::Boolean(value)) => value,
-            Some(Leaf::Null) => false,
+        match to_scalar(value) {
+            Some(GoScalar::Boolean(value)) => value,
+            Some(GoScalar::Null) => false,
             _ => {
-                self.unexpected(place, &trail.key(name), "true or false", value);
+                self.unexpected(position, &key_path.key(name), "true or false", value);
                 false
             }
         }
     }
 
     /// The number of the key `name`; zero if there is none.
-    pub(super) fn number(&mut self, node: &Node, trail: &Trail<'_>, name: &str) -> u32 {
-        let Some((place, value)) = node.entry(name) else {
+    pub(super) fn number(&mut self, node: &Node, key_path: &KeyPath<'_>, name: &str) -> u32 {
+        let Some((position, value)) = node.entry(name) else {
             return 0;
         };
-        let number = match leaf(value) {
-            Some(Leaf::Integer(number)) => u32::try_from(number).ok(),
-            Some(Leaf::Null) => Some(0),
+        let number = match to_scalar(value) {
+            Some(GoScalar::Integer(number)) => u32::try_from(number).ok(),
+            Some(GoScalar::Null) => Some(0),
             _ => None,
         };
         number.unwrap_or_else(|| {
-            let wanted = format!("a whole number from 0 to {}", u32::MAX);
-            self.unexpected(place, &trail.key(name), &wanted, value);
+            let expected = format!("a whole number from 0 to {}", u32::MAX);
+            self.unexpected(position, &key_path.key(name), &expected, value);
             0
         })
     }
 
     /// The value of one of our own keys, read as in `tollgate.yaml`; `None` if there is none.
-    pub(super) fn own<T: DeserializeOwned>(
+    pub(super) fn extension<T: DeserializeOwned>(
         &mut self,
         node: &Node,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
-    ) -> Result<Option<T>, Told> {
-        let Some((place, value)) = node.given(name) else {
+    ) -> Result<Option<T>, ReportedError> {
+        let Some((position, value)) = node.non_null_entry(name) else {
             return Ok(None);
         };
-        decode_node(self.document, place, value, &trail.key(name)).map(Some).map_err(|issue| {
-            self.findings.issues.push_unless_placed(issue);
-            Told
-        })
+        decode_node(self.document, position, value, &key_path.key(name)).map(Some).map_err(
+            |issue| {
+                self.diagnostics.issues.push_once(issue);
+                ReportedError
+            },
+        )
     }
 
     /// The elements of a list; `None` if it is something else or nothing.
     pub(super) fn list<'n>(
         &mut self,
-        place: Place,
+        position: Position,
         node: &'n Node,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
     ) -> Option<&'n [Node]> {
         match &node.kind {
             Kind::Sequence(elements) => Some(elements),
             Kind::Scalar(_) | Kind::Mapping(_) => {
                 if !node.is_null() {
-                    self.unexpected(place, trail, "a list", node);
+                    self.unexpected(position, key_path, "a list", node);
                 }
                 None
             }
         }
     }
 
-    /// A value of the wrong kind.
+    /// Reports a value of the wrong type.
     pub(super) fn unexpected(
         &mut self,
-        place: Place,
-        trail: &Trail<'_>,
-        wanted: &str,
+        position: Position,
+        key_path: &KeyPath<'_>,
+        expected: &str,
         found: &Node,
     ) {
-        let message = format!("expected {wanted}, found {}", found.describe());
-        self.wrong(place, trail, error_loading(&message));
+        let message = format!("expected {expected}, found {}", found.describe());
+        self.report(position, key_path, error_loading(&message));
     }
 
-    /// Something wrong at `trail`.
-    pub(super) fn wrong(&mut self, place: Place, trail: &Trail<'_>, message: impl Into<String>) {
-        let issue = self.document.issue_at(place, trail, message);
-        self.findings.issues.push_unless_placed(issue);
+    /// Reports an error at a key path.
+    pub(super) fn report(
+        &mut self,
+        position: Position,
+        key_path: &KeyPath<'_>,
+        message: impl Into<String>,
+    ) {
+        let issue = self.document.issue_at(position, key_path, message);
+        self.diagnostics.issues.push_once(issue);
     }
 
-    /// Something wrong with the key `name` of `node`.
-    pub(super) fn wrong_entry(
+    /// Reports an error for the key `name` of `node`.
+    pub(super) fn report_entry(
         &mut self,
         node: &Node,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
         message: impl Into<String>,
     ) {
-        let place = node.entry(name).map_or(node.place, |(place, _)| place);
-        self.wrong(place, &trail.key(name), message);
+        let position = node.entry(name).map_or(node.position, |(position, _)| position);
+        self.report(position, &key_path.key(name), message);
     }
 }
 
-fn leaf(node: &Node) -> Option<Leaf<'_>> {
+fn to_scalar(node: &Node) -> Option<GoScalar<'_>> {
     match &node.kind {
-        Kind::Scalar(scalar) => Some(Leaf::of(scalar)),
+        Kind::Scalar(scalar) => Some(GoScalar::resolve(scalar)),
         Kind::Sequence(_) | Kind::Mapping(_) => None,
     }
 }

@@ -3,12 +3,12 @@
 //! They are not part of this repository: where `TOLLGATE_VECTORS` does not name the folder that
 //! holds them, the test says so and checks nothing.
 
-use tollgate_testing::vectors;
+use tollgate_testing::test_vectors;
 
 use super::*;
 
 /// Files that load, alone.
-const GOOD: [&str; 8] = [
+const VALID: [&str; 8] = [
     "basic_config.yaml",
     "duplicate_domain.yaml",
     "merge_domain_key1.yaml",
@@ -20,7 +20,7 @@ const GOOD: [&str; 8] = [
 ];
 
 /// Files that do not, each with the line and the text of its first error.
-const BAD: [(&str, u32, &str); 12] = [
+const INVALID: [(&str, u32, &str); 12] = [
     ("bad_limit_unit.yaml", 6, "invalid rate limit unit 'foo'"),
     ("bad_yaml.yaml", 1, "error loading config file: not valid YAML: "),
     ("duplicate_key.yaml", 6, "duplicate descriptor composite key 'test-domain.key1_value1'"),
@@ -36,25 +36,25 @@ const BAD: [(&str, u32, &str); 12] = [
 ];
 
 #[test]
-fn the_files_of_the_reference_are_accepted_and_refused_as_it_does() {
-    let Some(folder) = vectors::folder("ratelimit-config", "ratelimit-config fixtures") else {
+fn reference_fixtures_give_the_same_results() {
+    let Some(dir) = test_vectors::dir("ratelimit-config", "ratelimit-config fixtures") else {
         return;
     };
-    let file = |name: &str| folder.join(name);
-    for name in GOOD {
+    let file = |name: &str| dir.join(name);
+    for name in VALID {
         let loaded = load(&[file(name)], Options::default(), &Rules::default());
         let domains = loaded.unwrap_or_else(|report| panic!("{report}"));
         assert_eq!(domains.len(), 1, "{name}");
     }
-    for (name, line, message) in BAD {
+    for (name, line, message) in INVALID {
         let report = load(&[file(name)], Options::default(), &Rules::default()).unwrap_err();
         let first = &report.issues()[0];
         assert_eq!(first.line, line, "{report}");
         assert!(first.message.starts_with(message), "{report}");
     }
-    let entries = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name());
+    let entries = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name());
     let files = entries.filter(|name| Path::new(name).extension().is_some()).count();
-    assert_eq!(files, GOOD.len() + BAD.len(), "a file is in neither list");
+    assert_eq!(files, VALID.len() + INVALID.len(), "a file is in neither list");
 
     let twice = [file("basic_config.yaml"), file("duplicate_domain.yaml")];
     let report = load(&twice, Options::default(), &Rules::default()).unwrap_err();

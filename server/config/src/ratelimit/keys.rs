@@ -1,14 +1,14 @@
-//! The reference's first look at a file: its keys and the kinds of its values, wherever they stand.
+//! The reference's first validation pass: key names and value types at any depth.
 //!
-//! Keys are held against one flat list, so a key in the wrong place passes here; see `rules`.
+//! Keys are checked against one flat list, so a key in the wrong place passes here; see `rules`.
 
 use super::error_loading;
-use super::leaf::{Leaf, printed};
-use crate::document::{Document, Kind, Node, Trail};
+use super::go_yaml::{GoScalar, go_format};
+use crate::document::{Document, KeyPath, Kind, Node};
 use crate::report::{Issues, excerpt};
 
 /// Every key of the reference's.
-const REFERENCE: [&str; 16] = [
+const REFERENCE_KEYS: [&str; 16] = [
     "domain",
     "key",
     "value",
@@ -28,7 +28,7 @@ const REFERENCE: [&str; 16] = [
 ];
 
 /// Keys that the reference does not have.
-pub(super) const OWN: [&str; 12] = [
+pub(super) const EXTENSION_KEYS: [&str; 12] = [
     "algorithm",
     "atomic",
     "burst",
@@ -50,63 +50,63 @@ pub(super) fn check(document: &Document, issues: &mut Issues) {
         return;
     }
     match &root.kind {
-        Kind::Mapping(entries) => Check { document, issues }.mapping(entries, &Trail::Root),
+        Kind::Mapping(entries) => KeyChecker { document, issues }.mapping(entries, &KeyPath::Root),
         Kind::Scalar(_) | Kind::Sequence(_) => {
             let message = error_loading(&format!("expected a mapping, found {}", root.describe()));
-            issues.push(document.issue(&Trail::Root, message));
+            issues.push(document.issue(&KeyPath::Root, message));
         }
     }
 }
 
-struct Check<'a> {
+struct KeyChecker<'a> {
     document: &'a Document,
     issues: &'a mut Issues,
 }
 
-impl Check<'_> {
-    fn mapping(&mut self, entries: &[(Node, Node)], trail: &Trail<'_>) {
+impl KeyChecker<'_> {
+    fn mapping(&mut self, entries: &[(Node, Node)], key_path: &KeyPath<'_>) {
         for (key, value) in entries {
             let Some(name) = text(key) else {
-                self.no_text(key, trail);
+                self.report_non_string(key, key_path);
                 continue;
             };
-            let trail = trail.key(name);
-            if !REFERENCE.contains(&name) && !OWN.contains(&name) {
-                self.unknown(key, name, &trail);
+            let key_path = key_path.key(name);
+            if !REFERENCE_KEYS.contains(&name) && !EXTENSION_KEYS.contains(&name) {
+                self.report_unknown(key, name, &key_path);
             } else if name != "metadata" {
-                self.value(value, key, &trail);
+                self.value(value, key, &key_path);
             }
         }
     }
 
-    fn no_text(&mut self, key: &Node, trail: &Trail<'_>) {
+    fn report_non_string(&mut self, key: &Node, key_path: &KeyPath<'_>) {
         self.issues.push_with(|| {
-            let message = format!("config error, key is not of type string: {}", printed(key));
-            let trail = trail.key(key.as_text().unwrap_or("?"));
-            self.document.issue_at(key.place, &trail, message)
+            let message = format!("config error, key is not of type string: {}", go_format(key));
+            let key_path = key_path.key(key.as_text().unwrap_or("?"));
+            self.document.issue_at(key.position, &key_path, message)
         });
     }
 
-    fn unknown(&mut self, key: &Node, name: &str, trail: &Trail<'_>) {
+    fn report_unknown(&mut self, key: &Node, name: &str, key_path: &KeyPath<'_>) {
         self.issues.push_with(|| {
             let message = format!("config error, unknown key '{}'", excerpt(name));
-            let issue = self.document.issue_at(key.place, trail, message);
-            issue.with_nearest(name, REFERENCE.into_iter().chain(OWN))
+            let issue = self.document.issue_at(key.position, key_path, message);
+            issue.with_suggestion(name, REFERENCE_KEYS.into_iter().chain(EXTENSION_KEYS))
         });
     }
 
-    fn value(&mut self, value: &Node, key: &Node, trail: &Trail<'_>) {
+    fn value(&mut self, value: &Node, key: &Node, key_path: &KeyPath<'_>) {
         match &value.kind {
-            Kind::Mapping(entries) => self.mapping(entries, trail),
+            Kind::Mapping(entries) => self.mapping(entries, key_path),
             Kind::Sequence(elements) => {
                 for (index, element) in elements.iter().enumerate() {
-                    self.element(element, &trail.index(index));
+                    self.element(element, &key_path.index(index));
                 }
             }
-            Kind::Scalar(scalar) if Leaf::of(scalar) == Leaf::Number => {
+            Kind::Scalar(scalar) if GoScalar::resolve(scalar) == GoScalar::Number => {
                 self.issues.push_with(|| {
-                    let place = value.place_under(key);
-                    let issue = self.document.issue_at(place, trail, "error checking config");
+                    let position = value.position_under(key);
+                    let issue = self.document.issue_at(position, key_path, "error checking config");
                     let found = excerpt(&scalar.text);
                     issue.with_help(format!(
                         "{found} is no whole number of 64 bits; quote it if it is meant as text"
@@ -117,26 +117,26 @@ impl Check<'_> {
         }
     }
 
-    fn element(&mut self, element: &Node, trail: &Trail<'_>) {
+    fn element(&mut self, element: &Node, key_path: &KeyPath<'_>) {
         if let Kind::Mapping(entries) = &element.kind {
-            return self.mapping(entries, trail);
+            return self.mapping(entries, key_path);
         }
         self.issues.push_with(|| {
             let message = format!(
                 "config error, yaml file contains list of type other than map: {}",
-                printed(element)
+                go_format(element)
             );
-            self.document.issue_at(element.place, trail, message)
+            self.document.issue_at(element.position, key_path, message)
         });
     }
 }
 
-/// A key that the reference takes for text.
+/// The key's text, if the reference parses it as a string.
 fn text(key: &Node) -> Option<&str> {
     match &key.kind {
-        Kind::Scalar(scalar) => match Leaf::of(scalar) {
-            Leaf::Text(text) => Some(text),
-            Leaf::Null | Leaf::Boolean(_) | Leaf::Integer(_) | Leaf::Number => None,
+        Kind::Scalar(scalar) => match GoScalar::resolve(scalar) {
+            GoScalar::Text(text) => Some(text),
+            GoScalar::Null | GoScalar::Boolean(_) | GoScalar::Integer(_) | GoScalar::Number => None,
         },
         Kind::Sequence(_) | Kind::Mapping(_) => None,
     }

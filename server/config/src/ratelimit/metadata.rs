@@ -1,30 +1,30 @@
-//! A descriptor's `metadata`: any value, kept as it is for the answers of the service.
+//! A descriptor's `metadata`: an arbitrary value, passed unchanged into responses.
 
 use tollgate_core::metadata::{Map, Value};
 
-use crate::document::{Document, Kind, Node, Resolved, Trail};
+use crate::document::{Document, KeyPath, Kind, Node, Resolved};
 use crate::report::Issue;
 
 /// The values of a mapping's entries.
 ///
 /// # Errors
-/// The first part that has no such value.
+/// The first value that cannot be represented.
 pub(super) fn map(
     document: &Document,
     entries: &[(Node, Node)],
-    trail: &Trail<'_>,
+    key_path: &KeyPath<'_>,
 ) -> Result<Map, Issue> {
     let values = entries.iter().map(|(key, node)| {
         let Some(name) = key.as_text() else {
             let message = "error parsing metadata: a key is no text";
-            return Err(document.issue_at(key.place, trail, message));
+            return Err(document.issue_at(key.position, key_path, message));
         };
-        Ok((name.into(), value(document, node, &trail.key(name))?))
+        Ok((name.into(), value(document, node, &key_path.key(name))?))
     });
     values.collect()
 }
 
-fn value(document: &Document, node: &Node, trail: &Trail<'_>) -> Result<Value, Issue> {
+fn value(document: &Document, node: &Node, key_path: &KeyPath<'_>) -> Result<Value, Issue> {
     match &node.kind {
         Kind::Scalar(scalar) => match scalar.resolve() {
             Resolved::Null => Ok(Value::Null),
@@ -34,16 +34,16 @@ fn value(document: &Document, node: &Node, trail: &Trail<'_>) -> Result<Value, I
             Resolved::Float(_) => {
                 let message =
                     format!("error parsing metadata: not a finite number: {}", node.describe());
-                Err(document.issue_at(node.place, trail, message))
+                Err(document.issue_at(node.position, key_path, message))
             }
             Resolved::Text(text) => Ok(Value::Text(text.into())),
         },
         Kind::Sequence(elements) => {
             let values = elements.iter().enumerate();
-            let values = values.map(|(at, node)| value(document, node, &trail.index(at)));
+            let values = values.map(|(at, node)| value(document, node, &key_path.index(at)));
             Ok(Value::List(values.collect::<Result<_, _>>()?))
         }
-        Kind::Mapping(entries) => map(document, entries, trail).map(Value::Map),
+        Kind::Mapping(entries) => map(document, entries, key_path).map(Value::Map),
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
 
     fn read(text: &str) -> Result<Value, Issue> {
         let document = document::parse("a.yaml", text).unwrap();
-        value(&document, &document.root, &Trail::Root)
+        value(&document, &document.root, &KeyPath::Root)
     }
 
     #[test]
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_wire_has_no_value_for_is_refused_with_its_place() {
+    fn unrepresentable_value_is_rejected_with_position() {
         let issue = read("{a: [1, .inf]}").unwrap_err();
         let expected = "a.yaml:1:9: a[1]: error parsing metadata: not a finite number: .inf";
         assert_eq!(issue.to_string(), expected);

@@ -1,38 +1,38 @@
-//! The files of Envoy's reference rate-limit service: what it accepts is accepted, and what it
-//! refuses is refused with its own words, behind the place and the key that they are about.
+//! Loads envoyproxy/ratelimit configuration files. Accepts and rejects the same input as that
+//! reference, with its error texts prefixed by position and key.
 //!
-//! The reference stops at its first error; here all errors of all files are told at once. Two
+//! The reference stops at its first error; here all errors of all files are reported at once. Two
 //! things differ on purpose: a key given twice in a mapping and a second document in a file are
-//! errors, because the reference drops one of them without a word.
+//! errors, because the reference silently drops one of them.
 //!
 //! Files may also hold keys of our own, such as `algorithm` and `rate_limits`; a file without them
 //! means what it means to the reference.
 
 mod domains;
 mod fields;
+mod go_yaml;
 mod keys;
-mod leaf;
 mod metadata;
 mod named_limit;
 mod rate_limit;
-mod resource;
 mod rules;
 mod sources;
+mod xds_resource;
 
 use std::path::{Path, PathBuf};
 
 use tollgate_core::limit::Rules;
 
 use self::domains::Domains;
-pub use self::resource::{Judged, judge};
-pub(super) use self::rules::duplicate;
-pub use self::sources::runtime;
-pub use self::sources::{folders, is_named};
+pub(super) use self::rules::duplicate_domain;
+pub use self::sources::runtime_source;
+pub use self::sources::{dirs, matches_name};
+pub use self::xds_resource::{DomainResult, validate_resources};
 use super::document::{self, Document};
-use super::foreign;
+use super::foreign_formats;
 use super::report::{Issue, Issues, Report};
 
-/// How files are taken together.
+/// How files are combined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// Files of one domain make one tree, in the order of the files. Otherwise a domain may stand
@@ -42,20 +42,20 @@ pub struct Options {
 
 /// What a set of files holds.
 #[derive(Clone, Debug, Default)]
-pub struct Loaded {
-    /// Every domain with its rules and how it answers, in the order of the files.
+pub struct LoadedFiles {
+    /// Every domain with its rules and options, in file order.
     pub domains: super::Domains,
-    /// What is no error but does nothing, such as a key in the wrong place.
+    /// Warnings about input that has no effect, such as a misplaced key.
     pub notes: Vec<Issue>,
 }
 
-/// The domains in `sources`: files, and folders whose files are taken in the order of their names.
-/// They may count in the limits of `named`, the rules of
+/// Loads the domains in `sources`: files, and directories whose files are read in name order. They
+/// may refer to the limits of `named`, the rules of
 /// [`NAMED_DOMAIN`](tollgate_core::limit::NAMED_DOMAIN).
 ///
-/// Of a folder every file counts, whatever its extension, but none whose name begins with a dot;
-/// folders inside it do not count. Symbolic links are followed, so the mounts of Kubernetes work.
-/// What the environment names is more than a folder: see `sources`.
+/// Every file of a directory is loaded, whatever its extension, except dotfiles and subdirectories.
+/// Symlinks are followed, so Kubernetes mounts work. A source from the environment covers more than
+/// one directory: see `sources`.
 ///
 /// # Errors
 /// Everything that is wrong, by file and position.
@@ -67,13 +67,18 @@ pub fn load(
     read(sources, options, Some(named)).map(|loaded| loaded.domains)
 }
 
-/// As [`load`], of one file whose text is in memory; `source` names it in what is said about it.
+/// Like [`load`], for one file in memory; `source` is its name in errors.
 ///
 /// # Errors
 /// As for [`load`].
-pub fn parse(source: &str, text: &str, options: Options, named: &Rules) -> Result<Loaded, Report> {
+pub fn parse(
+    source: &str,
+    text: &str,
+    options: Options,
+    named: &Rules,
+) -> Result<LoadedFiles, Report> {
     let mut loader = Loader::new(options, Some(named));
-    loader.add_parsed(foreign::parse(source, text));
+    loader.add_parsed(foreign_formats::parse(source, text));
     loader.finish()
 }
 
@@ -83,8 +88,8 @@ pub fn files(sources: &[PathBuf]) -> Vec<PathBuf> {
     sources::files(sources, &mut Issues::default())
 }
 
-/// All that [`load`] finds, not only the domains. Where the named limits are not known, what counts
-/// in them is left out with a note: good for judging files, not for serving them.
+/// Like [`load`], but also returns notes. Without the named limits, references to them are skipped
+/// with a note: fine for validating files, not for serving them.
 ///
 /// # Errors
 /// As for [`load`].
@@ -92,79 +97,79 @@ pub(super) fn read(
     sources: &[PathBuf],
     options: Options,
     named: Option<&Rules>,
-) -> Result<Loaded, Report> {
+) -> Result<LoadedFiles, Report> {
     let mut loader = Loader::new(options, named);
-    for path in sources::files(sources, &mut loader.findings.issues) {
+    for path in sources::files(sources, &mut loader.diagnostics.issues) {
         loader.add_file(&path);
     }
     loader.finish()
 }
 
-/// What one document holds that was read already; named limits are not known.
-pub(super) fn read_document(document: &Document, options: Options) -> Result<Loaded, Report> {
+/// Loads one parsed document, without named limits.
+pub(super) fn read_document(document: &Document, options: Options) -> Result<LoadedFiles, Report> {
     let mut loader = Loader::new(options, None);
     loader.add(document);
     loader.finish()
 }
 
 /// Whether a document is one of these files rather than a `tollgate.yaml`.
-pub(super) fn is_one(document: &Document) -> bool {
+pub(super) fn is_ratelimit_file(document: &Document) -> bool {
     ["domain", "descriptors"].iter().any(|key| document.root.entry(key).is_some())
 }
 
-/// A set of files in the making.
+/// Accumulates a set of files.
 struct Loader<'a> {
     options: Options,
     named: Option<&'a Rules>,
     domains: Domains,
-    findings: Findings,
+    diagnostics: Diagnostics,
 }
 
-/// What is found on the way.
+/// Errors and notes collected while loading.
 #[derive(Default)]
-struct Findings {
+struct Diagnostics {
     /// Bytes of all descriptors' paths so far.
     path_bytes: usize,
     notes: Issues,
     issues: Issues,
-    /// Descriptors whose limit is left out because an earlier one of the same text has another.
-    /// `None` for files: there a second one of the same text is an error, whatever it says.
-    contradictions: Option<Issues>,
+    /// Descriptors whose limit is dropped because an earlier duplicate has a different one. `None`
+    /// for files, where any duplicate is an error.
+    conflicts: Option<Issues>,
 }
 
 impl<'a> Loader<'a> {
     fn new(options: Options, named: Option<&'a Rules>) -> Self {
-        Self { options, named, domains: Domains::default(), findings: Findings::default() }
+        Self { options, named, domains: Domains::default(), diagnostics: Diagnostics::default() }
     }
 
     fn add_file(&mut self, path: &Path) {
         let parsed = document::read_regular(path)
             .map_err(Report::from)
-            .and_then(|text| foreign::parse(&path.display().to_string(), &text));
+            .and_then(|text| foreign_formats::parse(&path.display().to_string(), &text));
         self.add_parsed(parsed);
     }
 
     fn add_parsed(&mut self, parsed: Result<Document, Report>) {
         match parsed {
             Ok(document) => self.add(&document),
-            Err(report) => self.findings.issues.extend(report.map(not_loaded)),
+            Err(report) => self.diagnostics.issues.extend(report.map(to_load_error)),
         }
     }
 
     fn add(&mut self, document: &Document) {
-        keys::check(document, &mut self.findings.issues);
-        rules::add(document, self.options, self.named, &mut self.domains, &mut self.findings);
+        keys::check(document, &mut self.diagnostics.issues);
+        rules::add(document, self.options, self.named, &mut self.domains, &mut self.diagnostics);
     }
 
-    fn finish(self) -> Result<Loaded, Report> {
-        let Findings { notes, issues, .. } = self.findings;
+    fn finish(self) -> Result<LoadedFiles, Report> {
+        let Diagnostics { notes, issues, .. } = self.diagnostics;
         let notes = notes.into_report().map(Report::into_issues).unwrap_or_default();
-        issues.or_else_value(Loaded { domains: self.domains.finish(), notes })
+        issues.into_result(LoadedFiles { domains: self.domains.finish(), notes })
     }
 }
 
 /// An issue of a file that could not even be read as YAML, in the reference's words.
-fn not_loaded(issue: Issue) -> Issue {
+fn to_load_error(issue: Issue) -> Issue {
     Issue { message: error_loading(&issue.message), ..issue }
 }
 
@@ -175,9 +180,9 @@ fn error_loading(what: &str) -> String {
 #[cfg(test)]
 mod error_tests;
 #[cfg(test)]
-mod fixture_tests;
+mod extension_tests;
 #[cfg(test)]
-mod own_tests;
+mod fixture_tests;
 #[cfg(test)]
 #[path = "ratelimit_tests.rs"]
 mod tests;

@@ -4,50 +4,48 @@ use std::sync::Arc;
 
 use tollgate_core::limit::{Limit, Rules};
 
-use super::rules::{File, Way};
-use crate::document::{Node, Trail};
-use crate::named;
+use super::rules::{Ancestry, FileParser};
+use crate::document::{KeyPath, Node};
+use crate::named_limits;
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 
-/// Names that a mistyped one is compared with, so that many mistakes among many names are told in
-/// bounded time.
+/// Maximum names compared with a typo, which bounds the time for many typos among many names.
 const COMPARED_MAX: usize = 1_000;
 
-impl File<'_> {
-    /// The descriptor's own limit that counts in a named one, but for what the descriptor itself
-    /// says about it.
+impl FileParser<'_> {
+    /// The limit that refers to a named one, before descriptor-level settings are applied.
     pub(super) fn named_limit(
         &mut self,
         descriptor: &Node,
-        trail: &Trail<'_>,
-        way: &Way<'_>,
+        key_path: &KeyPath<'_>,
+        ancestry: &Ancestry<'_>,
     ) -> Option<Limit> {
-        let (place, _) = descriptor.given("limit")?;
-        let name = self.text(descriptor, trail, "limit");
-        let trail = trail.key("limit");
+        let (position, _) = descriptor.non_null_entry("limit")?;
+        let name = self.text(descriptor, key_path, "limit");
+        let key_path = key_path.key("limit");
         let Some(rules) = self.named else {
-            self.findings.notes.push_with(|| {
+            self.diagnostics.notes.push_with(|| {
                 let message = "named limits are known only when checked through tollgate.yaml";
-                self.document.issue_at(place, &trail, message)
+                self.document.issue_at(position, &key_path, message)
             });
             return None;
         };
-        let Some((limit, named)) = named::find(rules, name) else {
+        let Some((limit, named)) = named_limits::find(rules, name) else {
             let message = format!("unknown limit '{}'", excerpt(name));
-            let issue = self.document.issue_at(place, &trail, message);
-            self.findings.issues.push_unless_placed(issue.with_help(what_is_known(name, rules)));
+            let issue = self.document.issue_at(position, &key_path, message);
+            self.diagnostics.issues.push_once(issue.with_help(unknown_limit_help(name, rules)));
             return None;
         };
-        let lacking = named.by.iter().filter(|key| !way.has(key));
-        let lacking: Vec<_> = lacking.map(|key| format!("`{}`", excerpt(key))).collect();
-        if !lacking.is_empty() {
+        let missing = named.by.iter().filter(|key| !ancestry.has(key));
+        let missing: Vec<_> = missing.map(|key| format!("`{}`", excerpt(key))).collect();
+        if !missing.is_empty() {
             let message = format!(
                 "limit '{name}' counts by {}, which no descriptor from the root to here has as \
                  its key",
-                lacking.join(" and ")
+                missing.join(" and ")
             );
-            self.wrong(place, &trail, message);
+            self.report(position, &key_path, message);
         }
         Some(Limit {
             name: limit.name.clone(),
@@ -59,14 +57,14 @@ impl File<'_> {
     }
 }
 
-fn what_is_known(name: &str, rules: &Rules) -> String {
+fn unknown_limit_help(name: &str, rules: &Rules) -> String {
     const LISTED_MAX: usize = 10;
-    let names = named::names(rules);
+    let names = named_limits::names(rules);
     match did_you_mean(name, names.take(COMPARED_MAX)) {
-        Some(question) => question,
+        Some(help) => help,
         None if rules.nodes().is_empty() => "tollgate.yaml has no `limits`".to_owned(),
         None => {
-            let listed: Vec<_> = named::names(rules).take(LISTED_MAX).collect();
+            let listed: Vec<_> = named_limits::names(rules).take(LISTED_MAX).collect();
             let more = if rules.nodes().len() > LISTED_MAX { ", …" } else { "" };
             format!("limits of tollgate.yaml: {}{more}", listed.join(", "))
         }

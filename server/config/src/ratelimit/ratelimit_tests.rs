@@ -1,4 +1,4 @@
-//! What files mean, how they are taken together, and that nothing in them makes us panic.
+//! Tests of file semantics, merging, and freedom from panics.
 
 use std::fs;
 
@@ -9,30 +9,30 @@ use tollgate_core::metadata::{Map, Value};
 
 use super::*;
 
-pub(super) fn read_text(text: &str) -> Result<Loaded, String> {
+pub(super) fn read_text(text: &str) -> Result<LoadedFiles, String> {
     read_all(&[text], Options::default())
 }
 
 /// Reads texts as files `0.yaml`, `1.yaml`, ….
-pub(super) fn read_all(texts: &[&str], options: Options) -> Result<Loaded, String> {
-    let folder = tempfile::tempdir().unwrap();
+pub(super) fn read_all(texts: &[&str], options: Options) -> Result<LoadedFiles, String> {
+    let dir = tempfile::tempdir().unwrap();
     for (index, text) in texts.iter().enumerate() {
-        fs::write(folder.path().join(format!("{index}.yaml")), text).unwrap();
+        fs::write(dir.path().join(format!("{index}.yaml")), text).unwrap();
     }
-    let prefix = format!("{}/", folder.path().display());
-    read(&[folder.path().to_owned()], options, None)
+    let prefix = format!("{}/", dir.path().display());
+    read(&[dir.path().to_owned()], options, None)
         .map_err(|report| report.to_string().replace(&prefix, ""))
 }
 
 /// The issues' lines, without hints and without the file.
-pub(super) fn wrong(text: &str) -> Vec<String> {
+pub(super) fn errors_for(text: &str) -> Vec<String> {
     let report = read_text(text).unwrap_err();
     let lines = report.lines().filter_map(|line| line.strip_prefix("0.yaml:"));
     lines.map(str::to_owned).collect()
 }
 
-pub(super) fn found<'a>(
-    loaded: &'a Loaded,
+pub(super) fn find_limit<'a>(
+    loaded: &'a LoadedFiles,
     domain: &str,
     entries: &[(&str, &str)],
 ) -> Option<&'a Limit> {
@@ -68,23 +68,23 @@ descriptors:
 "#;
 
 #[test]
-fn every_field_means_what_it_does_in_the_reference() {
+fn fields_match_reference_semantics() {
     let loaded = read_text(EVERYTHING).unwrap();
-    let a = found(&loaded, "d", &[("a", "x")]).unwrap();
+    let a = find_limit(&loaded, "d", &[("a", "x")]).unwrap();
     assert_eq!(a.bound, Bound::Limited(Quota::per_unit(5, Unit::Minute)));
     assert_eq!((a.name.as_deref(), &*a.path), (Some("first"), "d.a_x"));
     assert_eq!((a.shadow, a.quota_mode), (true, false));
     assert_eq!(a.replaces.iter().map(|name| &**name).collect::<Vec<_>>(), ["second"]);
-    let b = found(&loaded, "d", &[("a", "x"), ("b", "any")]).unwrap();
+    let b = find_limit(&loaded, "d", &[("a", "x"), ("b", "any")]).unwrap();
     assert_eq!(per_unit(b), (0, Unit::Day));
     assert_eq!(
         (&*b.path, b.shadow, b.quota_mode, b.name.is_none()),
         ("d.a_x.b", false, true, true)
     );
-    let files = found(&loaded, "d", &[("files", "files/1")]).unwrap();
+    let files = find_limit(&loaded, "d", &[("files", "files/1")]).unwrap();
     assert_eq!((files.bound, &*files.path), (Bound::Unlimited, "d.files_files/*"));
-    assert_eq!(found(&loaded, "d", &[("allowed", "x")]), None);
-    assert_eq!(per_unit(found(&loaded, "d", &[("n", "5")]).unwrap()), (16, Unit::Second));
+    assert_eq!(find_limit(&loaded, "d", &[("allowed", "x")]), None);
+    assert_eq!(per_unit(find_limit(&loaded, "d", &[("n", "5")]).unwrap()), (16, Unit::Second));
     let (_, rules, _) = &loaded.domains[0];
     let flags: Vec<_> = rules
         .nodes()
@@ -96,12 +96,12 @@ fn every_field_means_what_it_does_in_the_reference() {
 }
 
 #[test]
-fn metadata_is_kept_with_the_limits_of_its_descriptor() {
+fn metadata_is_attached_to_limits() {
     let loaded = read_text(EVERYTHING).unwrap();
     let tier = Value::List(vec![Value::Number(1.0), Value::Text("two".into())]);
-    let b = found(&loaded, "d", &[("a", "x"), ("b", "any")]).unwrap();
+    let b = find_limit(&loaded, "d", &[("a", "x"), ("b", "any")]).unwrap();
     assert_eq!(b.metadata.as_deref(), Some(&Map::from([("tier".into(), tier)])));
-    assert_eq!(found(&loaded, "d", &[("a", "x")]).unwrap().metadata, None);
+    assert_eq!(find_limit(&loaded, "d", &[("a", "x")]).unwrap().metadata, None);
 }
 
 /// A file of one descriptor with these keys.
@@ -110,7 +110,7 @@ pub(super) fn descriptor(keys: &str) -> String {
 }
 
 #[test]
-fn what_the_reference_leaves_alone_is_left_alone() {
+fn input_the_reference_tolerates_is_accepted() {
     for keys in [
         "{key: a, rate_limit: }",
         "{key: a, rate_limit: {unlimited: yes, unit: fortnight, requests_per_unit: 3}}",
@@ -127,7 +127,7 @@ fn what_the_reference_leaves_alone_is_left_alone() {
 }
 
 #[test]
-fn files_of_one_domain_are_merged_where_asked_in_the_order_of_their_names() {
+fn domain_files_merge_in_name_order() {
     let rule = |value: &str, number: u32| {
         descriptor(&format!(
             "{{key: k, value: {value}, rate_limit: {{unit: day, requests_per_unit: {number}}}}}"
@@ -138,7 +138,7 @@ fn files_of_one_domain_are_merged_where_asked_in_the_order_of_their_names() {
     let loaded = read_all(&[&first, "domain: other", &second], merge).unwrap();
     let names: Vec<_> = loaded.domains.iter().map(|(name, ..)| &**name).collect();
     assert_eq!(names, ["d", "other"]);
-    assert_eq!(per_unit(found(&loaded, "d", &[("k", "abc")]).unwrap()), (1, Unit::Day));
+    assert_eq!(per_unit(find_limit(&loaded, "d", &[("k", "abc")]).unwrap()), (1, Unit::Day));
     let report = read_all(&[&first, &first], merge).unwrap_err();
     assert_eq!(report, "1.yaml:3:3: descriptors[0]: duplicate descriptor composite key 'd.k_a*'");
     let report = read_all(&[&first, &second], Options::default()).unwrap_err();
@@ -146,7 +146,7 @@ fn files_of_one_domain_are_merged_where_asked_in_the_order_of_their_names() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_told() {
+fn unreadable_file_is_reported() {
     let report = load(&["nowhere.yaml".into()], Options::default(), &Rules::default()).unwrap_err();
     let [issue] = report.issues() else { panic!("{report}") };
     assert_eq!((&*issue.source, issue.line), ("nowhere.yaml", 0));
@@ -154,20 +154,20 @@ fn a_file_that_cannot_be_read_is_told() {
 }
 
 #[test]
-fn a_long_key_cannot_be_multiplied_by_the_descriptors_below_it() {
+fn total_path_size_is_bounded() {
     let below = (0..100).map(|i| format!("{{key: a{i}}}, ")).collect::<String>();
     let long = "x".repeat(1 << 20);
     let text = descriptor(&format!("{{key: {long}, descriptors: [{below}]}}"));
-    let [line] = &wrong(&text)[..] else { panic!() };
+    let [line] = &errors_for(&text)[..] else { panic!() };
     assert!(line.ends_with(": the paths of all descriptors are longer than 64 MiB"), "{line}");
 }
 
-fn never_panics(text: &str) -> Result<(), Report> {
+fn try_load(text: &str) -> Result<(), Report> {
     let document = document::parse("a.yaml", text)?;
     read_document(&document, Options::default()).map(|_| ())
 }
 
-fn assert_places_are_inside(report: &Report, text: &str) {
+fn assert_positions_in_range(report: &Report, text: &str) {
     let lines: Vec<&str> = text.split(['\n', '\r']).collect();
     let longest = lines.iter().map(|line| line.chars().count()).max().unwrap_or_default();
     for issue in report.issues() {
@@ -178,12 +178,12 @@ fn assert_places_are_inside(report: &Report, text: &str) {
 
 proptest! {
     #[test]
-    fn no_text_makes_the_loader_panic(text in "(domain: d\ndescriptors:\n)?\\PC{0,60}") {
-        let _ = never_panics(&text);
+    fn arbitrary_text_never_panics(text in "(domain: d\ndescriptors:\n)?\\PC{0,60}") {
+        let _ = try_load(&text);
     }
 
     #[test]
-    fn a_changed_file_is_right_or_wrong_inside_itself(
+    fn mutated_file_errors_stay_in_range(
         changes in prop::collection::vec((any::<prop::sample::Index>(), 0..12_usize, "[a-z:\\-{}\\[\\]'\"*&!#,. \n0-9]{0,8}"), 1..5)
     ) {
         let mut text = EVERYTHING.to_owned();
@@ -192,8 +192,8 @@ proptest! {
             let end = text.floor_char_boundary((start + length).min(text.len()));
             text.replace_range(start..end, &new);
         }
-        if let Err(report) = never_panics(&text) {
-            assert_places_are_inside(&report, &text);
+        if let Err(report) = try_load(&text) {
+            assert_positions_in_range(&report, &text);
         }
     }
 }

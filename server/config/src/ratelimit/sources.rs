@@ -1,4 +1,4 @@
-//! Which files a list of files and folders stands for.
+//! Expands a list of files and directories into the files to load.
 //!
 //! Beside paths it knows the layout of envoyproxy/ratelimit, where the folder of files is a prefix:
 //! of what lies below `RUNTIME_ROOT/RUNTIME_SUBDIRECTORY`, every file counts whose path there, with
@@ -12,12 +12,12 @@ use std::{fs, io};
 
 use crate::report::{Issue, Issues};
 
-/// Files of one folder: far beyond what anyone mounts, and it bounds what a folder named by mistake
-/// makes us read.
+/// Maximum files per directory: far more than anyone mounts, and a bound on a directory named by
+/// mistake.
 const FILES_MAX: usize = 1_000;
 
-/// Folders inside each other and beside each other, likewise.
-const FOLDERS_MAX: usize = 1_000;
+/// Maximum directories, nested or siblings, for the same reason.
+const DIRS_MAX: usize = 1_000;
 
 /// The files in order. What cannot be listed is added to `issues`.
 pub(super) fn files(sources: &[PathBuf], issues: &mut Issues) -> Vec<PathBuf> {
@@ -38,96 +38,97 @@ pub(super) fn files(sources: &[PathBuf], issues: &mut Issues) -> Vec<PathBuf> {
     files
 }
 
-/// The source that is the reference's layout around `folder`.
-pub fn runtime(folder: PathBuf, with_siblings: bool) -> PathBuf {
-    let mut source = folder.into_os_string();
+/// The source that denotes the reference's layout around a directory.
+pub fn runtime_source(dir: PathBuf, with_siblings: bool) -> PathBuf {
+    let mut source = dir.into_os_string();
     source.push(if with_siblings { ".*" } else { "/*" });
     source.into()
 }
 
-/// Folders of `source` of which every file counts; the first need not be there.
-pub fn folders(source: &Path) -> Vec<PathBuf> {
-    layout(source).map_or_else(|| vec![source.to_owned()], |layout| layout.folders())
+/// The directories of `source` whose files are all loaded; the first may not exist.
+pub fn dirs(source: &Path) -> Vec<PathBuf> {
+    layout(source).map_or_else(|| vec![source.to_owned()], |layout| layout.dirs())
 }
 
-/// Whether `name` is that of `known`, the last part of a source, or of one that it stands for.
-pub fn is_named(known: &OsStr, name: &OsStr) -> bool {
-    let prefix = known.as_encoded_bytes().strip_suffix(b"*");
-    known == name || prefix.is_some_and(|prefix| name.as_encoded_bytes().starts_with(prefix))
+/// Whether `name` matches the last component of a source, which may end in `*`.
+pub fn matches_name(pattern: &OsStr, name: &OsStr) -> bool {
+    let prefix = pattern.as_encoded_bytes().strip_suffix(b"*");
+    pattern == name || prefix.is_some_and(|prefix| name.as_encoded_bytes().starts_with(prefix))
 }
 
 /// The reference's layout.
-struct Layout {
+struct RuntimeLayout {
     /// The folder of files.
-    folder: PathBuf,
-    /// Where else files and folders count, and how their names begin there.
+    dir: PathBuf,
+    /// The parent directory and name prefix of siblings that are loaded too.
     siblings: Option<(PathBuf, String)>,
 }
 
-/// The layout that `source` is, if it is one and no path that exists.
-fn layout(source: &Path) -> Option<Layout> {
+/// Parses `source` as a layout, unless it is an existing path.
+fn layout(source: &Path) -> Option<RuntimeLayout> {
     let (parent, name) = (source.parent()?, source.file_name()?.to_str()?);
     let prefix = name.strip_suffix('*').filter(|_| !source.exists())?;
     Some(match prefix.strip_suffix('.') {
-        None => Layout { folder: parent.to_owned(), siblings: None },
-        Some(name) => Layout {
-            folder: parent.join(name),
+        None => RuntimeLayout { dir: parent.to_owned(), siblings: None },
+        Some(name) => RuntimeLayout {
+            dir: parent.join(name),
             siblings: Some((parent.to_owned(), prefix.to_owned())),
         },
     })
 }
 
-impl Layout {
-    /// By folder and name; the folder itself where there is none, so that reading it says why.
+impl RuntimeLayout {
+    /// The files, by directory and name. A missing directory is returned itself, so that reading it
+    /// reports why.
     fn files(&self) -> Result<Vec<PathBuf>, String> {
         let mut files = Vec::new();
-        for folder in self.folders().iter().filter(|folder| folder.is_dir()) {
-            files.append(&mut list(folder, "")?);
+        for dir in self.dirs().iter().filter(|dir| dir.is_dir()) {
+            files.append(&mut list(dir, "")?);
             if files.len() > FILES_MAX {
                 return Err(too_many());
             }
         }
         if let Some((parent, prefix)) = &self.siblings {
-            // Who may open a folder need not be allowed to list the one that it lies in.
+            // Access to a directory does not imply permission to list its parent.
             files.append(&mut list(parent, prefix).unwrap_or_default());
         }
-        if files.is_empty() && !self.folder.is_dir() {
-            files.push(self.folder.clone());
+        if files.is_empty() && !self.dir.is_dir() {
+            files.push(self.dir.clone());
         }
         Ok(files)
     }
 
-    /// The folder of files, which may be a link, and those in it and beside it, which may not, as
-    /// for the reference: links could lead in circles.
-    fn folders(&self) -> Vec<PathBuf> {
-        let mut folders = vec![self.folder.clone()];
+    /// The main directory, which may be a symlink, and its subdirectories and siblings, which may
+    /// not, as in the reference: links could form cycles.
+    fn dirs(&self) -> Vec<PathBuf> {
+        let mut dirs = vec![self.dir.clone()];
         if let Some((parent, prefix)) = &self.siblings {
-            folders.append(&mut inner_folders(parent, prefix));
+            dirs.append(&mut subdirs(parent, prefix));
         }
         let mut next = 0;
-        while let Some(folder) = folders.get(next).filter(|_| folders.len() < FOLDERS_MAX) {
-            let mut inner = inner_folders(folder, "");
-            folders.append(&mut inner);
+        while let Some(dir) = dirs.get(next).filter(|_| dirs.len() < DIRS_MAX) {
+            let mut inner = subdirs(dir, "");
+            dirs.append(&mut inner);
             next += 1;
         }
-        folders
+        dirs
     }
 }
 
-/// The folders in `folder` whose names begin with `prefix`, by name, but hidden ones and links. One
-/// that cannot be read has none: whoever loads its files says so.
-fn inner_folders(folder: &Path, prefix: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
+/// Sorted subdirectories whose names start with `prefix`, except hidden ones and symlinks. An
+/// unreadable directory has none; loading its files reports that.
+fn subdirs(dir: &Path, prefix: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
     let counts = |entry: &fs::DirEntry| {
-        is_counted(&entry.file_name(), prefix) && entry.file_type().is_ok_and(|kind| kind.is_dir())
+        is_included(&entry.file_name(), prefix) && entry.file_type().is_ok_and(|kind| kind.is_dir())
     };
-    let folders = entries.filter(counts).take(FOLDERS_MAX).map(|entry| entry.path());
-    let mut folders: Vec<_> = folders.collect();
-    folders.sort();
-    folders
+    let dirs = entries.filter(counts).take(DIRS_MAX).map(|entry| entry.path());
+    let mut dirs: Vec<_> = dirs.collect();
+    dirs.sort();
+    dirs
 }
 
-fn is_counted(name: &OsStr, prefix: &str) -> bool {
+fn is_included(name: &OsStr, prefix: &str) -> bool {
     let name = name.as_encoded_bytes();
     !name.starts_with(b".") && name.starts_with(prefix.as_bytes())
 }
@@ -137,16 +138,16 @@ fn too_many() -> String {
 }
 
 /// The files of a folder whose names begin with `prefix`, by name.
-fn list(folder: &Path, prefix: &str) -> Result<Vec<PathBuf>, String> {
+fn list(dir: &Path, prefix: &str) -> Result<Vec<PathBuf>, String> {
     let unreadable = |error: io::Error| format!("cannot be read: {error}");
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder).map_err(unreadable)? {
+    for entry in fs::read_dir(dir).map_err(unreadable)? {
         let name = entry.map_err(unreadable)?.file_name();
-        if !is_counted(&name, prefix) {
+        if !is_included(&name, prefix) {
             continue;
         }
-        let path = folder.join(name);
-        // A link that leads nowhere counts, so that reading it says so.
+        let path = dir.join(name);
+        // Include a dangling symlink, so that reading it reports the error.
         if path.metadata().map_or(true, |metadata| metadata.is_file()) {
             files.push(path);
         }
@@ -162,35 +163,35 @@ fn list(folder: &Path, prefix: &str) -> Result<Vec<PathBuf>, String> {
 mod tests {
     use super::*;
 
-    fn names(folder: &Path) -> Vec<String> {
+    fn names(dir: &Path) -> Vec<String> {
         let mut issues = Issues::default();
-        let files = files(&[folder.to_owned()], &mut issues);
+        let files = files(&[dir.to_owned()], &mut issues);
         assert_eq!(issues.as_slice(), []);
         let name = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
         files.iter().map(name).collect()
     }
 
     #[test]
-    fn every_file_of_a_folder_counts_by_name_but_hidden_ones() {
-        let folder = tempfile::tempdir().unwrap();
+    fn directory_lists_visible_files_sorted() {
+        let dir = tempfile::tempdir().unwrap();
         for name in ["b.yaml", "a.txt", "c", ".hidden.yaml"] {
-            fs::write(folder.path().join(name), "").unwrap();
+            fs::write(dir.path().join(name), "").unwrap();
         }
-        fs::create_dir(folder.path().join("inner")).unwrap();
-        fs::write(folder.path().join("inner").join("d.yaml"), "").unwrap();
-        assert_eq!(names(folder.path()), ["a.txt", "b.yaml", "c"]);
+        fs::create_dir(dir.path().join("inner")).unwrap();
+        fs::write(dir.path().join("inner").join("d.yaml"), "").unwrap();
+        assert_eq!(names(dir.path()), ["a.txt", "b.yaml", "c"]);
     }
 
     /// What the reference's layout around `config` has, by paths.
     fn paths(root: &Path, with_siblings: bool) -> Vec<String> {
         let mut issues = Issues::default();
-        let files = files(&[runtime(root.join("config"), with_siblings)], &mut issues);
+        let files = files(&[runtime_source(root.join("config"), with_siblings)], &mut issues);
         assert_eq!(issues.as_slice(), []);
         files.iter().map(|path| path.strip_prefix(root).unwrap().display().to_string()).collect()
     }
 
     #[test]
-    fn the_reference_s_layout_is_every_path_that_begins_so() {
+    fn runtime_layout_matches_by_prefix() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         assert_eq!(paths(root, true), ["config"]);
@@ -215,7 +216,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn links_that_lead_in_circles_are_not_followed() {
+    fn symlink_cycles_are_not_followed() {
         use std::os::unix::fs::symlink;
 
         let root = tempfile::tempdir().unwrap();
@@ -230,26 +231,26 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn the_links_of_a_kubernetes_mount_are_followed_once() {
+    fn kubernetes_mount_links_are_followed_once() {
         use std::os::unix::fs::symlink;
 
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("..2026_07_01");
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("..2026_07_01");
         fs::create_dir(&data).unwrap();
         fs::write(data.join("x.yaml"), "").unwrap();
-        symlink("..2026_07_01", folder.path().join("..data")).unwrap();
-        symlink("..data/x.yaml", folder.path().join("x.yaml")).unwrap();
-        assert_eq!(names(folder.path()), ["x.yaml"]);
-        symlink("nowhere", folder.path().join("broken.yaml")).unwrap();
-        assert_eq!(names(folder.path()), ["broken.yaml", "x.yaml"]);
+        symlink("..2026_07_01", dir.path().join("..data")).unwrap();
+        symlink("..data/x.yaml", dir.path().join("x.yaml")).unwrap();
+        assert_eq!(names(dir.path()), ["x.yaml"]);
+        symlink("nowhere", dir.path().join("broken.yaml")).unwrap();
+        assert_eq!(names(dir.path()), ["broken.yaml", "x.yaml"]);
     }
 
     #[test]
-    fn a_folder_of_too_many_files_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
+    fn too_many_files_are_rejected() {
+        let dir = tempfile::tempdir().unwrap();
         for number in 0..=FILES_MAX {
-            fs::write(folder.path().join(number.to_string()), "").unwrap();
+            fs::write(dir.path().join(number.to_string()), "").unwrap();
         }
-        assert_eq!(list(folder.path(), "").unwrap_err(), "holds more than 1000 files");
+        assert_eq!(list(dir.path(), "").unwrap_err(), "holds more than 1000 files");
     }
 }

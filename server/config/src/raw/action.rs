@@ -1,4 +1,4 @@
-//! What the edge does on a route, as it is written: parts of `routes`.
+//! Raw edge actions, part of `routes`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::{RawBreaker, RawFallback, RawVersion};
 use super::{Range, range};
-use crate::quantity::{Length, Size, Timeout};
+use crate::quantity::{ByteSize, HumanDuration, Timeout};
 
 pub(crate) const BODY_BYTES: Range = range(0, 1 << 40);
 pub(crate) const REDIRECTS: [u64; 5] = [301, 302, 303, 307, 308];
 pub(crate) const STATUSES: Range = range(200, 599);
-pub(crate) const REMEMBERED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const CORS_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Where the edge sends a route's requests.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -52,7 +52,7 @@ pub(crate) struct RawForward {
     /// Bytes of a request's body, at most; more is refused (413). Default: 10MiB. Range: 0 to 1TiB.
     #[serde(default = "body_bytes_max")]
     #[schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max))]
-    pub(crate) body_bytes_max: Size,
+    pub(crate) body_bytes_max: ByteSize,
     /// In place of the upstream's `answer_timeout`. 0s: that one. `off`: an answer may take as long as it likes,
     /// for events and long polls. Default: 0s. Range: 0s to 10m, or `off`.
     #[serde(default = "of_upstream")]
@@ -63,12 +63,12 @@ fn sticky() -> String {
     "user".to_owned()
 }
 
-const fn body_bytes_max() -> Size {
-    Size(10 << 20)
+const fn body_bytes_max() -> ByteSize {
+    ByteSize(10 << 20)
 }
 
 const fn of_upstream() -> Timeout {
-    Timeout::After(Length(Duration::ZERO))
+    Timeout::After(HumanDuration(Duration::ZERO))
 }
 
 /// Where clients are sent instead. What is not set stays as they asked for it.
@@ -118,7 +118,7 @@ impl Default for RawReply {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
-pub(crate) struct RawEdits {
+pub(crate) struct RawHeaderEdits {
     /// Headers that go. Default: none.
     pub(crate) remove: Vec<String>,
     /// Headers that get another name. Default: none.
@@ -145,7 +145,7 @@ pub(crate) struct RawCors {
     /// Whether browsers send cookies and the like. Default: false.
     pub(crate) credentials: bool,
     /// How long they may remember the answer. Default: 10m. Range: 0s to 1d.
-    pub(crate) max_age: Length,
+    pub(crate) max_age: HumanDuration,
 }
 
 impl Default for RawCors {
@@ -156,7 +156,7 @@ impl Default for RawCors {
             headers: Vec::new(),
             expose: Vec::new(),
             credentials: false,
-            max_age: Length(Duration::from_secs(600)),
+            max_age: HumanDuration(Duration::from_secs(600)),
         }
     }
 }

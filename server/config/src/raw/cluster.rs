@@ -1,4 +1,4 @@
-//! The section `cluster` as it is written.
+//! The raw `cluster` section.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,7 +10,7 @@ use tollgate_raft::meta::{GROUPS_MAX, LEVEL_MAX};
 use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 
 use super::{Range, range};
-use crate::quantity::Length;
+use crate::quantity::HumanDuration;
 
 pub(crate) const GROUPS: Range = range(1, GROUPS_MAX as u64);
 pub(crate) const FEATURE_LEVEL: Range = range(0, LEVEL_MAX as u64);
@@ -62,11 +62,11 @@ pub(crate) struct RawCluster {
     #[schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max))]
     pub(crate) feature_level_max: u64,
     /// How often a leader tells its followers that it is there. Default: 30ms. Range: 10ms to 5s.
-    pub(crate) heartbeat: Length,
+    pub(crate) heartbeat: HumanDuration,
     /// How long followers wait for a leader before they elect another: so long at least, and at most
     /// twice as long. At least three heartbeats, and ten times the time of a message between
     /// members. Default: 100ms. Range: 50ms to 60s.
-    pub(crate) election: Length,
+    pub(crate) election: HumanDuration,
 }
 
 impl Default for RawCluster {
@@ -81,8 +81,8 @@ impl Default for RawCluster {
             feature_level_max: 0,
             durability: RawDurability::Memory,
             data_dir: String::new(),
-            heartbeat: Length(Duration::from_millis(30)),
-            election: Length(Duration::from_millis(100)),
+            heartbeat: HumanDuration(Duration::from_millis(30)),
+            election: HumanDuration(Duration::from_millis(100)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One answer from several services, and changes to bodies, as they are written: parts of `routes`.
+//! Raw response composition and body transforms, part of `routes`.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::traffic::RawBreaker;
-use super::{Range, RawEdits, range};
-use crate::quantity::{Length, Size};
+use super::{Range, RawHeaderEdits, range};
+use crate::quantity::{ByteSize, HumanDuration};
 
-pub(crate) const CHANGED_BYTES: Range = range(1, 16 << 20);
+pub(crate) const TRANSFORM_BYTES: Range = range(1, 16 << 20);
 pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_secs(10 * 60);
 
@@ -26,7 +26,7 @@ pub(crate) struct RawCompose {
     pub(crate) legs: Vec<RawLeg>,
     /// How long all legs may take together. Default: 10s. Range: 1ms to 10m.
     #[serde(default = "compose_timeout")]
-    pub(crate) timeout: Length,
+    pub(crate) timeout: HumanDuration,
     /// Where the answer lists legs that are missing, as `[{"leg": "feed", "status": 503, "error": "breaker_open"}]`.
     /// `off`: nowhere, only the header `X-Partial` names them. Default: `/errors`.
     #[serde(default = "errors")]
@@ -34,16 +34,16 @@ pub(crate) struct RawCompose {
     /// Bytes of the request's body, at most, where a leg sends it on; more is refused (413). Default: 1MiB. Range: 1 to
     /// 16MiB.
     #[serde(default = "body_bytes_max")]
-    #[schemars(range(min = CHANGED_BYTES.min, max = CHANGED_BYTES.max))]
-    pub(crate) body_bytes_max: Size,
+    #[schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max))]
+    pub(crate) body_bytes_max: ByteSize,
 }
 
-const fn body_bytes_max() -> Size {
-    Size(1 << 20)
+const fn body_bytes_max() -> ByteSize {
+    ByteSize(1 << 20)
 }
 
-const fn compose_timeout() -> Length {
-    Length(Duration::from_secs(10))
+const fn compose_timeout() -> HumanDuration {
+    HumanDuration(Duration::from_secs(10))
 }
 
 fn errors() -> String {
@@ -83,13 +83,13 @@ pub(crate) struct RawLeg {
     pub(crate) at: String,
     /// How long it may take. 0s: as long as all. Default: 0s. Range: 0s to 10m.
     #[serde(default)]
-    pub(crate) timeout: Length,
+    pub(crate) timeout: HumanDuration,
     /// A circuit breaker for this leg alone, beside those of the upstream's servers. Default: none.
     #[serde(default)]
     pub(crate) breaker: Option<RawBreaker>,
     /// Changes to the headers of its request, beside those of the route. Default: nothing.
     #[serde(default)]
-    pub(crate) request_headers: RawEdits,
+    pub(crate) request_headers: RawHeaderEdits,
     /// What is changed about its answer. Default: nothing.
     #[serde(default)]
     pub(crate) response_body: RawBodyEdits,
@@ -126,10 +126,10 @@ pub(crate) struct RawBodyEdits {
     /// The place of the whole in a new object. Default: empty.
     pub(crate) wrap: String,
     /// Bytes of the body, at most, unpacked. Default: 1MiB. Range: 1 to 16MiB.
-    #[schemars(range(min = CHANGED_BYTES.min, max = CHANGED_BYTES.max))]
-    pub(crate) bytes_max: Size,
+    #[schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max))]
+    pub(crate) bytes_max: ByteSize,
     /// What becomes of bodies that are no JSON. Default: `refuse`.
-    pub(crate) others: RawOthers,
+    pub(crate) others: RawNonJson,
 }
 
 impl Default for RawBodyEdits {
@@ -142,7 +142,7 @@ impl Default for RawBodyEdits {
             set: BTreeMap::new(),
             wrap: String::new(),
             bytes_max: body_bytes_max(),
-            others: RawOthers::default(),
+            others: RawNonJson::default(),
         }
     }
 }
@@ -151,7 +151,7 @@ impl Default for RawBodyEdits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawOthers {
+pub(crate) enum RawNonJson {
     /// The client gets an error: 415 for its own body, 502 for that of the upstream.
     #[default]
     Refuse,

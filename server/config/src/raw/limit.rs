@@ -1,10 +1,10 @@
-//! Named limits as they are written, and the parts of a limit that rate-limit files write alike.
+//! Raw named limits, and the limit settings shared with rate-limit files.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tollgate_core::limit::{ColdStart, OnUnavailable};
+use tollgate_core::limit::{ColdStartMode, OnUnavailable};
 
-use crate::quantity::{Length, Rate};
+use crate::quantity::{HumanDuration, Rate};
 
 /// A named limit: either `rate`, or `limit` and `window`.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -32,8 +32,8 @@ pub(crate) struct RawLimit {
     /// The window's length, such as `15s`, `500ms`, `1m30s`, `1h` or `7d`. Goes with `limit`.
     /// Range: 1ms to 365d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Length")]
-    pub(crate) window: Option<Length>,
+    #[schemars(with = "HumanDuration")]
+    pub(crate) window: Option<HumanDuration>,
     /// How hits are counted. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RawAlgorithm")]
@@ -77,7 +77,7 @@ pub(crate) enum RawColdStart {
     Spent,
 }
 
-impl From<RawColdStart> for ColdStart {
+impl From<RawColdStart> for ColdStartMode {
     fn from(raw: RawColdStart) -> Self {
         match raw {
             RawColdStart::Fresh => Self::Fresh,
@@ -134,5 +134,5 @@ pub(crate) enum RawAlgorithm {
 pub(crate) struct RawPenalty {
     /// The longest wait. Each hit before the time that was told doubles the wait up to this; a
     /// window without any hit takes one doubling back. Required. Range: 1s to 365d.
-    pub(crate) max: Length,
+    pub(crate) max: HumanDuration,
 }

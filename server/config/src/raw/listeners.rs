@@ -1,4 +1,4 @@
-//! The section `listeners` as it is written.
+//! The raw `listeners` section.
 
 use std::time::Duration;
 
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use tollgate_api::role::{Permission, Role};
 
 use super::{Range, range};
-use crate::quantity::{Length, Size};
+use crate::quantity::{ByteSize, HumanDuration};
 use crate::raw::RawForwardAuth;
 
-/// What an address says that is not to be served.
+/// The address value that disables a listener.
 pub(crate) const OFF: &str = "off";
 /// Networks of a listener; each is compared with every new connection.
 pub(crate) const ALLOW_FROM_MAX: usize = 1_000;
 /// Addresses of the edge beside its first one.
-pub(crate) const EDGE_OTHERS_MAX: usize = 15;
-/// Zero: what clients see of the ports says it.
+pub(crate) const EXTRA_ADDRESSES_MAX: usize = 15;
+/// Zero derives the port from the one that the client used.
 pub(crate) const HTTPS_PORT: Range = range(0, 65_535);
 
 pub(crate) const HEAD_BYTES: Range = range(8 << 10, 128 << 10);
@@ -55,14 +55,14 @@ pub(crate) struct RawEdgeListener {
     pub(crate) trusted_proxies: Vec<String>,
     /// The header in which `trusted_proxies` name the client. Such a proxy passes the other one on as its client wrote
     /// it: set `forwarded` if yours write that one alone. Default: `any`.
-    pub(crate) client_address_from: RawClientFrom,
+    pub(crate) client_address_from: RawClientIpSource,
     /// Whether connections begin with a line of the PROXY protocol (version 1 or 2), which says whom they come
     /// from. Goes with `trusted_proxies`: connections of others are closed. Default: false.
     pub(crate) proxy_protocol: bool,
     /// Bytes of a request's head: its first line and all of its headers. One header, as a large token, may have
     /// nearly all of them. Default: 32KiB. Range: 8KiB to 128KiB.
     #[schemars(range(min = HEAD_BYTES.min, max = HEAD_BYTES.max))]
-    pub(crate) head_bytes_max: Size,
+    pub(crate) head_bytes_max: ByteSize,
     /// Whether requests are answered with a redirect (308) to the same host and path at `https`. Not those that
     /// one of `trusted_proxies` says came over `https`, nor those of a route for `/.well-known/acme-challenge/`.
     /// For an address without `tls`. Default: false.
@@ -96,12 +96,12 @@ impl Default for RawEdgeListener {
             allow_from: Vec::new(),
             tls: RawTls::default(),
             trusted_proxies: Vec::new(),
-            client_address_from: RawClientFrom::default(),
+            client_address_from: RawClientIpSource::default(),
             proxy_protocol: false,
             redirect_to_https: false,
             https_port: 0,
             others: Vec::new(),
-            head_bytes_max: Size(32 << 10),
+            head_bytes_max: ByteSize(32 << 10),
             decided_by: String::new(),
             decided_by_token: String::new(),
             access_log: String::new(),
@@ -114,7 +114,7 @@ impl Default for RawEdgeListener {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawClientFrom {
+pub(crate) enum RawClientIpSource {
     /// `X-Forwarded-For`, or `Forwarded` in requests without that.
     #[default]
     Any,
@@ -175,10 +175,10 @@ pub(crate) struct RawDecideListener {
     /// How old a connection may become; a tenth more or less, by chance, so that connections do not
     /// end together. Then it takes no new calls, those in flight are answered, and its peer
     /// connects anew. Default: 1d. 0s: for ever. Range: 0s to 365d.
-    pub(crate) max_connection_age: Length,
+    pub(crate) max_connection_age: HumanDuration,
     /// How long calls in flight may take on a connection that is too old; then it is closed.
     /// Default: 1h. 0s: for ever. Range: 0s to 365d.
-    pub(crate) max_connection_age_grace: Length,
+    pub(crate) max_connection_age_grace: HumanDuration,
 }
 
 impl Default for RawDecideListener {
@@ -189,8 +189,8 @@ impl Default for RawDecideListener {
             socket: String::new(),
             tls: RawTls::default(),
             permissions: Vec::new(),
-            max_connection_age: Length(Duration::from_secs(24 * 60 * 60)),
-            max_connection_age_grace: Length(Duration::from_secs(60 * 60)),
+            max_connection_age: HumanDuration(Duration::from_secs(24 * 60 * 60)),
+            max_connection_age_grace: HumanDuration(Duration::from_secs(60 * 60)),
         }
     }
 }
@@ -293,14 +293,14 @@ pub(crate) struct RawTls {
     pub(crate) client_sans: Vec<String>,
     /// Further certificates. A client that asks for one of their names (SNI) is shown that one, and everybody
     /// else `cert`. Goes with `cert`. Default: none. At most 1000.
-    pub(crate) others: Vec<RawPair>,
+    pub(crate) others: Vec<RawCertKeyPair>,
 }
 
 /// A certificate and its key.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(inline)]
-pub(crate) struct RawPair {
+pub(crate) struct RawCertKeyPair {
     /// As `cert` above.
     pub(crate) cert: String,
     /// As `key` above.

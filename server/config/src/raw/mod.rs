@@ -1,4 +1,4 @@
-//! `tollgate.yaml` as it is written: serde twins of the validated types in [`super`].
+//! Unvalidated `tollgate.yaml`: serde counterparts of the validated types in [`super`].
 //!
 //! The doc comments here are the reference that users read, through the JSON Schema: each says the
 //! unit, the default, the range and what zero means. Nothing here is valid yet beyond its type.
@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 
 pub(super) use self::action::{
-    BODY_BYTES, REDIRECTS, REMEMBERED_MAX, RawCors, RawDeprecated, RawEdits, RawForward,
+    BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCors, RawDeprecated, RawForward, RawHeaderEdits,
     RawRedirect, RawReply, STATUSES,
 };
 pub(super) use self::cluster::{
@@ -32,24 +32,25 @@ pub(super) use self::cluster::{
     RawMember, SECRET_BYTES,
 };
 pub(super) use self::compose::{
-    CHANGED_BYTES, COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawOthers,
-    RawQueryEdits,
+    COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawNonJson, RawQueryEdits,
+    TRANSFORM_BYTES,
 };
 pub(super) use self::limit::{RawAlgorithm, RawColdStart, RawLimit, RawOnUnavailable, RawPenalty};
 pub(super) use self::listeners::{
-    ALLOW_FROM_MAX, EDGE_OTHERS_MAX, HEAD_BYTES, HTTPS_PORT, OFF, RawAdminListener, RawClientAuth,
-    RawClientFrom, RawEdgeAddress, RawEdgeListener, RawListeners, RawTls,
+    ALLOW_FROM_MAX, EXTRA_ADDRESSES_MAX, HEAD_BYTES, HTTPS_PORT, OFF, RawAdminListener,
+    RawClientAuth, RawClientIpSource, RawEdgeAddress, RawEdgeListener, RawListeners, RawTls,
 };
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
-    LIFETIME_MAX, LISTED, PROVIDERS_MAX, REFRESH, RawCertificate, RawCertificateSource, RawJwt,
-    RawKeys, RawPart, RawPlace, RawProvider, RawRequirement, STALE_MAX, TIMEOUT,
+    LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, REFRESH, RawCertificate, RawCertificateSource,
+    RawCredentialSource, RawJwt, RawKeys, RawNamePart, RawProvider, RawRequirement, STALE_MAX,
+    TIMEOUT,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
 pub(super) use self::route::{
-    ROUTES_MAX, RawAuthorization, RawDecisionLog, RawForwardAuth, RawMatch, RawReservedHeaders,
-    RawRevocation, RawRevokedKey, RawRoute, RawRouteMismatch, RawRouteUnavailable, RawTiers,
-    RawTolerated, STALENESS_MAX, WRONG_KEYS_PER,
+    ROUTES_MAX, RawAuthorization, RawDecisionLog, RawForwardAuth, RawMatch, RawPathTolerance,
+    RawReservedHeaders, RawRevocation, RawRevokedKey, RawRoute, RawRouteMismatch,
+    RawRouteUnavailable, RawTiers, STALENESS_MAX, WRONG_KEYS_WINDOW,
 };
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
@@ -61,12 +62,12 @@ pub(super) use self::traffic::{
     RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
 };
 pub(super) use self::upstream::{
-    ENDPOINTS_MAX, IDLE_MAX, RETRIES, RawBalance, RawHealth, RawHealthBy, RawSpeaks, RawUpstream,
-    RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
+    ENDPOINTS_MAX, IDLE_MAX, RETRIES, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol,
+    RawUpstream, RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
 };
-use super::quantity::{Length, Size};
+use super::quantity::{ByteSize, HumanDuration};
 
-/// The least and the greatest value of a number.
+/// An inclusive range of allowed values.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Range {
     pub(super) min: u64,
@@ -159,7 +160,7 @@ pub(super) struct RawNode {
     /// How long a node that is told to end goes on as before, while health checks are told that it
     /// goes: whoever looks after the traffic sends it elsewhere meanwhile. Default: 5s. Range: 0s to
     /// 10m.
-    pub(super) drain_notice: Length,
+    pub(super) drain_notice: HumanDuration,
     /// The folder for API keys and revocations of a node that counts alone, relative to the folder of this
     /// file; the members of a cluster have `cluster.data_dir`. Default: empty, they end with the node.
     pub(super) data_dir: String,
@@ -167,7 +168,11 @@ pub(super) struct RawNode {
 
 impl Default for RawNode {
     fn default() -> Self {
-        Self { workers: 0, drain_notice: Length(Duration::from_secs(5)), data_dir: String::new() }
+        Self {
+            workers: 0,
+            drain_notice: HumanDuration(Duration::from_secs(5)),
+            data_dir: String::new(),
+        }
     }
 }
 
@@ -186,24 +191,24 @@ pub(super) struct RawBounds {
     pub(super) entries_max: u64,
     /// Bytes of an entry's key. Default: 256. Range: 1 to 64KiB.
     #[schemars(range(min = KEY_BYTES.min, max = KEY_BYTES.max))]
-    pub(super) key_bytes_max: Size,
+    pub(super) key_bytes_max: ByteSize,
     /// Bytes of an entry's value: enough for a header or a path. Default: 8KiB. Range: 1 to 1MiB.
     #[schemars(range(min = VALUE_BYTES.min, max = VALUE_BYTES.max))]
-    pub(super) value_bytes_max: Size,
+    pub(super) value_bytes_max: ByteSize,
     /// Bytes of a domain's name. Default: 256. Range: 1 to 64KiB.
     #[schemars(range(min = DOMAIN_BYTES.min, max = DOMAIN_BYTES.max))]
-    pub(super) domain_bytes_max: Size,
+    pub(super) domain_bytes_max: ByteSize,
     /// Bytes of a request as it comes in, before it is decoded. Default: 256KiB. Range: 1KiB to
     /// 64MiB.
     #[schemars(range(min = MESSAGE_BYTES.min, max = MESSAGE_BYTES.max))]
-    pub(super) message_bytes_max: Size,
+    pub(super) message_bytes_max: ByteSize,
     /// Bytes that calls in flight may hold over all connections: 16 KiB for each gRPC call that has
     /// to wait, and of each body that is still arriving what is there (over gRPC the length that it
     /// declares), beyond 4 KiB. A call beyond that is refused at once with RESOURCE_EXHAUSTED or 503;
     /// one that arrives whole and the first two of a connection are not counted. At least
     /// `message_bytes_max`. Default: 128MiB. Range: 1MiB to 1TiB.
     #[schemars(range(min = IN_FLIGHT_BYTES.min, max = IN_FLIGHT_BYTES.max))]
-    pub(super) in_flight_bytes_max: Size,
+    pub(super) in_flight_bytes_max: ByteSize,
 }
 
 impl Default for RawBounds {
@@ -211,11 +216,11 @@ impl Default for RawBounds {
         Self {
             descriptors_max: 100,
             entries_max: 32,
-            key_bytes_max: Size(256),
-            value_bytes_max: Size(8 << 10),
-            domain_bytes_max: Size(256),
-            message_bytes_max: Size(256 << 10),
-            in_flight_bytes_max: Size(128 << 20),
+            key_bytes_max: ByteSize(256),
+            value_bytes_max: ByteSize(8 << 10),
+            domain_bytes_max: ByteSize(256),
+            message_bytes_max: ByteSize(256 << 10),
+            in_flight_bytes_max: ByteSize(128 << 20),
         }
     }
 }
@@ -230,7 +235,7 @@ pub(super) struct RawLedger {
     pub(super) keys_max: u64,
     /// Bytes that buckets and their printable names take. Default: 512MiB. Range: 1MiB to 1TiB.
     #[schemars(range(min = LEDGER_BYTES.min, max = LEDGER_BYTES.max))]
-    pub(super) bytes_max: Size,
+    pub(super) bytes_max: ByteSize,
     /// Reservations that are open at once, with four limits each on average; more are refused. 0:
     /// none can be made. Default: 100000. Range: 0 to 10000000.
     #[schemars(range(min = RESERVATIONS.min, max = RESERVATIONS.max))]
@@ -242,17 +247,17 @@ pub(super) struct RawLedger {
     pub(super) anonymous_reservations_percent: u64,
     /// The longest time that a reservation of a caller without credentials lasts; one that asks for
     /// more gets so much, and is told. Default: 1h. Range: 1s to 1h.
-    pub(super) anonymous_hold_max: Length,
+    pub(super) anonymous_hold_max: HumanDuration,
 }
 
 impl Default for RawLedger {
     fn default() -> Self {
         Self {
             keys_max: 1_000_000,
-            bytes_max: Size(512 << 20),
+            bytes_max: ByteSize(512 << 20),
             reservations_max: 100_000,
             anonymous_reservations_percent: 80,
-            anonymous_hold_max: Length(HOLD_MAX),
+            anonymous_hold_max: HumanDuration(HOLD_MAX),
         }
     }
 }

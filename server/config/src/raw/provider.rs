@@ -1,4 +1,4 @@
-//! Who vouches for clients, as it is written: `providers` and `requirements`.
+//! The raw `providers` and `requirements` sections.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, range};
-use crate::quantity::Length;
+use crate::quantity::HumanDuration;
 
 /// The most clock skew that a JWT provider may tolerate.
 pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
@@ -18,7 +18,7 @@ pub(crate) const REFRESH: RangeInclusive<Duration> =
 pub(crate) const TIMEOUT: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(30);
 pub(crate) const PROVIDERS_MAX: usize = 64;
-pub(crate) const LISTED: Range = range(0, 64);
+pub(crate) const LIST_LEN: Range = range(0, 64);
 
 /// Somebody who vouches for clients: one of `jwt`, `api_key` and `certificate`.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -76,7 +76,7 @@ pub(crate) struct RawJwt {
     pub(crate) algorithms: Vec<String>,
     /// Where clients show the token. Default: the header `authorization` with the scheme `Bearer`.
     #[serde(default = "bearer")]
-    pub(crate) from: Vec<RawPlace>,
+    pub(crate) from: Vec<RawCredentialSource>,
     /// Whether the upstream gets what carried the token: the header, the cookie or the parameter. Default: false.
     #[serde(default)]
     pub(crate) forward: bool,
@@ -98,11 +98,11 @@ pub(crate) struct RawJwt {
     pub(crate) strict_revocation: bool,
     /// How far the issuer's clock may be from this node's. Default: 30s. Range: 0s to 10m.
     #[serde(default = "leeway")]
-    pub(crate) leeway: Length,
+    pub(crate) leeway: HumanDuration,
     /// The longest life of a token, from `iat` to `exp`. Because issuers date tokens back, a twelfth more is
     /// tolerated, 5 minutes at most, and the `leeway`. 0s: any. Default: 36h. Range: 0s to 3650d.
     #[serde(default = "lifetime")]
-    pub(crate) max_lifetime: Length,
+    pub(crate) max_lifetime: HumanDuration,
     /// Which claims say who somebody is.
     #[serde(default)]
     pub(crate) claims: RawClaims,
@@ -114,15 +114,18 @@ pub(crate) struct RawJwt {
 #[schemars(inline)]
 pub(crate) struct RawApiKey {
     /// Where clients show the key. Default: the header `x-api-key`.
-    pub(crate) from: Vec<RawPlace>,
+    pub(crate) from: Vec<RawCredentialSource>,
     /// Whether the upstream gets what carried the key. Default: false.
     pub(crate) forward: bool,
 }
 
 impl Default for RawApiKey {
     fn default() -> Self {
-        let place = RawPlace { header: "x-api-key".to_owned(), ..RawPlace::default() };
-        Self { from: vec![place], forward: false }
+        let source = RawCredentialSource {
+            header: "x-api-key".to_owned(),
+            ..RawCredentialSource::default()
+        };
+        Self { from: vec![source], forward: false }
     }
 }
 
@@ -138,24 +141,24 @@ fn tenant_claim() -> String {
     "tid".to_owned()
 }
 
-const fn leeway() -> Length {
-    Length(Duration::from_secs(30))
+const fn leeway() -> HumanDuration {
+    HumanDuration(Duration::from_secs(30))
 }
 
-const fn lifetime() -> Length {
-    Length(Duration::from_secs(36 * 60 * 60))
+const fn lifetime() -> HumanDuration {
+    HumanDuration(Duration::from_secs(36 * 60 * 60))
 }
 
-fn bearer() -> Vec<RawPlace> {
+fn bearer() -> Vec<RawCredentialSource> {
     let (header, scheme) = ("authorization".to_owned(), "Bearer".to_owned());
-    vec![RawPlace { header, scheme, ..RawPlace::default() }]
+    vec![RawCredentialSource { header, scheme, ..RawCredentialSource::default() }]
 }
 
 /// A place of a request: one of `header`, `cookie` and `query`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
-pub(crate) struct RawPlace {
+pub(crate) struct RawCredentialSource {
     /// A header's name.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) header: String,
@@ -188,12 +191,12 @@ pub(crate) struct RawKeys {
     pub(crate) secret: String,
     /// How often a fetched set is fetched again, unless its server says sooner. Default: 5m. Range: 10s
     /// to 1d.
-    pub(crate) refresh: Length,
+    pub(crate) refresh: HumanDuration,
     /// For how long a fetched set is used while its server does not answer. Default: 1d. Range: 0s to
     /// 30d.
-    pub(crate) stale: Length,
+    pub(crate) stale: HumanDuration,
     /// How long the server may take to answer, all in all. Default: 5s. Range: 100ms to 30s.
-    pub(crate) timeout: Length,
+    pub(crate) timeout: HumanDuration,
     /// A file with the authorities that vouch for the server of the set, in PEM. Default: empty, those of
     /// this system.
     pub(crate) ca: String,
@@ -212,9 +215,9 @@ impl Default for RawKeys {
             file: String::new(),
             inline: String::new(),
             secret: String::new(),
-            refresh: Length(Duration::from_secs(5 * 60)),
-            stale: Length(Duration::from_secs(24 * 60 * 60)),
-            timeout: Length(Duration::from_secs(5)),
+            refresh: HumanDuration(Duration::from_secs(5 * 60)),
+            stale: HumanDuration(Duration::from_secs(24 * 60 * 60)),
+            timeout: HumanDuration(Duration::from_secs(5)),
             ca: String::new(),
             private_networks: false,
             insecure_http: false,
@@ -273,10 +276,10 @@ pub(crate) struct RawCertificate {
     pub(crate) proxies: Vec<String>,
     /// What of the name is the user. Default: `whole`.
     #[serde(default = "whole")]
-    pub(crate) user: RawPart,
+    pub(crate) user: RawNamePart,
     /// What of the name is the client. Default: `nothing`.
     #[serde(default)]
-    pub(crate) client: RawPart,
+    pub(crate) client: RawNamePart,
     /// The tier of all who come so. Default: empty, none.
     #[serde(default)]
     pub(crate) tier: String,
@@ -286,8 +289,8 @@ pub(crate) struct RawCertificate {
     pub(crate) forward: bool,
 }
 
-const fn whole() -> RawPart {
-    RawPart::Whole
+const fn whole() -> RawNamePart {
+    RawNamePart::Whole
 }
 
 /// Where a proxy tells of the client's certificate.
@@ -308,7 +311,7 @@ pub(crate) enum RawCertificateSource {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawPart {
+pub(crate) enum RawNamePart {
     /// Nothing.
     #[default]
     Nothing,

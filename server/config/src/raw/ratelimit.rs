@@ -1,4 +1,4 @@
-//! The section `ratelimit` as it is written.
+//! The raw `ratelimit` section.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Routes, as they are written: `routes` and `authorization`.
+//! The raw `routes` and `authorization` sections.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawEdits, RawErrorFormat, RawForward,
+    RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawErrorFormat, RawForward, RawHeaderEdits,
     RawQueryEdits, RawRedirect, RawReply,
 };
-use crate::quantity::{Length, Rate};
+use crate::quantity::{HumanDuration, Rate};
 
 pub(crate) const ROUTES_MAX: usize = 10_000;
 pub(crate) const STALENESS_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-pub(crate) const WRONG_KEYS_PER: (Duration, Duration) =
+pub(crate) const WRONG_KEYS_WINDOW: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
 
 /// What holds for some requests. Of all routes that fit, the most specific one counts, whatever their
@@ -61,7 +61,7 @@ pub(crate) struct RawRoute {
     pub(crate) answer: Option<RawReply>,
     /// What the edge changes about headers of requests. Default: nothing.
     #[serde(default)]
-    pub(crate) request_headers: RawEdits,
+    pub(crate) request_headers: RawHeaderEdits,
     /// What the edge changes about the query that the upstream gets. Default: nothing.
     #[serde(default)]
     pub(crate) request_query: Option<RawQueryEdits>,
@@ -70,7 +70,7 @@ pub(crate) struct RawRoute {
     pub(crate) request_body: Option<RawBodyEdits>,
     /// What the edge changes about headers of answers, but for those that refuse. Default: nothing.
     #[serde(default)]
-    pub(crate) response_headers: RawEdits,
+    pub(crate) response_headers: RawHeaderEdits,
     /// What it changes about bodies of the upstream's answers with a status of 2xx, which are JSON. Default: nothing,
     /// no body is read.
     #[serde(default)]
@@ -170,7 +170,7 @@ pub(crate) struct RawAuthorization {
     /// Forms of paths that go on as they came if they stand here. Without it they are refused, because upstreams
     /// differ about them: `encoded_slash` (`%2F`), `semicolon`, `double_encoding` (`%252F`) and `empty_segments`
     /// (`//`, which the edge merges otherwise). Default: none.
-    pub(crate) tolerate: Vec<RawTolerated>,
+    pub(crate) tolerate: Vec<RawPathTolerance>,
     /// Named limits of every request, charged before anybody looks at what it shows. They count by `ip`,
     /// `host` and `method`. Default: none.
     pub(crate) limits: Vec<String>,
@@ -182,7 +182,7 @@ pub(crate) struct RawAuthorization {
     /// How old may be what this node knows of API keys and revocations. A node that has heard of no change
     /// for longer refuses API keys (503), because they may have been taken back: it is cut off from its
     /// cluster. 0s: it goes on by what it knows. Default: 10s. Range: 0s to 1d.
-    pub(crate) max_staleness: Length,
+    pub(crate) max_staleness: HumanDuration,
     /// Tokens that do not count any more, at most 100000; `tollgate revocations` needs no file. Default:
     /// none.
     pub(crate) revoked: Vec<RawRevocation>,
@@ -210,7 +210,7 @@ impl Default for RawAuthorization {
             limits: Vec::new(),
             failed_limits: Vec::new(),
             api_keys: RawApiKeys::default(),
-            max_staleness: Length(Duration::from_secs(10)),
+            max_staleness: HumanDuration(Duration::from_secs(10)),
             revoked: Vec::new(),
             on_route_mismatch: RawRouteMismatch::default(),
             log: RawDecisionLog::default(),
@@ -266,7 +266,7 @@ pub(crate) enum RawRevokedKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawTolerated {
+pub(crate) enum RawPathTolerance {
     /// `%2F` and `%5C` belong to a segment.
     EncodedSlash,
     /// `;` is a character like others.

@@ -1,4 +1,4 @@
-//! What the node says about itself, as it is written.
+//! The raw `telemetry` section.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, range};
-use crate::quantity::Length;
+use crate::quantity::HumanDuration;
 
 pub(crate) const STATSD_PORT: Range = range(1, 65_535);
 /// In milliseconds.
@@ -44,7 +44,7 @@ pub(crate) struct RawStatsd {
     pub(crate) port: u64,
     /// The time between two flushes. A flush that cannot be sent is added to the next. Default:
     /// 10s. Range: 100ms to 1h.
-    pub(crate) flush_interval: Length,
+    pub(crate) flush_interval: HumanDuration,
     /// Tags of everything that is sent: tags of dogstatsd, `.__KEY=VALUE` behind the names of
     /// statsd. Default: none.
     pub(crate) tags: BTreeMap<String, String>,
@@ -59,7 +59,7 @@ impl Default for RawStatsd {
             protocol: RawStatsdProtocol::Off,
             host: "localhost".to_owned(),
             port: 8_125,
-            flush_interval: Length(Duration::from_secs(10)),
+            flush_interval: HumanDuration(Duration::from_secs(10)),
             tags: BTreeMap::new(),
             mogrifiers: Vec::new(),
         }

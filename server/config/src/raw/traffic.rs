@@ -1,4 +1,5 @@
-//! Breakers, splits and rollouts, as they are written: parts of `upstreams` and `routes`, and the section `rollouts`.
+//! Raw circuit breakers, traffic splits and rollouts: parts of `upstreams` and `routes`, and the
+//! `rollouts` section.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, RawReply, range};
-use crate::quantity::Length;
+use crate::quantity::HumanDuration;
 
 pub(crate) const FAILURES: Range = range(0, 10_000);
 pub(crate) const REQUESTS_MIN: Range = range(1, 1_000_000_000);
@@ -41,16 +42,16 @@ pub(crate) struct RawBreaker {
     #[schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max))]
     pub(crate) requests_min: u64,
     /// How long a request counts for the rate. Default: 10s. Range: 100ms to 10m.
-    pub(crate) window: Length,
+    pub(crate) window: HumanDuration,
     /// How long it is open the first time, and up to a tenth longer. Default: 30s. Range: 10ms to 1d.
-    pub(crate) open: Length,
+    pub(crate) open: HumanDuration,
     /// The longest that it is open. At least `open`. Default: 5m. Range: 10ms to 1d.
-    pub(crate) open_max: Length,
+    pub(crate) open_max: HumanDuration,
 }
 
 impl Default for RawBreaker {
     fn default() -> Self {
-        let seconds = |seconds| Length(Duration::from_secs(seconds));
+        let seconds = |seconds| HumanDuration(Duration::from_secs(seconds));
         Self {
             failures: 5,
             error_percent: 50.0,
@@ -69,7 +70,7 @@ impl Default for RawBreaker {
 #[schemars(inline)]
 pub(crate) struct RawOutliers {
     /// How often. Default: 10s. Range: 100ms to 10m.
-    pub(crate) interval: Length,
+    pub(crate) interval: HumanDuration,
     /// A server with fewer requests in an interval is not compared. Default: 100. Range: 1 to 1000000000.
     #[schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max))]
     pub(crate) requests_min: u64,
@@ -80,7 +81,7 @@ pub(crate) struct RawOutliers {
 
 impl Default for RawOutliers {
     fn default() -> Self {
-        let interval = Length(Duration::from_secs(10));
+        let interval = HumanDuration(Duration::from_secs(10));
         Self { interval, requests_min: 100, ejected_percent_max: 10.0 }
     }
 }
@@ -133,7 +134,7 @@ pub(crate) struct RawRollout {
     /// How long a step takes, if nothing is wrong. Errors and times of both versions are compared over this time.
     /// Default: 1m. Range: 1s to 1d.
     #[serde(default = "interval")]
-    pub(crate) interval: Length,
+    pub(crate) interval: HumanDuration,
     /// Requests that the new version must have had before anything is said of it: until then, a step goes on.
     /// Default: 100. Range: 1 to 1000000000.
     #[serde(default = "requests_min")]
@@ -152,8 +153,8 @@ fn steps() -> Vec<f64> {
     vec![5.0, 25.0, 50.0, 100.0]
 }
 
-const fn interval() -> Length {
-    Length(Duration::from_secs(60))
+const fn interval() -> HumanDuration {
+    HumanDuration(Duration::from_secs(60))
 }
 
 const fn requests_min() -> u64 {

@@ -1,4 +1,4 @@
-//! Where the edge forwards to, as it is written: the section `upstreams`.
+//! The raw `upstreams` section.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::{REQUESTS_MAX, RawBreaker, RawOutliers};
 use super::{Range, range};
-use crate::quantity::Length;
+use crate::quantity::HumanDuration;
 
 pub(crate) const UPSTREAMS_MAX: usize = 1_000;
 pub(crate) const ENDPOINTS_MAX: usize = 1_000;
@@ -25,7 +25,7 @@ pub(crate) struct RawUpstream {
     /// gets no requests for 30 seconds, then for longer, unless most of them have. Required, at most 1000.
     pub(crate) endpoints: Vec<String>,
     /// What they speak. gRPC needs `http2`. Default: `http1`.
-    pub(crate) protocol: RawSpeaks,
+    pub(crate) protocol: RawProtocol,
     /// How they show who they are; `{}` asks them for a certificate that the system trusts. Default: none, in
     /// the clear.
     pub(crate) tls: Option<RawUpstreamTls>,
@@ -36,18 +36,18 @@ pub(crate) struct RawUpstream {
     pub(crate) hash_by: String,
     /// How they are asked whether they are well. After 3 failures in a row one is asked nothing else, until it
     /// is well twice. Default: none, they are not.
-    pub(crate) health: Option<RawHealth>,
+    pub(crate) health: Option<RawHealthCheck>,
     /// How long a connection may take to be made. Default: 1s. Range: 1ms to 10m.
-    pub(crate) connect_timeout: Length,
+    pub(crate) connect_timeout: HumanDuration,
     /// How long an answer may take to begin once the request has been sent, all tries together; then the client
     /// gets 504. Default: 15s. Range: 1ms to 10m.
-    pub(crate) answer_timeout: Length,
+    pub(crate) answer_timeout: HumanDuration,
     /// How long it may take in one try; 0s: as long as there is. Default: 0s. Range: 0s to 10m.
-    pub(crate) try_timeout: Length,
+    pub(crate) try_timeout: HumanDuration,
     /// How long a connection is kept open without a request. Shorter than the servers' own time, or a request may
     /// meet a connection that is just being closed. 0s: each request over HTTP/1.1 has a new one. Default: 30s.
     /// Range: 0s to 1h.
-    pub(crate) idle_timeout: Length,
+    pub(crate) idle_timeout: HumanDuration,
     /// How often a request is tried again, each time at another server, if it got no answer or 502, 503 or 504:
     /// one that may be sent twice (`GET`, `HEAD`, `OPTIONS`, `PUT`, `DELETE`), with at most 64 KiB of body. A
     /// fifth of all requests at most. Default: 2. Range: 0 to 10.
@@ -66,10 +66,10 @@ pub(crate) struct RawUpstream {
 
 impl Default for RawUpstream {
     fn default() -> Self {
-        let seconds = |seconds| Length(Duration::from_secs(seconds));
+        let seconds = |seconds| HumanDuration(Duration::from_secs(seconds));
         Self {
             endpoints: Vec::new(),
-            protocol: RawSpeaks::Http1,
+            protocol: RawProtocol::Http1,
             tls: None,
             balance: RawBalance::Fastest,
             hash_by: String::new(),
@@ -90,7 +90,7 @@ impl Default for RawUpstream {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawSpeaks {
+pub(crate) enum RawProtocol {
     /// HTTP/1.1.
     Http1,
     /// HTTP/2, many requests on one connection.
@@ -132,24 +132,24 @@ pub(crate) enum RawBalance {
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
-pub(crate) struct RawHealth {
+pub(crate) struct RawHealthCheck {
     /// In what way. Default: `http`.
-    pub(crate) by: RawHealthBy,
+    pub(crate) by: RawHealthCheckKind,
     /// With `http`, the path that is asked for. Default: `/`.
     pub(crate) path: String,
     /// How often. Default: 5s. Range: 1ms to 10m.
-    pub(crate) interval: Length,
+    pub(crate) interval: HumanDuration,
     /// How long an answer may take. Default: 1s. Range: 1ms to 10m.
-    pub(crate) timeout: Length,
+    pub(crate) timeout: HumanDuration,
 }
 
-impl Default for RawHealth {
+impl Default for RawHealthCheck {
     fn default() -> Self {
         Self {
-            by: RawHealthBy::Http,
+            by: RawHealthCheckKind::Http,
             path: "/".to_owned(),
-            interval: Length(Duration::from_secs(5)),
-            timeout: Length(Duration::from_secs(1)),
+            interval: HumanDuration(Duration::from_secs(5)),
+            timeout: HumanDuration(Duration::from_secs(1)),
         }
     }
 }
@@ -158,7 +158,7 @@ impl Default for RawHealth {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(crate) enum RawHealthBy {
+pub(crate) enum RawHealthCheckKind {
     /// `GET`, which is answered with 2xx or 3xx.
     Http,
     /// A connection that is taken.

@@ -1,4 +1,4 @@
-//! What the edge does on a route: `upstream`, `redirect`, `answer`, headers, browsers.
+//! Validates a route's edge action: `upstream`, `redirect`, `answer`, headers and CORS.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,28 +9,27 @@ use time::Date;
 use time::macros::format_description;
 use tollgate_core::route::{HostPattern, Match, PathPattern};
 use tollgate_edge::{
-    Action, AnswerTimeout, Cors, Edits, Forward, Origin, Redirect, Reply, Route, Service, Target,
-    Template,
+    Action, Cors, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Origin, Redirect,
+    ResponseTimeout, Rewrite, Route, Service,
 };
 
 use super::Validator;
 use super::traffic::{Rollouts, breakers};
 use super::upstreams::Services;
-use crate::document::Trail;
+use crate::document::KeyPath;
 use crate::quantity::Timeout;
 use crate::raw::{
-    BODY_BYTES, REDIRECTS, REMEMBERED_MAX, RawCors, RawDeprecated, RawEdits, RawForward,
+    BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCors, RawDeprecated, RawForward, RawHeaderEdits,
     RawRedirect, RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
 };
 use crate::report::excerpt;
 use crate::route_hash::route_hash;
 
 impl Validator<'_> {
-    /// What the edge does on a route. Where it is not known what the route matches, nothing is said of what
-    /// its templates take from there.
+    /// Builds the edge's route. Without a valid match, template references to it are not checked.
     pub(super) fn route(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawRoute,
         matches: Option<&Match>,
         services: &Services,
@@ -40,88 +39,96 @@ impl Validator<'_> {
         let is_set = [upstream, compose, raw.redirect.is_some(), raw.answer.is_some()];
         if is_set.iter().filter(|is_set| **is_set).count() > 1 {
             let message = "has one of `upstream`, `compose`, `redirect` and `answer`, not several";
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
         let action = if let Some(upstream) = &raw.upstream {
             let forward = self.forward(
-                &trail.key("upstream"),
+                &key_path.key("upstream"),
                 &raw.id,
                 upstream,
                 matches,
                 services,
                 rollouts,
             );
-            let changed = forward.map(|forward| self.changed(trail, raw, matches, forward));
-            changed.map_or(Action::None, Action::Forward)
+            let transformed =
+                forward.map(|forward| self.with_transforms(key_path, raw, matches, forward));
+            transformed.map_or(Action::None, Action::Forward)
         } else if let Some(compose) = &raw.compose {
-            let compose =
-                self.compose(&trail.key("compose"), &raw.id, compose, matches, services, rollouts);
+            let compose = self.compose(
+                &key_path.key("compose"),
+                &raw.id,
+                compose,
+                matches,
+                services,
+                rollouts,
+            );
             compose.map_or(Action::None, |compose| Action::Compose(Box::new(compose)))
         } else if let Some(redirect) = &raw.redirect {
-            Action::Redirect(self.redirect(&trail.key("redirect"), redirect, matches))
+            Action::Redirect(self.redirect(&key_path.key("redirect"), redirect, matches))
         } else if let Some(answer) = &raw.answer {
-            Action::Reply(self.reply(&trail.key("answer"), answer))
+            Action::Reply(self.reply(&key_path.key("answer"), answer))
         } else {
             Action::None
         };
         let path = matches.map(|matches| &matches.path);
-        let edits = |this: &mut Self, key, edits| this.edits(&trail.key(key), edits, path);
+        let edits =
+            |this: &mut Self, key, edits| this.header_edits(&key_path.key(key), edits, path);
         let mut response_headers = edits(self, "response_headers", &raw.response_headers);
         if let Some(deprecated) = &raw.deprecated {
-            self.deprecate(&trail.key("deprecated"), deprecated, &mut response_headers);
+            self.deprecate(&key_path.key("deprecated"), deprecated, &mut response_headers);
         }
-        let hash = route_hash(raw).unwrap_or_else(|wrong| {
-            self.issues.push(self.document.issue(trail, wrong.to_string()));
+        let hash = route_hash(raw).unwrap_or_else(|error| {
+            self.issues.push(self.document.issue(key_path, error.to_string()));
             Arc::default()
         });
-        self.is_changed_by_upstream(trail, raw);
+        self.check_transform_upstream(key_path, raw);
         let errors = raw.error_format.as_ref().zip(path);
-        let errors = errors
-            .and_then(|(format, path)| self.error_format(&trail.key("error_format"), format, path));
+        let errors = errors.and_then(|(format, path)| {
+            self.error_format(&key_path.key("error_format"), format, path)
+        });
         let route = Route {
             id: raw.id.as_str().into(),
             hash,
             action,
-            // Whoever has to show something is not let in unseen.
-            passes_undecided: raw.on_unavailable == RawRouteUnavailable::Allow
-                && raw.require == "none",
+            // A route that requires credentials never fails open.
+            fails_open: raw.on_unavailable == RawRouteUnavailable::Allow && raw.require == "none",
             request_headers: edits(self, "request_headers", &raw.request_headers),
             response_headers,
-            cors: raw.cors.as_ref().map(|cors| self.cors(&trail.key("cors"), cors)),
+            cors: raw.cors.as_ref().map(|cors| self.cors(&key_path.key("cors"), cors)),
             errors: errors.map(Box::new),
             identity: Box::default(),
         };
-        Route { identity: route.names_of_identity(), ..route }
+        Route { identity: route.identity_attributes(), ..route }
     }
 
     fn forward(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         route: &str,
         raw: &RawForward,
         matches: Option<&Match>,
         services: &Services,
         rollouts: &Rollouts,
     ) -> Option<Forward> {
-        let bytes = self.size(&trail.key("body_bytes_max"), raw.body_bytes_max, BODY_BYTES);
-        let target = self.target(&trail.key("path"), &raw.path, matches);
-        let host = self.host(&trail.key("host"), &raw.host);
+        let bytes = self.size(&key_path.key("body_bytes_max"), raw.body_bytes_max, BODY_BYTES);
+        let target = self.target(&key_path.key("path"), &raw.path, matches);
+        let host = self.host(&key_path.key("host"), &raw.host);
         let answer_timeout = match raw.answer_timeout {
-            Timeout::Off => AnswerTimeout::Off,
-            Timeout::After(length) if length.0.is_zero() => AnswerTimeout::OfService,
+            Timeout::Off => ResponseTimeout::Off,
+            Timeout::After(length) if length.0.is_zero() => ResponseTimeout::Inherit,
             Timeout::After(length) => {
-                let trail = trail.key("answer_timeout");
-                AnswerTimeout::Within(self.length(&trail, length, TIMEOUT_MAX))
+                let key_path = key_path.key("answer_timeout");
+                ResponseTimeout::After(self.duration(&key_path, length, TIMEOUT_MAX))
             }
         };
         let breaker = raw.breaker.as_ref();
-        let breaker = breaker.map(|one| self.route_breaker(&trail.key("breaker"), one));
+        let breaker = breaker.map(|one| self.route_breaker(&key_path.key("breaker"), one));
         // Where the new version of a rollout fails, the old one can answer.
-        let only = if rollouts.of_route.contains_key(route) { "" } else { &raw.service };
+        let only = if rollouts.by_route.contains_key(route) { "" } else { &raw.service };
         let fallback = raw.fallback.as_ref();
         let fallback =
-            fallback.and_then(|one| self.fallback(&trail.key("fallback"), one, only, services));
-        let (service, versions) = self.versions(trail, route, raw, services, rollouts)?;
+            fallback.and_then(|one| self.fallback(&key_path.key("fallback"), one, only, services));
+        let (service, versions) = self.versions(key_path, route, raw, services, rollouts)?;
         let breakers = breakers(route, &service, versions.as_ref(), breaker);
         Some(Forward {
             service,
@@ -129,144 +136,151 @@ impl Validator<'_> {
             breakers,
             fallback: fallback.map(Box::new),
             target,
-            method: self.method(&trail.key("method"), &raw.method),
+            method: self.method(&key_path.key("method"), &raw.method),
             query: None,
             transform: None,
             host: host.and_then(|host| HeaderValue::from_str(&host).ok()),
             body_bytes_max: bytes as u64,
-            answer_timeout,
+            response_timeout: answer_timeout,
         })
     }
 
     /// The service of this name.
-    pub(super) fn service_of(
+    pub(super) fn find_service(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
         services: &Services,
     ) -> Option<Arc<Service>> {
         let found = services.get(name).cloned();
         if found.is_none() && !self.document.has("upstreams", name) {
             let message = format!("`{}` is none of `upstreams`", excerpt(name));
-            let issue = self.document.issue(trail, message);
-            self.issues.push(issue.with_nearest(name, services.keys().map(String::as_str)));
+            let issue = self.document.issue(key_path, message);
+            self.issues.push(issue.with_suggestion(name, services.keys().map(String::as_str)));
         }
         found
     }
 
     fn redirect(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawRedirect,
         matches: Option<&Match>,
     ) -> Redirect {
         if !["", "http", "https"].contains(&&*raw.scheme) {
             let message = format!("expected `http` or `https`, found \"{}\"", excerpt(&raw.scheme));
-            self.issues.push(self.document.issue(&trail.key("scheme"), message));
+            self.issues.push(self.document.issue(&key_path.key("scheme"), message));
         }
         if !REDIRECTS.contains(&raw.status) {
             let message = format!("expected 301, 302, 303, 307 or 308, found {}", raw.status);
-            self.issues.push(self.document.issue(&trail.key("status"), message));
+            self.issues.push(self.document.issue(&key_path.key("status"), message));
         }
         let is_elsewhere = [&raw.scheme, &raw.host, &raw.path].iter().any(|text| !text.is_empty());
         if !is_elsewhere && raw.port == 0 {
             let message = "redirects to itself: set `scheme`, `host`, `port` or `path`";
-            self.refuse_whole(trail, message);
+            self.report_section(key_path, message);
         }
         Redirect {
             status: status(raw.status),
             scheme: (!raw.scheme.is_empty()).then(|| raw.scheme.as_str().into()),
-            host: self.host(&trail.key("host"), &raw.host).map(Into::into),
+            host: self.host(&key_path.key("host"), &raw.host).map(Into::into),
             port: (raw.port > 0).then_some(raw.port),
-            target: self.target(&trail.key("path"), &raw.path, matches),
+            target: self.target(&key_path.key("path"), &raw.path, matches),
         }
     }
 
-    pub(super) fn reply(&mut self, trail: &Trail<'_>, raw: &RawReply) -> Reply {
-        self.whole(&trail.key("status"), raw.status, STATUSES);
-        Reply { status: status(raw.status), body: raw.body.clone().into() }
+    pub(super) fn reply(&mut self, key_path: &KeyPath<'_>, raw: &RawReply) -> DirectResponse {
+        self.integer(&key_path.key("status"), raw.status, STATUSES);
+        DirectResponse { status: status(raw.status), body: raw.body.clone().into() }
     }
 
-    fn target(&mut self, trail: &Trail<'_>, text: &str, matches: Option<&Match>) -> Option<Target> {
+    fn target(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+        matches: Option<&Match>,
+    ) -> Option<Rewrite> {
         if text.is_empty() {
             return None;
         }
-        let target = Target::parse(text, &matches?.path);
-        target.map_err(|wrong| self.issues.push(self.document.issue(trail, wrong.to_string()))).ok()
+        let target = Rewrite::parse(text, &matches?.path);
+        target
+            .map_err(|error| self.issues.push(self.document.issue(key_path, error.to_string())))
+            .ok()
     }
 
     /// One host, maybe with a port.
-    pub(super) fn host(&mut self, trail: &Trail<'_>, text: &str) -> Option<String> {
+    pub(super) fn host(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<String> {
         let name = text.rsplit_once(':').map_or(text, |(name, _)| name);
-        let is_one = matches!(HostPattern::parse(name), Some(HostPattern::Exact(_)));
-        if !text.is_empty() && !is_one {
+        let is_exact = matches!(HostPattern::parse(name), Some(HostPattern::Exact(_)));
+        if !text.is_empty() && !is_exact {
             let message = format!("expected a host, found \"{}\"", excerpt(text));
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
-        is_one.then(|| text.to_owned())
+        is_exact.then(|| text.to_owned())
     }
 
-    pub(super) fn edits(
+    pub(super) fn header_edits(
         &mut self,
-        trail: &Trail<'_>,
-        raw: &RawEdits,
+        key_path: &KeyPath<'_>,
+        raw: &RawHeaderEdits,
         path: Option<&PathPattern>,
-    ) -> Edits {
+    ) -> HeaderEdits {
         let removed = raw.remove.iter().enumerate();
-        let remove =
-            removed.map(|(index, name)| self.edited(&trail.key("remove").index(index), name));
+        let remove = removed
+            .map(|(index, name)| self.editable_header(&key_path.key("remove").index(index), name));
         let remove = remove.collect::<Vec<_>>().into_iter().flatten().collect();
         let mut rename = Vec::new();
         for (from, to) in &raw.rename {
-            let section = trail.key("rename");
+            let section = key_path.key("rename");
             let at = section.key(from);
-            rename.extend(self.edited(&at, from).zip(self.edited(&at, to)));
+            rename.extend(self.editable_header(&at, from).zip(self.editable_header(&at, to)));
         }
-        let set = self.templates(&trail.key("set"), &raw.set, path);
-        let add = self.templates(&trail.key("add"), &raw.add, path);
-        Edits { remove, rename, set, add }
+        let set = self.templates(&key_path.key("set"), &raw.set, path);
+        let add = self.templates(&key_path.key("add"), &raw.add, path);
+        HeaderEdits { remove, rename, set, add }
     }
 
     fn templates(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &BTreeMap<String, String>,
         path: Option<&PathPattern>,
-    ) -> Vec<(HeaderName, Template)> {
+    ) -> Vec<(HeaderName, HeaderTemplate)> {
         let mut templates = Vec::new();
         for (name, text) in raw {
-            let trail = section.key(name);
+            let key_path = section.key(name);
             let template = path.and_then(|path| {
-                let template = Template::parse(text, path);
-                let told = template.map_err(|wrong| {
-                    self.issues.push(self.document.issue(&trail, wrong.to_string()));
+                let template = HeaderTemplate::parse(text, path);
+                let parsed = template.map_err(|error| {
+                    self.issues.push(self.document.issue(&key_path, error.to_string()));
                 });
-                told.ok()
+                parsed.ok()
             });
-            templates.extend(self.edited(&trail, name).zip(template));
+            templates.extend(self.editable_header(&key_path, name).zip(template));
         }
         templates
     }
 
     /// A header that a route may change.
-    fn edited(&mut self, trail: &Trail<'_>, text: &str) -> Option<HeaderName> {
+    fn editable_header(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<HeaderName> {
         let name = text.parse().ok().filter(|_| !text.contains('_'));
-        let wrong = match &name {
+        let error = match &name {
             None => {
                 format!("expected the name of a header, without `_`, found \"{}\"", excerpt(text))
             }
-            Some(name) if Edits::is_beyond(name) => {
+            Some(name) if HeaderEdits::is_protected(name) => {
                 format!(
                     "`{name}` is set by the sender of the message; for `host` there is `upstream.host`"
                 )
             }
             Some(_) => return name,
         };
-        self.issues.push(self.document.issue(trail, wrong));
+        self.issues.push(self.document.issue(key_path, error));
         None
     }
 
-    fn cors(&mut self, trail: &Trail<'_>, raw: &RawCors) -> Cors {
+    fn cors(&mut self, key_path: &KeyPath<'_>, raw: &RawCors) -> Cors {
         let mut origins = Vec::new();
         for (index, text) in raw.origins.iter().enumerate() {
             match Origin::parse(text) {
@@ -275,31 +289,31 @@ impl Validator<'_> {
                     let message =
                         format!("expected `https://HOST` or `*`, found \"{}\"", excerpt(text));
                     self.issues
-                        .push(self.document.issue(&trail.key("origins").index(index), message));
+                        .push(self.document.issue(&key_path.key("origins").index(index), message));
                 }
             }
         }
         if raw.origins.is_empty() {
             let message = "expected one at least, as `https://shop.example`";
-            self.refuse_whole(&trail.key("origins"), message);
+            self.report_section(&key_path.key("origins"), message);
         }
         let mut listed = |key, all: &[String]| -> Vec<Box<str>> {
             for (index, text) in all.iter().enumerate() {
                 if HeaderName::try_from(text).is_err() {
                     let message = format!("expected a name, or `*`, found \"{}\"", excerpt(text));
-                    self.issues.push(self.document.issue(&trail.key(key).index(index), message));
+                    self.issues.push(self.document.issue(&key_path.key(key).index(index), message));
                 }
             }
             all.iter().map(|text| text.as_str().into()).collect()
         };
         let (methods, headers) = (listed("methods", &raw.methods), listed("headers", &raw.headers));
         let (expose, credentials) = (listed("expose", &raw.expose), raw.credentials);
-        let max_age = self.length(&trail.key("max_age"), raw.max_age, REMEMBERED_MAX);
+        let max_age = self.duration(&key_path.key("max_age"), raw.max_age, CORS_AGE_MAX);
         Cors { origins, methods, headers, expose, credentials, max_age }
     }
 
-    /// Has clients told that a route goes.
-    fn deprecate(&mut self, trail: &Trail<'_>, raw: &RawDeprecated, edits: &mut Edits) {
+    /// Adds the response headers that announce a route's deprecation.
+    fn deprecate(&mut self, key_path: &KeyPath<'_>, raw: &RawDeprecated, edits: &mut HeaderEdits) {
         let mut day = |key, text: &str| {
             let date = Date::parse(text, format_description!("[year]-[month]-[day]")).ok();
             let seconds = date.map(|date| date.midnight().assume_utc().unix_timestamp());
@@ -307,34 +321,34 @@ impl Validator<'_> {
             if seconds.is_none() {
                 let message =
                     format!("expected a day, as `2026-01-31`, found \"{}\"", excerpt(text));
-                self.issues.push(self.document.issue(&trail.key(key), message));
+                self.issues.push(self.document.issue(&key_path.key(key), message));
             }
             seconds
         };
-        let mut told = Vec::new();
-        told.extend(day("since", &raw.since).map(|since| ("deprecation", format!("@{since}"))));
+        let mut headers = Vec::new();
+        headers.extend(day("since", &raw.since).map(|since| ("deprecation", format!("@{since}"))));
         if !raw.sunset.is_empty() {
             let date = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
             let sunset = day("sunset", &raw.sunset).map(date);
-            told.extend(sunset.map(|sunset| ("sunset", httpdate::fmt_http_date(sunset))));
+            headers.extend(sunset.map(|sunset| ("sunset", httpdate::fmt_http_date(sunset))));
         }
-        for (name, text) in told {
+        for (name, text) in headers {
             edits.set.extend(
                 HeaderValue::try_from(text)
                     .ok()
-                    .map(|value| (HeaderName::from_static(name), Template::from(value))),
+                    .map(|value| (HeaderName::from_static(name), HeaderTemplate::from(value))),
             );
         }
         let link = &raw.link;
         let is_link = link.is_empty() || link.parse::<http::Uri>().is_ok() && !link.contains('>');
         if !is_link {
             let message = format!("expected a URL, found \"{}\"", excerpt(link));
-            self.issues.push(self.document.issue(&trail.key("link"), message));
+            self.issues.push(self.document.issue(&key_path.key("link"), message));
         }
         if let (false, Ok(value)) =
             (link.is_empty(), HeaderValue::try_from(format!("<{link}>; rel=\"deprecation\"")))
         {
-            edits.add.push((http::header::LINK, Template::from(value)));
+            edits.add.push((http::header::LINK, HeaderTemplate::from(value)));
         }
     }
 }

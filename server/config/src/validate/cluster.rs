@@ -1,4 +1,4 @@
-//! The section `cluster`: members that can find and trust each other.
+//! Validates the `cluster` section.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -6,38 +6,37 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-use tollgate_listen::tls::{ClientAuth, Clients, PairFiles, Protocol, Tls};
+use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
 use tollgate_raft::durable::Durability;
 use tollgate_raft::meta::NAME_BYTES_MAX;
-use tollgate_raft::node::Data;
+use tollgate_raft::node::DataOptions;
 
 use super::listeners::key_of;
 use super::{Validator, secret};
 use crate::cluster::{Cluster, Member, MemberListeners, PeerSecret};
-use crate::document::Trail;
-use crate::quantity::Length;
+use crate::document::KeyPath;
+use crate::quantity::HumanDuration;
 use crate::raw;
 use crate::report::excerpt;
 
-/// Members that a cluster may have: so many that a majority is more than a half and no more are
-/// asked than a decision needs.
-const MEMBERS: [usize; 2] = [3, 5];
+/// Allowed cluster sizes: odd for a clear majority, and no larger than a decision needs.
+const CLUSTER_SIZES: [usize; 2] = [3, 5];
 
 /// Heartbeats that may be lost before followers elect another leader.
 const HEARTBEATS_MIN: u32 = 3;
 
 impl Validator<'_> {
     pub(super) fn cluster(&mut self, raw: &raw::RawCluster, base_dir: &Path) -> Option<Cluster> {
-        let section = Trail::Root.key("cluster");
-        let groups = self.whole(&section.key("groups"), raw.groups, raw::GROUPS);
+        let section = KeyPath::Root.key("cluster");
+        let groups = self.integer(&section.key("groups"), raw.groups, raw::GROUPS);
         let level = &section.key("feature_level_max");
-        self.whole(level, raw.feature_level_max, raw::FEATURE_LEVEL);
-        let heartbeat = self.between(&section.key("heartbeat"), raw.heartbeat, raw::HEARTBEAT);
-        let election = self.between(&section.key("election"), raw.election, raw::ELECTION);
-        if election < heartbeat * HEARTBEATS_MIN && !self.is_wrong_below("cluster") {
+        self.integer(level, raw.feature_level_max, raw::FEATURE_LEVEL);
+        let heartbeat = self.duration_in(&section.key("heartbeat"), raw.heartbeat, raw::HEARTBEAT);
+        let election = self.duration_in(&section.key("election"), raw.election, raw::ELECTION);
+        if election < heartbeat * HEARTBEATS_MIN && !self.has_errors_in("cluster") {
             let message = format!(
                 "expected at least {HEARTBEATS_MIN} heartbeats, {}, found {}",
-                Length(heartbeat * HEARTBEATS_MIN),
+                HumanDuration(heartbeat * HEARTBEATS_MIN),
                 raw.election
             );
             self.issues.push(self.document.issue(&section.key("election"), message));
@@ -50,7 +49,7 @@ impl Validator<'_> {
             return None;
         }
         let is_member = raw.members.contains_key(&raw.node)
-            || self.document.is_told(&section.key("members").key(&raw.node));
+            || self.document.is_reported(&section.key("members").key(&raw.node));
         if !raw.node.is_empty() && !is_member {
             let message = format!("`{}` is none of `members`", excerpt(&raw.node));
             self.issues.push(self.document.issue(&section.key("node"), message));
@@ -75,28 +74,28 @@ impl Validator<'_> {
 
     fn data(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &raw::RawCluster,
         base_dir: &Path,
-    ) -> Option<Data> {
+    ) -> Option<DataOptions> {
         let durability = match raw.durability {
             raw::RawDurability::Memory => Durability::Memory,
             raw::RawDurability::Os => Durability::Os,
             raw::RawDurability::Disk => Durability::Disk,
         };
         if raw.data_dir.is_empty() {
-            let is_told = self.document.is_told(&section.key("data_dir"));
-            if durability != Durability::Memory && !is_told {
+            let is_reported = self.document.is_reported(&section.key("data_dir"));
+            if durability != Durability::Memory && !is_reported {
                 let issue = self.document.issue(&section.key("durability"), "needs `data_dir`");
                 self.issues.push(issue.with_help("write a folder: `data_dir: /var/lib/tollgate`"));
             }
             return None;
         }
-        Some(Data { folder: base_dir.join(&raw.data_dir), durability })
+        Some(DataOptions { dir: base_dir.join(&raw.data_dir), durability })
     }
 
-    fn refuse_without_members(&mut self, section: &Trail<'_>, raw: &raw::RawCluster) {
-        if self.document.is_told(&section.key("members")) {
+    fn refuse_without_members(&mut self, section: &KeyPath<'_>, raw: &raw::RawCluster) {
+        if self.document.is_reported(&section.key("members")) {
             return;
         }
         for (key, text) in [
@@ -113,10 +112,10 @@ impl Validator<'_> {
         }
     }
 
-    /// All of it or nothing.
+    /// Either all three files are set, or none.
     fn cluster_tls(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &raw::RawClusterTls,
         base_dir: &Path,
     ) -> Option<Tls> {
@@ -134,8 +133,9 @@ impl Validator<'_> {
             return None;
         }
         let [cert, key, ca] = files.map(|(_, path)| base_dir.join(path));
-        let clients = Clients { ca, auth: ClientAuth::Require, names: Vec::new() };
-        let tls = Tls { pair: PairFiles { cert, key }, others: Vec::new(), clients: Some(clients) };
+        let clients = ClientCertPolicy { ca, auth: ClientAuth::Require, names: Vec::new() };
+        let tls =
+            Tls { pair: KeyPairFiles { cert, key }, others: Vec::new(), clients: Some(clients) };
         if let Err(error) = tls.check(Protocol::Cluster) {
             let key = match key_of(&tls, &error) {
                 "client_ca" => "ca",
@@ -148,11 +148,14 @@ impl Validator<'_> {
 
     fn members(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &BTreeMap<String, raw::RawMember>,
     ) -> BTreeMap<String, Member> {
         // One that could not be decoded is a member, too.
-        if !raw.is_empty() && !MEMBERS.contains(&raw.len()) && !self.document.is_told(section) {
+        if !raw.is_empty()
+            && !CLUSTER_SIZES.contains(&raw.len())
+            && !self.document.is_reported(section)
+        {
             let message = format!("expected 3 or 5 members, found {}", raw.len());
             self.issues.push(self.document.issue(section, message));
             return BTreeMap::new();
@@ -160,10 +163,10 @@ impl Validator<'_> {
         let mut addresses = BTreeSet::new();
         let mut members = BTreeMap::new();
         for (name, member) in raw {
-            let trail = section.key(name);
-            self.member_name(&trail, name);
-            let address = trail.key("address");
-            if !is_reachable(&member.address) {
+            let key_path = section.key(name);
+            self.member_name(&key_path, name);
+            let address = key_path.key("address");
+            if !is_host_port(&member.address) {
                 let message = format!(
                     "expected a name or an IP address, and a port, found \"{}\"",
                     excerpt(&member.address)
@@ -174,12 +177,12 @@ impl Validator<'_> {
                 let message = "another member has this address";
                 self.issues.push(self.document.issue(&address, message));
             }
-            let of = trail.key("listeners");
+            let parent = key_path.key("listeners");
             let listeners = MemberListeners {
-                decide: self.ip_address(&of.key("decide"), &member.listeners.decide),
-                http: self.ip_address(&of.key("http"), &member.listeners.http),
-                admin: self.ip_address(&of.key("admin"), &member.listeners.admin),
-                edge: self.ip_address(&of.key("edge"), &member.listeners.edge),
+                decide: self.ip_address(&parent.key("decide"), &member.listeners.decide),
+                http: self.ip_address(&parent.key("http"), &member.listeners.http),
+                admin: self.ip_address(&parent.key("admin"), &member.listeners.admin),
+                edge: self.ip_address(&parent.key("edge"), &member.listeners.edge),
             };
             let member = Member { address: member.address.clone(), listeners };
             members.insert(name.clone(), member);
@@ -187,59 +190,64 @@ impl Validator<'_> {
         members
     }
 
-    fn member_name(&mut self, trail: &Trail<'_>, name: &str) {
+    fn member_name(&mut self, key_path: &KeyPath<'_>, name: &str) {
         let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
         let fits = (1..=NAME_BYTES_MAX).contains(&name.len());
         if !fits || !name.bytes().all(allowed) {
             let message = format!(
                 "a member's name is 1 to {NAME_BYTES_MAX} of `a`-`z`, `0`-`9`, `.`, `_` and `-`"
             );
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
     }
 
     /// An address that may be left empty.
-    fn ip_address(&mut self, trail: &Trail<'_>, text: &str) -> Option<SocketAddr> {
+    fn ip_address(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<SocketAddr> {
         let parsed = text.parse().ok();
         if parsed.is_none() && !text.is_empty() {
             let message = format!("expected an IP address and a port, found \"{}\"", excerpt(text));
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
         parsed
     }
 
-    pub(super) fn between(
+    pub(super) fn duration_in(
         &mut self,
-        trail: &Trail<'_>,
-        Length(length): Length,
+        key_path: &KeyPath<'_>,
+        HumanDuration(length): HumanDuration,
         range: RangeInclusive<Duration>,
     ) -> Duration {
-        let (least, most) = range.into_inner();
-        if length < least || length > most {
-            let [least, most, length] = [least, most, length].map(|one| Length(one).to_string());
-            let message = format!("expected {least} to {most}, found {length}");
-            self.issues.push(self.document.issue(trail, message));
+        let (min, max) = range.into_inner();
+        if length < min || length > max {
+            let [min, max, length] = [min, max, length].map(|one| HumanDuration(one).to_string());
+            let message = format!("expected {min} to {max}, found {length}");
+            self.issues.push(self.document.issue(key_path, message));
         }
         length
     }
 
-    /// Never shows what it read.
-    fn secret(&mut self, trail: &Trail<'_>, text: &str, base_dir: &Path) -> Option<PeerSecret> {
+    /// Reads the cluster secret. Errors never include it.
+    fn secret(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+        base_dir: &Path,
+    ) -> Option<PeerSecret> {
         let read = match text {
             "" => Err("members need a secret".to_owned()),
-            _ => secret::secret(text, base_dir),
+            _ => secret::resolve_secret(text, base_dir),
         };
         let fits = |bytes: &Vec<u8>| {
             (raw::SECRET_BYTES.min..=raw::SECRET_BYTES.max).contains(&(bytes.len() as u64))
         };
         let read = read.and_then(|bytes| {
-            let wrong = format!("expected 16 to 1024 bytes, found {}", bytes.len());
-            Some(bytes).filter(fits).ok_or(wrong)
+            let error = format!("expected 16 to 1024 bytes, found {}", bytes.len());
+            Some(bytes).filter(fits).ok_or(error)
         });
         match read {
             Ok(bytes) => Some(PeerSecret::new(&bytes)),
             Err(message) => {
-                let issue = self.document.issue(trail, message);
+                let issue = self.document.issue(key_path, message);
                 let help = "make one: `openssl rand -hex 32 > cluster.secret`, and write \
                             `secret: ${file:cluster.secret}`";
                 self.issues.push(issue.with_help(help));
@@ -250,7 +258,7 @@ impl Validator<'_> {
 }
 
 /// Whether it is a host and a port that is not zero.
-fn is_reachable(text: &str) -> bool {
+fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_ip = text.parse::<SocketAddr>().is_ok();
     let is_name = !host.is_empty()
@@ -258,7 +266,7 @@ fn is_reachable(text: &str) -> bool {
     port.parse::<u16>().is_ok_and(|port| port > 0) && (is_ip || is_name)
 }
 
-/// The newest feature level that a node agrees to; nothing, if that is all that it knows.
+/// The highest feature level that the node accepts; `None` for all it supports.
 pub(super) fn level_max(raw: &raw::RawCluster) -> Option<u32> {
     u32::try_from(raw.feature_level_max).ok().filter(|level| *level > 0)
 }

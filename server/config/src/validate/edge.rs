@@ -1,45 +1,45 @@
-//! The section `listeners.edge`: addresses that nobody else has, and what holds for the connections of each.
+//! Validates `listeners.edge`: non-overlapping addresses and their connection settings.
 
 use std::net::SocketAddr;
 use std::path::Path;
 
 use ipnet::IpNet;
-use tollgate_auth::network;
-use tollgate_edge::{Proxies, ToHttps};
+use tollgate_auth::parse_network;
+use tollgate_edge::{HttpsRedirect, TrustedProxies};
 
 use super::Validator;
-use super::forwarding::client_from;
-use super::secret::secret;
-use crate::document::Trail;
+use super::route_table::client_from;
+use super::secret::resolve_secret;
+use crate::document::KeyPath;
 use crate::raw::{self, RawEdgeAddress, RawEdgeListener, RawTls};
 use crate::report::excerpt;
-use crate::{EdgeToken, Entrance, LogTo, Manners};
+use crate::{EdgeConnectionConfig, EdgeListenerConfig, EdgeToken, LogTarget};
 
-/// What can be said of each address.
-struct Said<'a> {
+/// The per-address settings.
+struct AddressOptions<'a> {
     tls: &'a RawTls,
     allow_from: &'a [String],
     proxy_protocol: bool,
-    /// Whom this address trusts.
+    /// Proxies trusted on this address.
     trusted_proxies: &'a [String],
     redirect_to_https: bool,
     https_port: u64,
 }
 
 impl Validator<'_> {
-    /// The edge's addresses: the first, if there is one, and what else it has. `taken` are those of other
+    /// The edge's primary address, if any, and its extra ones. `taken` holds the addresses of other
     /// listeners.
-    pub(super) fn edges(
+    pub(super) fn edge_addresses(
         &mut self,
         raw: &RawEdgeListener,
         mut taken: Vec<(String, SocketAddr)>,
         base_dir: &Path,
-    ) -> (Option<SocketAddr>, Vec<(SocketAddr, Entrance)>) {
-        let section = Trail::Root.key("listeners");
+    ) -> (Option<SocketAddr>, Vec<(SocketAddr, EdgeListenerConfig)>) {
+        let section = KeyPath::Root.key("listeners");
         let listener = section.key("edge");
         let section = listener.key("others");
         if raw.address.is_empty() || raw.address == raw::OFF {
-            if !raw.others.is_empty() && !self.document.is_told(&listener.key("address")) {
+            if !raw.others.is_empty() && !self.document.is_reported(&listener.key("address")) {
                 let message = "goes with `address`, which is not set";
                 self.issues.push(self.document.issue(&section, message));
             }
@@ -47,18 +47,18 @@ impl Validator<'_> {
         }
         let first = self.free_address(&listener, &raw.address, &taken);
         taken.extend(first.map(|first| ("edge".to_owned(), first)));
-        if !self.is_listed(&section, raw.others.len(), raw::EDGE_OTHERS_MAX) {
+        if !self.check_len(&section, raw.others.len(), raw::EXTRA_ADDRESSES_MAX) {
             return (first, Vec::new());
         }
         let mut others = Vec::new();
         for (index, one) in raw.others.iter().enumerate() {
-            let trail = section.index(index);
-            let address = self.free_address(&trail, &one.address, &taken);
-            let entrance = self.other(&trail, one, raw, base_dir);
+            let key_path = section.index(index);
+            let address = self.free_address(&key_path, &one.address, &taken);
+            let config = self.extra_listener(&key_path, one, raw, base_dir);
             if let Some(address) = address {
-                let name = self.document.path(&trail).replacen("listeners.", "", 1);
+                let name = self.document.path(&key_path).replacen("listeners.", "", 1);
                 taken.push((name, address));
-                others.push((address, entrance));
+                others.push((address, config));
             }
         }
         (first, others)
@@ -67,7 +67,7 @@ impl Validator<'_> {
     /// An address that no other listener has.
     fn free_address(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         text: &str,
         taken: &[(String, SocketAddr)],
     ) -> Option<SocketAddr> {
@@ -78,14 +78,14 @@ impl Validator<'_> {
         Some(address)
     }
 
-    /// How connections come in at the edge's first address.
-    pub(super) fn edge_entrance(
+    /// The settings of the edge's primary address.
+    pub(super) fn primary_listener(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         raw: &RawEdgeListener,
         base_dir: &Path,
-    ) -> Entrance {
-        let said = Said {
+    ) -> EdgeListenerConfig {
+        let options = AddressOptions {
             tls: &raw.tls,
             allow_from: &raw.allow_from,
             proxy_protocol: raw.proxy_protocol,
@@ -93,18 +93,18 @@ impl Validator<'_> {
             redirect_to_https: raw.redirect_to_https,
             https_port: raw.https_port,
         };
-        self.entrance(listener, &said, base_dir)
+        self.edge_listener(listener, &options, base_dir)
     }
 
-    fn other(
+    fn extra_listener(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawEdgeAddress,
         first: &RawEdgeListener,
         base_dir: &Path,
-    ) -> Entrance {
+    ) -> EdgeListenerConfig {
         let own = raw.trusted_proxies.as_deref();
-        let said = Said {
+        let options = AddressOptions {
             tls: &raw.tls,
             allow_from: raw.allow_from.as_deref().unwrap_or(&first.allow_from),
             proxy_protocol: raw.proxy_protocol,
@@ -112,89 +112,98 @@ impl Validator<'_> {
             redirect_to_https: raw.redirect_to_https,
             https_port: raw.https_port,
         };
-        let entrance = self.entrance(trail, &said, base_dir);
-        let trusted_proxies = own.map(|own| Proxies {
-            trusted: self.networks(&trail.key("trusted_proxies"), own),
+        let config = self.edge_listener(key_path, &options, base_dir);
+        let trusted_proxies = own.map(|own| TrustedProxies {
+            trusted: self.networks(&key_path.key("trusted_proxies"), own),
             client_from: client_from(first.client_address_from),
         });
-        Entrance { trusted_proxies, ..entrance }
+        EdgeListenerConfig { trusted_proxies, ..config }
     }
 
-    fn entrance(&mut self, listener: &Trail<'_>, said: &Said<'_>, base_dir: &Path) -> Entrance {
+    fn edge_listener(
+        &mut self,
+        listener: &KeyPath<'_>,
+        options: &AddressOptions<'_>,
+        base_dir: &Path,
+    ) -> EdgeListenerConfig {
         let mut refuse = |key: &str, message: &str| {
             self.issues.push(self.document.issue(&listener.key(key), message));
         };
-        let is_told = |key| self.document.is_told(&listener.key(key));
+        let is_reported = |key| self.document.is_reported(&listener.key(key));
         // Further addresses trust those of the first one, if they name none.
-        let first = |key| self.document.is_told(&Trail::Root.key("listeners").key("edge").key(key));
-        let has_none = said.trusted_proxies.is_empty()
-            && !is_told("trusted_proxies")
+        let first =
+            |key| self.document.is_reported(&KeyPath::Root.key("listeners").key("edge").key(key));
+        let has_none = options.trusted_proxies.is_empty()
+            && !is_reported("trusted_proxies")
             && !first("trusted_proxies");
-        if said.proxy_protocol && has_none {
+        if options.proxy_protocol && has_none {
             refuse("proxy_protocol", "goes with `trusted_proxies`, which is not set");
         }
-        if said.redirect_to_https && !said.tls.cert.is_empty() {
+        if options.redirect_to_https && !options.tls.cert.is_empty() {
             refuse("redirect_to_https", "is for an address without `tls`; this one has it");
         }
-        if said.https_port > 0 && !said.redirect_to_https && !is_told("redirect_to_https") {
+        if options.https_port > 0 && !options.redirect_to_https && !is_reported("redirect_to_https")
+        {
             refuse("https_port", "goes with `redirect_to_https`, which is not set");
         }
-        let port = self.whole(&listener.key("https_port"), said.https_port, raw::HTTPS_PORT);
+        let port = self.integer(&listener.key("https_port"), options.https_port, raw::HTTPS_PORT);
         let port = u16::try_from(port).ok().filter(|port| *port > 0);
-        // What is wrong with them is told where they are read as a list.
-        let proxies = || said.trusted_proxies.iter().filter_map(|text| network(text));
-        Entrance {
-            tls: self.tls(listener, said.tls, base_dir),
-            allow_from: self.allow_from(listener, said.allow_from),
-            proxied: said.proxy_protocol.then(|| proxies().collect::<Vec<IpNet>>()),
+        // Invalid entries are reported where the list is parsed.
+        let proxies = || options.trusted_proxies.iter().filter_map(|text| parse_network(text));
+        EdgeListenerConfig {
+            tls: self.tls(listener, options.tls, base_dir),
+            allow_from: self.allow_from(listener, options.allow_from),
+            proxy_protocol: options.proxy_protocol.then(|| proxies().collect::<Vec<IpNet>>()),
             trusted_proxies: None,
-            to_https: said.redirect_to_https.then(|| ToHttps { port, ..ToHttps::default() }),
+            to_https: options
+                .redirect_to_https
+                .then(|| HttpsRedirect { port, ..HttpsRedirect::default() }),
         }
     }
 
-    pub(super) fn manners(
+    pub(super) fn connection_config(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         raw: &RawEdgeListener,
         base_dir: &Path,
-    ) -> Manners {
+    ) -> EdgeConnectionConfig {
         let head_bytes_max = &listener.key("head_bytes_max");
         let mode = self.log_mode(listener, raw);
-        Manners {
+        EdgeConnectionConfig {
             head_bytes_max: self.size(head_bytes_max, raw.head_bytes_max, raw::HEAD_BYTES),
             log: match &*raw.access_log {
                 "" => None,
-                "stdout" => Some(LogTo::Stdout),
-                path => Some(LogTo::File { path: base_dir.join(path), mode }),
+                "stdout" => Some(LogTarget::Stdout),
+                path => Some(LogTarget::File { path: base_dir.join(path), mode }),
             },
         }
     }
 
-    /// What an edge apart shows its nodes.
+    /// The token that a standalone edge presents to its nodes.
     pub(super) fn edge_token(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         raw: &RawEdgeListener,
         base_dir: &Path,
     ) -> Option<EdgeToken> {
         if raw.decided_by_token.is_empty() {
             return None;
         }
-        let token = secret(&raw.decided_by_token, base_dir).and_then(|token| {
+        let token = resolve_secret(&raw.decided_by_token, base_dir).and_then(|token| {
             let bearer = [b"Bearer ", &*token].concat();
             EdgeToken::new(&bearer)
                 .ok_or_else(|| "is no token: it has control characters".to_owned())
         });
         token
-            .map_err(|wrong| {
-                let trail = listener.key("decided_by_token");
-                self.issues.push(self.document.issue(&trail, wrong));
+            .map_err(|error| {
+                let key_path = listener.key("decided_by_token");
+                self.issues.push(self.document.issue(&key_path, error));
             })
             .ok()
     }
 
-    /// The most that the mode of the access log may give.
-    fn log_mode(&mut self, listener: &Trail<'_>, raw: &RawEdgeListener) -> Option<u32> {
+    /// The most permissive mode allowed for the access log.
+    fn log_mode(&mut self, listener: &KeyPath<'_>, raw: &RawEdgeListener) -> Option<u32> {
         let text = &*raw.access_log_mode;
         if text.is_empty() {
             return None;
@@ -204,7 +213,7 @@ impl Validator<'_> {
             _ if matches!(&*raw.access_log, "" | "stdout") => {
                 "is for a file, and `access_log` names none".to_owned()
             }
-            // Without its owner's part, the node could not open it again.
+            // Without owner access the node could not reopen it.
             Some(mode) if mode & 0o600 == 0o600 && mode & !0o666 == 0 => return Some(mode),
             _ => format!(
                 "expected octal digits from \"600\" to \"666\", found \"{}\"",

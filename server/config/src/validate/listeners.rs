@@ -1,26 +1,28 @@
-//! The section `listeners`: addresses that do not overlap, sockets, TLS whose files are right.
+//! Validates `listeners`: non-overlapping addresses, Unix sockets and TLS files.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ipnet::IpNet;
-use tollgate_auth::network;
-use tollgate_listen::drained::Age;
-use tollgate_listen::tls::{ClientAuth, Clients, MaterialError, PairFiles, Protocol, San, Tls};
+use tollgate_auth::parse_network;
+use tollgate_listen::drain::ConnectionAge;
+use tollgate_listen::tls::{
+    ClientAuth, ClientCertPolicy, KeyPairFiles, PemError, Protocol, San, Tls,
+};
 
 use super::Validator;
-use crate::document::Trail;
+use crate::document::KeyPath;
 use crate::raw::{self, RawClientAuth, RawTls};
 use crate::report::excerpt;
 use crate::{CertificateRole, Listeners};
 
-/// Bytes of a socket's path that the system takes.
+/// The OS limit on a Unix socket path.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
 impl Validator<'_> {
     pub(super) fn listeners(&mut self, raw: &raw::RawListeners, base_dir: &Path) -> Listeners {
-        let section = Trail::Root.key("listeners");
+        let section = KeyPath::Root.key("listeners");
         let decide_socket = self.socket(&section.key("decide"), &raw.decide.socket, base_dir);
         let all = [
             ("decide", &raw.decide.address),
@@ -28,13 +30,13 @@ impl Validator<'_> {
             ("admin", &raw.admin.address),
         ];
         let addresses = all.map(|(name, text)| {
-            // Probes and figures have no other place than the operators' listener.
+            // Probes and metrics are served only on the admin listener.
             let is_off = text == raw::OFF && name != "admin";
             if is_off { None } else { self.address(&section.key(name), text) }
         });
         for (index, later) in addresses.iter().enumerate() {
             for (earlier, (name, _)) in addresses[..index].iter().zip(all) {
-                // An address that is not served takes nobody's.
+                // An address that is not bound cannot conflict.
                 let is_served = name != "decide" || decide_socket.is_none();
                 if is_served && let (Some(later), Some(earlier)) = (later, earlier) {
                     self.refuse_overlap(&section.key(all[index].0), *later, name, *earlier);
@@ -45,15 +47,15 @@ impl Validator<'_> {
             let is_served = *name != "decide" || decide_socket.is_none();
             Some(((*name).to_owned(), address?)).filter(|_| is_served)
         });
-        let (edge, edge_others) = self.edges(&raw.edge, served.collect(), base_dir);
-        // What stands in for a wrong address is never used: the issue is noted.
+        let (edge, edge_others) = self.edge_addresses(&raw.edge, served.collect(), base_dir);
+        // The stand-in for an invalid address is never used: the issue is recorded.
         let unused = SocketAddr::from(([0, 0, 0, 0], 0));
         let [decide, http, admin] = addresses;
         Listeners {
             decide,
             decide_socket,
             decide_tls: self.tls(&section.key("decide"), &raw.decide.tls, base_dir),
-            decide_age: self.age(&section.key("decide"), raw),
+            decide_age: self.connection_age(&section.key("decide"), raw),
             decide_permissions: raw.decide.permissions.iter().copied().collect(),
             decide_allow_from: self.allow_from(&section.key("decide"), &raw.decide.allow_from),
             http,
@@ -67,10 +69,10 @@ impl Validator<'_> {
             passes_reserved_headers: raw.http.forward_auth.reserved_headers
                 == raw::RawReservedHeaders::Allow,
             edge,
-            edge_entrance: self.edge_entrance(&section.key("edge"), &raw.edge, base_dir),
+            edge_listener: self.primary_listener(&section.key("edge"), &raw.edge, base_dir),
             edge_others,
             edge_token: self.edge_token(&section.key("edge"), &raw.edge, base_dir),
-            edge_manners: self.manners(&section.key("edge"), &raw.edge, base_dir),
+            edge_connection: self.connection_config(&section.key("edge"), &raw.edge, base_dir),
             admin: admin.unwrap_or(unused),
             admin_allow_from: self.allow_from(&section.key("admin"), &raw.admin.allow_from),
             admin_tls: self.tls(&section.key("admin"), &raw.admin.tls, base_dir),
@@ -80,18 +82,18 @@ impl Validator<'_> {
         }
     }
 
-    /// Networks whose connections a listener takes; none: everybody's.
-    pub(super) fn allow_from(&mut self, listener: &Trail<'_>, raw: &[String]) -> Vec<IpNet> {
+    /// Networks that a listener accepts connections from; empty allows all.
+    pub(super) fn allow_from(&mut self, listener: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
         let section = listener.key("allow_from");
-        let is_listed = self.is_listed(&section, raw.len(), raw::ALLOW_FROM_MAX);
-        if is_listed { self.networks(&section, raw) } else { Vec::new() }
+        let fits = self.check_len(&section, raw.len(), raw::ALLOW_FROM_MAX);
+        if fits { self.networks(&section, raw) } else { Vec::new() }
     }
 
     /// Addresses and networks.
-    pub(super) fn networks(&mut self, section: &Trail<'_>, raw: &[String]) -> Vec<IpNet> {
+    pub(super) fn networks(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
         let mut proxies = Vec::new();
         for (index, text) in raw.iter().enumerate() {
-            match network(text) {
+            match parse_network(text) {
                 Some(proxy) => proxies.push(proxy),
                 None => {
                     let message = format!(
@@ -105,7 +107,11 @@ impl Validator<'_> {
         proxies
     }
 
-    fn roles(&mut self, listener: &Trail<'_>, raw: &raw::RawAdminListener) -> Vec<CertificateRole> {
+    fn roles(
+        &mut self,
+        listener: &KeyPath<'_>,
+        raw: &raw::RawAdminListener,
+    ) -> Vec<CertificateRole> {
         let section = listener.key("roles");
         let count = raw.roles.len();
         if count > raw::ROLES_MAX {
@@ -115,29 +121,29 @@ impl Validator<'_> {
         }
         let client_ca = listener.key("tls");
         let client_ca = client_ca.key("client_ca");
-        if count > 0 && raw.tls.client_ca.is_empty() && !self.document.is_told(&client_ca) {
+        if count > 0 && raw.tls.client_ca.is_empty() && !self.document.is_reported(&client_ca) {
             let message = "goes with `tls.client_ca`, which is not set";
             self.issues.push(self.document.issue(&section, message));
         }
         let mut roles = Vec::new();
         for (index, one) in raw.roles.iter().enumerate() {
-            let trail = section.index(index);
-            let san = self.name(&trail.key("san"), &one.san);
+            let key_path = section.index(index);
+            let san = self.san(&key_path.key("san"), &one.san);
             roles.extend(san.map(|san| CertificateRole { san, role: one.role }));
         }
         roles
     }
 
-    pub(super) fn address(&mut self, listener: &Trail<'_>, text: &str) -> Option<SocketAddr> {
-        let trail = listener.key("address");
-        if self.document.is_told(&trail) {
-            // The default, which nobody wrote, takes nobody's.
+    pub(super) fn address(&mut self, listener: &KeyPath<'_>, text: &str) -> Option<SocketAddr> {
+        let key_path = listener.key("address");
+        if self.document.is_reported(&key_path) {
+            // This is the default, not what was written, so it cannot conflict.
             return None;
         }
         let parsed = text.parse().ok();
         if parsed.is_none() {
             let message = format!("expected an IP address and a port, found \"{}\"", excerpt(text));
-            let issue = self.document.issue(&trail, message);
+            let issue = self.document.issue(&key_path, message);
             let help = if text.eq_ignore_ascii_case(raw::OFF) {
                 "`off`, in lower case, is for decide, http and edge; admin is always there, for probes"
             } else {
@@ -150,7 +156,7 @@ impl Validator<'_> {
 
     pub(super) fn refuse_overlap(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         address: SocketAddr,
         other: &str,
         taken: SocketAddr,
@@ -163,7 +169,7 @@ impl Validator<'_> {
         self.issues.push(issue.with_help("give each listener a port of its own"));
     }
 
-    fn socket(&mut self, listener: &Trail<'_>, text: &str, base_dir: &Path) -> Option<PathBuf> {
+    fn socket(&mut self, listener: &KeyPath<'_>, text: &str, base_dir: &Path) -> Option<PathBuf> {
         if text.is_empty() {
             return None;
         }
@@ -177,12 +183,12 @@ impl Validator<'_> {
         Some(path)
     }
 
-    fn age(&mut self, listener: &Trail<'_>, raw: &raw::RawListeners) -> Age {
+    fn connection_age(&mut self, listener: &KeyPath<'_>, raw: &raw::RawListeners) -> ConnectionAge {
         let mut length = |key: &str, length| {
-            let length = self.length(&listener.key(key), length, raw::CONNECTION_AGE_MAX);
+            let length = self.duration(&listener.key(key), length, raw::CONNECTION_AGE_MAX);
             (length > Duration::ZERO).then_some(length)
         };
-        Age {
+        ConnectionAge {
             max: length("max_connection_age", raw.decide.max_connection_age),
             grace: length("max_connection_age_grace", raw.decide.max_connection_age_grace),
         }
@@ -190,13 +196,13 @@ impl Validator<'_> {
 
     pub(super) fn tls(
         &mut self,
-        listener: &Trail<'_>,
+        listener: &KeyPath<'_>,
         raw: &RawTls,
         base_dir: &Path,
     ) -> Option<Tls> {
         let section = listener.key("tls");
         let mut refuse = |key: &str, other: &str| {
-            if !self.document.is_told(&section.key(other)) {
+            if !self.document.is_reported(&section.key(other)) {
                 let message = format!("goes with `{other}`, which is not set");
                 self.issues.push(self.document.issue(&section.key(key), message));
             }
@@ -210,21 +216,20 @@ impl Validator<'_> {
                 refuse(key, other);
             }
         }
-        let wants_names = !raw.client_sans.is_empty();
-        for (key, is_set) in [
-            ("client_auth", raw.client_auth == RawClientAuth::Require),
-            ("client_sans", wants_names),
-        ] {
+        let has_sans = !raw.client_sans.is_empty();
+        for (key, is_set) in
+            [("client_auth", raw.client_auth == RawClientAuth::Require), ("client_sans", has_sans)]
+        {
             if is_set && raw.client_ca.is_empty() {
                 refuse(key, "client_ca");
             }
         }
-        let names = self.names(&section, &raw.client_sans);
+        let names = self.client_sans(&section, &raw.client_sans);
         if raw.cert.is_empty() || raw.key.is_empty() {
             return None;
         }
-        let pair = PairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) };
-        let clients = (!raw.client_ca.is_empty()).then(|| Clients {
+        let pair = KeyPairFiles { cert: base_dir.join(&raw.cert), key: base_dir.join(&raw.key) };
+        let clients = (!raw.client_ca.is_empty()).then(|| ClientCertPolicy {
             ca: base_dir.join(&raw.client_ca),
             auth: match raw.client_auth {
                 RawClientAuth::Request => ClientAuth::Request,
@@ -232,7 +237,7 @@ impl Validator<'_> {
             },
             names,
         });
-        let others = self.others(&section, raw, base_dir);
+        let others = self.extra_certificates(&section, raw, base_dir);
         let tls = Tls { pair, others, clients };
         if let Err(error) = tls.check(Protocol::Either) {
             let issue = self.document.issue(&section.key(key_of(&tls, &error)), error.to_string());
@@ -241,27 +246,33 @@ impl Validator<'_> {
         Some(tls)
     }
 
-    /// Further certificates; each is judged where it stands.
-    fn others(&mut self, section: &Trail<'_>, raw: &RawTls, base_dir: &Path) -> Vec<PairFiles> {
+    /// Extra certificates, each validated at its own position.
+    fn extra_certificates(
+        &mut self,
+        section: &KeyPath<'_>,
+        raw: &RawTls,
+        base_dir: &Path,
+    ) -> Vec<KeyPairFiles> {
         let section = section.key("others");
-        if !self.is_listed(&section, raw.others.len(), raw::CERTIFICATES_MAX) {
+        if !self.check_len(&section, raw.others.len(), raw::CERTIFICATES_MAX) {
             return Vec::new();
         }
         let mut others = Vec::new();
         for (index, pair) in raw.others.iter().enumerate() {
-            let pair = PairFiles { cert: base_dir.join(&pair.cert), key: base_dir.join(&pair.key) };
+            let pair =
+                KeyPairFiles { cert: base_dir.join(&pair.cert), key: base_dir.join(&pair.key) };
             match pair.load() {
                 Ok(_) => others.push(pair),
                 Err(error) => {
-                    let trail = section.index(index);
-                    self.issues.push(self.document.issue(&trail, error.to_string()));
+                    let key_path = section.index(index);
+                    self.issues.push(self.document.issue(&key_path, error.to_string()));
                 }
             }
         }
         others
     }
 
-    fn names(&mut self, section: &Trail<'_>, raw: &[String]) -> Vec<San> {
+    fn client_sans(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<San> {
         let section = section.key("client_sans");
         if raw.len() > raw::CLIENT_SANS_MAX {
             let message = format!("expected at most {}, found {}", raw::CLIENT_SANS_MAX, raw.len());
@@ -269,14 +280,14 @@ impl Validator<'_> {
             return Vec::new();
         }
         let all = raw.iter().enumerate();
-        all.filter_map(|(index, text)| self.name(&section.index(index), text)).collect()
+        all.filter_map(|(index, text)| self.san(&section.index(index), text)).collect()
     }
 
-    fn name(&mut self, trail: &Trail<'_>, text: &str) -> Option<San> {
+    fn san(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<San> {
         let name = San::parse(text);
         if name.is_none() {
             let message = format!("expected a DNS name or a URI, found \"{}\"", excerpt(text));
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
         name
     }
@@ -289,8 +300,8 @@ pub(crate) fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     one.port() != 0 && one.port() == other.port() && same_ip
 }
 
-/// The key that names the file which is wrong.
-pub(super) fn key_of(tls: &Tls, error: &MaterialError) -> &'static str {
+/// The configuration key of the invalid file.
+pub(super) fn key_of(tls: &Tls, error: &PemError) -> &'static str {
     match &tls.clients {
         Some(clients) if clients.ca == error.path => "client_ca",
         _ if tls.pair.key == error.path => "key",

@@ -1,16 +1,16 @@
-//! From what was written to what is valid, with everything that is wrong told at once.
+//! Validates the raw configuration and reports all errors at once.
 //!
-//! Parts that could not even be decoded stand here with their defaults, which are valid, so that
-//! the rest can still be judged; what compares several parts is skipped where one of them is wrong.
+//! Parts that failed to decode hold their valid defaults, so the rest can still be validated.
+//! Checks across parts are skipped if one of them is invalid.
 
 mod actions;
 mod authorization;
 mod cluster;
 mod compose;
 mod edge;
-mod forwarding;
 mod limits;
 mod listeners;
+mod route_table;
 mod secret;
 mod telemetry;
 mod traffic;
@@ -27,19 +27,19 @@ use tollgate_core::decision::Modes;
 use tollgate_proto::ratelimit::HeaderNames;
 
 pub(crate) use self::listeners::overlap;
-use super::decode::{self, Decoded};
-use super::document::{Document, Trail};
-use super::quantity::{Length, Size};
+use super::decode::{self, PartialDocument};
+use super::document::{Document, KeyPath};
+use super::quantity::{ByteSize, HumanDuration};
 use super::raw::{self, Range, RawConfig};
 use super::report::{Issue, Issues, Report, excerpt};
 use super::{Bounds, Config, Ledger, Node, ratelimit};
-use crate::{Answers, OriginBounds};
+use crate::{OriginBounds, ResponseOptions};
 
-/// Named limits, and paths of files and folders. Far beyond what a person writes; what is wrong
-/// with them is looked up in time that grows with the square of their number.
-const LISTED_MAX: usize = 10_000;
+/// Maximum named limits, and file or directory paths. Far more than a person writes; locating their
+/// errors takes quadratic time.
+const LIST_LEN_MAX: usize = 10_000;
 
-/// Bytes of a header's name, which every answer repeats.
+/// Maximum length of a header name, which every response repeats.
 const HEADER_NAME_BYTES_MAX: usize = 128;
 
 /// The configuration in `document`; relative paths in it start at `base_dir`.
@@ -49,21 +49,23 @@ const HEADER_NAME_BYTES_MAX: usize = 128;
 pub(super) fn config(document: &Document, base_dir: &Path) -> Result<Config, Report> {
     let mut issues = Issues::default();
     let (raw, decoded) = decode::decode::<RawConfig>(document, &mut issues);
-    let decoding = issues.as_slice().len();
+    let decode_errors = issues.as_slice().len();
     let (shared, key_files) = (BTreeSet::new(), Vec::new());
     let mut validator = Validator { document: decoded, issues, shared, key_files };
     let config = raw.map(|raw| validator.config(&raw, base_dir));
     let Validator { document: decoded, mut issues, .. } = validator;
-    issues.retain_behind(decoding, |issue| !decoded.is_unread(&issue.path));
+    issues.retain_after(decode_errors, |issue| !decoded.is_skipped(&issue.path));
     match issues.into_report() {
-        Some(report) if ratelimit::is_one(document) => Err(report.map(taken_for_a_ratelimit_file)),
+        Some(report) if ratelimit::is_ratelimit_file(document) => {
+            Err(report.map(add_ratelimit_file_hint))
+        }
         Some(report) => Err(report),
-        None => config.ok_or_else(|| document.issue(&Trail::Root, "cannot be decoded").into()),
+        None => config.ok_or_else(|| document.issue(&KeyPath::Root, "cannot be decoded").into()),
     }
 }
 
-/// Says of the keys of a ratelimit file where such a file belongs.
-fn taken_for_a_ratelimit_file(issue: Issue) -> Issue {
+/// Adds a hint for a ratelimit file that was passed as the main configuration.
+fn add_ratelimit_file_hint(issue: Issue) -> Issue {
     match issue.path.as_str() {
         "domain" | "descriptors" => {
             issue.with_help("this is a ratelimit file: list it under `ratelimit_files`")
@@ -73,9 +75,9 @@ fn taken_for_a_ratelimit_file(issue: Issue) -> Issue {
 }
 
 struct Validator<'a> {
-    document: Decoded<'a>,
+    document: PartialDocument<'a>,
     issues: Issues,
-    /// Paths of what is wrong with something that several routes share.
+    /// Paths of errors already reported for settings that several routes share.
     shared: BTreeSet<String>,
     /// Files of keys that were read.
     key_files: Vec<PathBuf>,
@@ -96,36 +98,36 @@ impl Validator<'_> {
             feature_level_max: cluster::level_max(&raw.cluster),
             ratelimit_files: self.ratelimit_files(&raw.ratelimit_files, base_dir),
             merge_domains: raw.ratelimit.merge_domains,
-            answers: self.answers(&raw.ratelimit),
+            responses: self.response_options(&raw.ratelimit),
             authorization: Arc::new(self.authorization(raw, &limits, base_dir)),
             limits,
         }
     }
 
-    fn node(&mut self, whole: &RawConfig, base_dir: &Path) -> Node {
-        let (section, raw) = (Trail::Root.key("node"), &whole.node);
+    fn node(&mut self, config: &RawConfig, base_dir: &Path) -> Node {
+        let (section, raw) = (KeyPath::Root.key("node"), &config.node);
         let data = (!raw.data_dir.is_empty()).then(|| base_dir.join(&raw.data_dir));
-        if data.is_some() && !whole.cluster.members.is_empty() {
+        if data.is_some() && !config.cluster.members.is_empty() {
             let message = "is for a single node; members have `cluster.data_dir`";
             self.issues.push(self.document.issue(&section.key("data_dir"), message));
         }
-        let workers = self.whole(&section.key("workers"), raw.workers, raw::WORKERS);
-        let most = raw::DRAIN_NOTICE_MAX;
-        let drain_notice = self.length(&section.key("drain_notice"), raw.drain_notice, most);
+        let workers = self.integer(&section.key("workers"), raw.workers, raw::WORKERS);
+        let max = raw::DRAIN_NOTICE_MAX;
+        let drain_notice = self.duration(&section.key("drain_notice"), raw.drain_notice, max);
         Node { workers: NonZeroUsize::new(workers), drain_notice, data }
     }
 
     fn bounds(&mut self, raw: &raw::RawBounds) -> Bounds {
-        let section = Trail::Root.key("bounds");
+        let section = KeyPath::Root.key("bounds");
         let key = |name| section.key(name);
-        self.refuse_less_in_flight_than_a_message(&key("in_flight_bytes_max"), raw);
+        self.check_in_flight_bytes(&key("in_flight_bytes_max"), raw);
         Bounds {
-            descriptors_max: self.whole(
+            descriptors_max: self.integer(
                 &key("descriptors_max"),
                 raw.descriptors_max,
                 raw::DESCRIPTORS,
             ),
-            entries_max: self.whole(&key("entries_max"), raw.entries_max, raw::ENTRIES),
+            entries_max: self.integer(&key("entries_max"), raw.entries_max, raw::ENTRIES),
             key_bytes_max: self.size(&key("key_bytes_max"), raw.key_bytes_max, raw::KEY_BYTES),
             value_bytes_max: self.size(
                 &key("value_bytes_max"),
@@ -150,32 +152,32 @@ impl Validator<'_> {
         }
     }
 
-    fn refuse_less_in_flight_than_a_message(&mut self, trail: &Trail<'_>, raw: &raw::RawBounds) {
+    fn check_in_flight_bytes(&mut self, key_path: &KeyPath<'_>, raw: &raw::RawBounds) {
         let (message, all) = (raw.message_bytes_max, raw.in_flight_bytes_max);
-        // Below its own range that is said, and enough.
+        // A value below its own range is already reported.
         if all.0 < message.0 && all.0 >= raw::IN_FLIGHT_BYTES.min {
             let expected = format!("expected at least message_bytes_max, {message}, found {all}");
-            self.issues.push(self.document.issue(trail, expected));
+            self.issues.push(self.document.issue(key_path, expected));
         }
     }
 
     fn ledger(&mut self, raw: &raw::RawLedger) -> Ledger {
-        let section = Trail::Root.key("ledger");
-        let percent = self.whole(
+        let section = KeyPath::Root.key("ledger");
+        let percent = self.integer(
             &section.key("anonymous_reservations_percent"),
             raw.anonymous_reservations_percent,
             raw::ANONYMOUS_PERCENT,
         );
-        let hold_max = self.between(
+        let hold_max = self.duration_in(
             &section.key("anonymous_hold_max"),
             raw.anonymous_hold_max,
             raw::ANONYMOUS_HOLD,
         );
         Ledger {
             anonymous: OriginBounds { percent: u8::try_from(percent).unwrap_or(100), hold_max },
-            keys_max: self.whole(&section.key("keys_max"), raw.keys_max, raw::LEDGER_KEYS),
+            keys_max: self.integer(&section.key("keys_max"), raw.keys_max, raw::LEDGER_KEYS),
             bytes_max: self.size(&section.key("bytes_max"), raw.bytes_max, raw::LEDGER_BYTES),
-            reservations_max: self.whole(
+            reservations_max: self.integer(
                 &section.key("reservations_max"),
                 raw.reservations_max,
                 raw::RESERVATIONS,
@@ -184,7 +186,7 @@ impl Validator<'_> {
     }
 
     fn ratelimit_files(&mut self, raw: &[String], base_dir: &Path) -> Vec<PathBuf> {
-        let section = Trail::Root.key("ratelimit_files");
+        let section = KeyPath::Root.key("ratelimit_files");
         let mut seen = BTreeSet::new();
         let mut files = Vec::new();
         if self.is_too_long(&section, raw.len()) {
@@ -192,16 +194,16 @@ impl Validator<'_> {
         }
         for (index, text) in raw.iter().enumerate() {
             let path = base_dir.join(text);
-            let wrong = match path.metadata() {
+            let problem = match path.metadata() {
                 _ if text.is_empty() => Some("expected a path, found empty text".to_owned()),
                 Err(error) => Some(format!("{} cannot be read: {error}", path.display())),
                 Ok(_) if !seen.insert(text) => Some("this path is listed twice".to_owned()),
-                Ok(found) if !found.is_file() && !found.is_dir() => {
+                Ok(metadata) if !metadata.is_file() && !metadata.is_dir() => {
                     Some(format!("{} is neither a regular file nor a folder", path.display()))
                 }
                 Ok(_) => None,
             };
-            if let Some(message) = wrong {
+            if let Some(message) = problem {
                 self.issues.push(self.document.issue(&section.index(index), message));
             }
             files.push(path);
@@ -209,14 +211,14 @@ impl Validator<'_> {
         files
     }
 
-    fn answers(&mut self, raw: &raw::RawRatelimit) -> Answers {
-        let section = Trail::Root.key("ratelimit");
+    fn response_options(&mut self, raw: &raw::RawRatelimit) -> ResponseOptions {
+        let section = KeyPath::Root.key("ratelimit");
         let ratio = raw.near_limit_ratio as f32;
         if !(ratio > 0.0 && ratio <= 1.0) {
             let message = format!("expected more than 0 and at most 1, found {ratio}");
             self.issues.push(self.document.issue(&section.key("near_limit_ratio"), message));
         }
-        Answers {
+        ResponseOptions {
             modes: Modes { shadow: raw.shadow_mode, quota: raw.quota_mode },
             headers: raw.response_headers.into(),
             header_names: self.header_names(&section.key("header_names"), &raw.header_names),
@@ -225,7 +227,7 @@ impl Validator<'_> {
         }
     }
 
-    fn header_names(&mut self, section: &Trail<'_>, raw: &raw::RawHeaderNames) -> HeaderNames {
+    fn header_names(&mut self, section: &KeyPath<'_>, raw: &raw::RawHeaderNames) -> HeaderNames {
         let mut name = |key, text: &str| {
             if !is_header_name(text) {
                 let message = format!("expected the name of a header, found \"{}\"", excerpt(text));
@@ -240,63 +242,70 @@ impl Validator<'_> {
         }
     }
 
-    fn is_too_long(&mut self, trail: &Trail<'_>, count: usize) -> bool {
-        if count > LISTED_MAX {
-            let message = format!("expected at most {LISTED_MAX}, found {count}");
-            self.issues.push(self.document.issue(trail, message));
+    fn is_too_long(&mut self, key_path: &KeyPath<'_>, count: usize) -> bool {
+        if count > LIST_LEN_MAX {
+            let message = format!("expected at most {LIST_LEN_MAX}, found {count}");
+            self.issues.push(self.document.issue(key_path, message));
         }
-        count > LISTED_MAX
+        count > LIST_LEN_MAX
     }
 
-    fn whole(&mut self, trail: &Trail<'_>, number: u64, range: Range) -> usize {
-        self.within(trail, number, range, |number| number.to_string())
+    fn integer(&mut self, key_path: &KeyPath<'_>, number: u64, range: Range) -> usize {
+        self.in_range(key_path, number, range, |number| number.to_string())
     }
 
-    fn size(&mut self, trail: &Trail<'_>, Size(bytes): Size, range: Range) -> usize {
-        self.within(trail, bytes, range, |bytes| Size(bytes).to_string())
+    fn size(&mut self, key_path: &KeyPath<'_>, ByteSize(bytes): ByteSize, range: Range) -> usize {
+        self.in_range(key_path, bytes, range, |bytes| ByteSize(bytes).to_string())
     }
 
-    fn length(&mut self, trail: &Trail<'_>, Length(length): Length, most: Duration) -> Duration {
-        if length > most {
-            let [most, length] = [most, length].map(|length| Length(length).to_string());
-            let message = format!("expected 0s to {most}, found {length}");
-            self.issues.push(self.document.issue(trail, message));
-        }
-        length
-    }
-
-    fn within(
+    fn duration(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
+        HumanDuration(duration): HumanDuration,
+        max: Duration,
+    ) -> Duration {
+        if duration > max {
+            let [max, duration] =
+                [max, duration].map(|duration| HumanDuration(duration).to_string());
+            let message = format!("expected 0s to {max}, found {duration}");
+            self.issues.push(self.document.issue(key_path, message));
+        }
+        duration
+    }
+
+    fn in_range(
+        &mut self,
+        key_path: &KeyPath<'_>,
         number: u64,
         Range { min, max }: Range,
-        shown: fn(u64) -> String,
+        display: fn(u64) -> String,
     ) -> usize {
         if !(min..=max).contains(&number) {
-            let [min, max, number] = [min, max, number].map(shown);
+            let [min, max, number] = [min, max, number].map(display);
             let message = format!("expected {min} to {max}, found {number}");
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
         usize::try_from(number).unwrap_or(usize::MAX)
     }
 
-    /// Says what is wrong with a whole, unless that may follow from a part that could not be decoded.
-    fn refuse_whole(&mut self, trail: &Trail<'_>, message: impl Into<String>) {
-        if !self.document.is_told(trail) {
-            self.issues.push(self.document.issue(trail, message));
+    /// Reports an error about a whole section, unless it may follow from a part that failed to
+    /// decode.
+    fn report_section(&mut self, key_path: &KeyPath<'_>, message: impl Into<String>) {
+        if !self.document.is_reported(key_path) {
+            self.issues.push(self.document.issue(key_path, message));
         }
     }
 
-    /// Says what is wrong with something that several routes may share, the first time.
-    fn refuse_once(&mut self, trail: &Trail<'_>, message: impl Into<String>) {
-        let issue = self.document.issue(trail, message);
+    /// Reports an error in a setting that several routes may share, only once.
+    fn report_once(&mut self, key_path: &KeyPath<'_>, message: impl Into<String>) {
+        let issue = self.document.issue(key_path, message);
         if self.shared.insert(issue.path.clone()) {
             self.issues.push(issue);
         }
     }
 
     /// Whether a section could not be decoded or is not valid in some part.
-    fn is_wrong_below(&self, section: &str) -> bool {
+    fn has_errors_in(&self, section: &str) -> bool {
         let below = |path: &str| {
             path.strip_prefix(section).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
@@ -304,7 +313,7 @@ impl Validator<'_> {
     }
 }
 
-/// Whether answers may carry a header of this name.
+/// Whether this is a valid response header name.
 pub(crate) fn is_header_name(text: &str) -> bool {
     text.len() <= HEADER_NAME_BYTES_MAX && http::HeaderName::try_from(text).is_ok()
 }

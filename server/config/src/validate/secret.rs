@@ -1,10 +1,11 @@
-//! Secrets that a configuration names, and never holds: `${file:PATH}` and `${env:NAME}`.
+//! Resolves secret references, `${file:PATH}` and `${env:NAME}`. A configuration never contains a
+//! secret itself.
 
 use std::io::Read as _;
 use std::path::Path;
 
 use tollgate_api::placeholder::Placeholder;
-use tollgate_listen::exposed;
+use tollgate_listen::secret_permissions;
 use tollgate_runtime::files::open_regular;
 
 use crate::report::excerpt;
@@ -12,19 +13,19 @@ use crate::report::excerpt;
 /// Bytes of a secret.
 const BYTES_MAX: u64 = 4 << 10;
 
-/// The secret that a text names, without the breaks at its end; relative paths start at `base_dir`.
+/// Reads the referenced secret without trailing newlines; relative paths start at `base_dir`.
 ///
 /// # Errors
-/// What is wrong, without anything that was read.
-pub(super) fn secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, String> {
-    let secret = match reference(text) {
+/// The reason, never including what was read.
+pub(super) fn resolve_secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, String> {
+    let secret = match parse_reference(text) {
         Some(("file", path)) => read(&base_dir.join(path)),
         Some(("env", name)) => std::env::var(name)
             .map(String::into_bytes)
             .map_err(|_| format!("the variable {} is not set", excerpt(name))),
         _ => Err("expected `${file:PATH}` or `${env:NAME}`".to_owned()),
     }?;
-    // Whoever reads the template knows it.
+    // An unfilled placeholder is known to anyone who reads the template.
     match std::str::from_utf8(&secret).ok().and_then(Placeholder::in_secret) {
         Some(placeholder) => Err(format!("the secret {placeholder}")),
         None => Ok(secret),
@@ -32,16 +33,16 @@ pub(super) fn secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, String> {
 }
 
 /// The kind and the rest of `${KIND:REST}`.
-fn reference(text: &str) -> Option<(&str, &str)> {
+fn parse_reference(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix("${")?.strip_suffix('}')?.split_once(':')
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let unread = |error: std::io::Error| format!("{} cannot be read: {error}", path.display());
-    let file = open_regular(path).map_err(unread)?;
-    exposed::warn_of(path);
+    let read_error = |error: std::io::Error| format!("{} cannot be read: {error}", path.display());
+    let file = open_regular(path).map_err(read_error)?;
+    secret_permissions::warn_if_exposed(path);
     let mut bytes = Vec::new();
-    file.take(BYTES_MAX + 2).read_to_end(&mut bytes).map_err(unread)?;
+    file.take(BYTES_MAX + 2).read_to_end(&mut bytes).map_err(read_error)?;
     while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
         bytes.pop();
     }
@@ -56,17 +57,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_template_that_nobody_filled_is_none() {
-        let folder = tempfile::tempdir().unwrap();
+    fn unfilled_template_is_rejected() {
+        let dir = tempfile::tempdir().unwrap();
         let read = |text: &str| {
-            std::fs::write(folder.path().join("secret"), text).unwrap();
-            secret("${file:secret}", folder.path())
+            std::fs::write(dir.path().join("secret"), text).unwrap();
+            resolve_secret("${file:secret}", dir.path())
         };
         for text in ["${CLUSTER_SECRET}\n", "{{ .Values.clusterSecret }}", "$(CLUSTER_SECRET)"] {
-            let told = read(text).unwrap_err();
-            assert!(told.starts_with("the secret has the placeholder `"), "{text}: {told}");
+            let error = read(text).unwrap_err();
+            assert!(error.starts_with("the secret has the placeholder `"), "{text}: {error}");
         }
-        let right = "0123456789abcdef0123456789abcdef";
-        assert_eq!(read(&format!("{right}\n")), Ok(right.as_bytes().to_vec()));
+        let valid = "0123456789abcdef0123456789abcdef";
+        assert_eq!(read(&format!("{valid}\n")), Ok(valid.as_bytes().to_vec()));
     }
 }

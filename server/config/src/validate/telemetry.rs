@@ -1,4 +1,4 @@
-//! What the node says about itself: from what was written to what is valid.
+//! Validates the `telemetry` section.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use tollgate_telemetry::statistics::TimeUnit;
 use tollgate_telemetry::statistics::statsd::Mogrifier;
 
 use super::{Validator, overlap};
-use crate::document::Trail;
-use crate::quantity::Length;
+use crate::document::KeyPath;
+use crate::quantity::HumanDuration;
 use crate::raw::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,
@@ -20,7 +20,7 @@ const TAGS_MAX: usize = 100;
 
 impl Validator<'_> {
     pub(super) fn telemetry(&mut self, raw: &RawTelemetry, listeners: &Listeners) -> Telemetry {
-        let section = Trail::Root.key("telemetry");
+        let section = KeyPath::Root.key("telemetry");
         Telemetry {
             log_format: raw.log_format,
             log_level: raw.log_level,
@@ -33,30 +33,30 @@ impl Validator<'_> {
         }
     }
 
-    fn statsd(&mut self, section: &Trail<'_>, raw: &RawStatsd) -> Option<Statsd> {
-        let mut wrong = Vec::new();
+    fn statsd(&mut self, section: &KeyPath<'_>, raw: &RawStatsd) -> Option<Statsd> {
+        let mut errors = Vec::new();
         if raw.host.is_empty() {
-            wrong.push(("host", "expected a name or an address, found empty text".to_owned()));
+            errors.push(("host", "expected a name or an address, found empty text".to_owned()));
         }
-        let port = self.whole(&section.key("port"), raw.port, STATSD_PORT);
-        let Length(interval) = raw.flush_interval;
+        let port = self.integer(&section.key("port"), raw.port, STATSD_PORT);
+        let HumanDuration(interval) = raw.flush_interval;
         let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-        let shown = |millis| Length(Duration::from_millis(millis)).to_string();
-        self.within(&section.key("flush_interval"), millis, FLUSH_INTERVAL, shown);
+        let display = |millis| HumanDuration(Duration::from_millis(millis)).to_string();
+        self.in_range(&section.key("flush_interval"), millis, FLUSH_INTERVAL, display);
         let is_empty = |(key, value): (&String, &String)| key.is_empty() || value.is_empty();
         if raw.tags.iter().any(is_empty) {
-            wrong.push(("tags", "a tag's key and value cannot be empty".to_owned()));
+            errors.push(("tags", "a tag's key and value cannot be empty".to_owned()));
         }
         for (key, count) in [("tags", raw.tags.len()), ("mogrifiers", raw.mogrifiers.len())] {
             if count > TAGS_MAX {
-                wrong.push((key, format!("expected at most {TAGS_MAX}, found {count}")));
+                errors.push((key, format!("expected at most {TAGS_MAX}, found {count}")));
             }
         }
         let is_dogstatsd = raw.protocol == RawStatsdProtocol::Dogstatsd;
         if !raw.mogrifiers.is_empty() && !is_dogstatsd {
-            wrong.push(("mogrifiers", "only dogstatsd has tags to make".to_owned()));
+            errors.push(("mogrifiers", "only dogstatsd has tags to make".to_owned()));
         }
-        for (key, message) in wrong {
+        for (key, message) in errors {
             self.issues.push(self.document.issue(&section.key(key), message));
         }
         let mogrifiers = self.mogrifiers(&section.key("mogrifiers"), raw);
@@ -73,11 +73,11 @@ impl Validator<'_> {
             flush_interval: interval,
             tags: raw.tags.clone().into_iter().collect(),
             mogrifiers,
-            is_asked_for: true,
+            is_explicit: true,
         })
     }
 
-    fn mogrifiers(&mut self, section: &Trail<'_>, raw: &RawStatsd) -> Vec<Mogrifier> {
+    fn mogrifiers(&mut self, section: &KeyPath<'_>, raw: &RawStatsd) -> Vec<Mogrifier> {
         let mut mogrifiers = Vec::new();
         for (index, one) in raw.mogrifiers.iter().take(TAGS_MAX).enumerate() {
             let tags = one.tags.clone().into_iter().collect();
@@ -94,7 +94,7 @@ impl Validator<'_> {
 
     fn ratelimit_prometheus(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &RawRatelimitPrometheus,
         listeners: &Listeners,
     ) -> Option<RatelimitPrometheus> {
@@ -111,9 +111,9 @@ impl Validator<'_> {
         let others = [("decide", decide), ("http", http), ("admin", Some(admin))].into_iter();
         let others = others.filter_map(|(name, taken)| Some((name, taken?)));
         for (name, taken) in others.chain(listeners.edges().map(|(taken, _)| ("edge", taken))) {
-            // An address that is not served takes nobody's.
+            // An address that is not bound cannot conflict.
             let is_served = name != "decide" || listeners.decide_socket.is_none();
-            if is_served && overlap(address, taken) && !self.is_wrong_below("listeners") {
+            if is_served && overlap(address, taken) && !self.has_errors_in("listeners") {
                 self.refuse_overlap(section, address, name, taken);
             }
         }

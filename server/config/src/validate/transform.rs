@@ -1,4 +1,4 @@
-//! What a route changes about queries, bodies and statuses, and the form of its errors.
+//! Validates a route's query, body and status transforms, and its error format.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,39 +8,40 @@ use serde_json::Value;
 use tollgate_auth::HeaderSource;
 use tollgate_core::route::{Match, PathPattern};
 use tollgate_edge::{
-    BodyEdits, ErrorFormat, Forward, JsonTemplate, QueryEdits, Scope, Statuses, StatusesOf,
+    BodyEdits, ErrorFormat, Forward, JsonTemplate, QueryEdits, Scope, StatusMap, StatusMatch,
     TextTemplate, Transform,
 };
 use tollgate_json::{Edits, Pointer};
 
 use super::Validator;
 use super::actions::status;
-use crate::document::Trail;
+use crate::document::KeyPath;
 use crate::raw::{
-    CHANGED_BYTES, RawBodyEdits, RawErrorFormat, RawOthers, RawQueryEdits, RawRoute, STATUSES,
+    RawBodyEdits, RawErrorFormat, RawNonJson, RawQueryEdits, RawRoute, STATUSES, TRANSFORM_BYTES,
 };
 use crate::report::excerpt;
 
 impl Validator<'_> {
-    /// What is forwarded, with what the route changes about it beside headers.
-    pub(super) fn changed(
+    /// Adds the route's query, body and status transforms to `forward`.
+    pub(super) fn with_transforms(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawRoute,
         matches: Option<&Match>,
         forward: Forward,
     ) -> Forward {
         let Some(Match { path, .. }) = matches else { return forward };
         let mut edits = |key, edits: &Option<RawBodyEdits>| {
-            edits.as_ref().map(|edits| self.body_edits(&trail.key(key), edits, path))
+            edits.as_ref().map(|edits| self.body_edits(&key_path.key(key), edits, path))
         };
         let transform = Transform {
             request: edits("request_body", &raw.request_body),
             response: edits("response_body", &raw.response_body),
-            statuses: self.statuses(&trail.key("response_status"), &raw.response_status),
+            statuses: self.statuses(&key_path.key("response_status"), &raw.response_status),
         };
         let query = raw.request_query.as_ref();
-        let query = query.map(|edits| self.query_edits(&trail.key("request_query"), edits, path));
+        let query =
+            query.map(|edits| self.query_edits(&key_path.key("request_query"), edits, path));
         let is_changed = transform != Transform::default();
         Forward {
             query: query.map(Box::new),
@@ -49,8 +50,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Refuses changes to messages of an upstream that the route does not have.
-    pub(super) fn is_changed_by_upstream(&mut self, trail: &Trail<'_>, raw: &RawRoute) {
+    /// Rejects transforms on a route that has no upstream.
+    pub(super) fn check_transform_upstream(&mut self, key_path: &KeyPath<'_>, raw: &RawRoute) {
         if raw.upstream.is_some() {
             return;
         }
@@ -64,20 +65,20 @@ impl Validator<'_> {
             ("response_body", raw.response_body.is_some()),
             ("response_status", !raw.response_status.is_empty()),
         ] {
-            if is_set && !self.document.is_told(&trail.key("upstream")) {
-                self.issues.push(self.document.issue(&trail.key(key), message));
+            if is_set && !self.document.is_reported(&key_path.key("upstream")) {
+                self.issues.push(self.document.issue(&key_path.key(key), message));
             }
         }
     }
 
     pub(super) fn body_edits(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawBodyEdits,
         path: &PathPattern,
     ) -> BodyEdits {
         let pointers = |this: &mut Self, key, all: &[String]| -> Vec<Pointer> {
-            let section = trail.key(key);
+            let section = key_path.key(key);
             let all = all.iter().enumerate();
             all.filter_map(|(at, text)| this.pointer(&section.index(at), text)).collect()
         };
@@ -85,7 +86,7 @@ impl Validator<'_> {
             (pointers(self, "keep", &raw.keep), pointers(self, "remove", &raw.remove));
         let mut rename = Vec::new();
         for (from, to) in &raw.rename {
-            let section = trail.key("rename");
+            let section = key_path.key("rename");
             let at = section.key(from);
             if to.is_empty() || to.starts_with('/') {
                 let message = "expected the new name alone: a member stays where it is";
@@ -94,91 +95,92 @@ impl Validator<'_> {
             rename.extend(self.pointer(&at, from).map(|from| (from, to.as_str().into())));
         }
         let mut set = Vec::new();
-        for (place, value) in &raw.set {
-            let section = trail.key("set");
-            let at = section.key(place);
-            let value = self.json(&at, value, path, Scope::Body);
-            set.extend(self.pointer(&at, place).zip(value));
+        for (target, value) in &raw.set {
+            let section = key_path.key("set");
+            let at = section.key(target);
+            let value = self.json_template(&at, value, path, Scope::Body);
+            set.extend(self.pointer(&at, target).zip(value));
         }
         let edits = Edits {
-            unwrap: self.place(&trail.key("unwrap"), &raw.unwrap),
+            unwrap: self.single_pointer(&key_path.key("unwrap"), &raw.unwrap),
             keep,
             remove,
             rename,
             set,
-            wrap: self.place(&trail.key("wrap"), &raw.wrap),
+            wrap: self.single_pointer(&key_path.key("wrap"), &raw.wrap),
         };
-        let bytes_max = self.size(&trail.key("bytes_max"), raw.bytes_max, CHANGED_BYTES) as u64;
-        BodyEdits { edits, bytes_max, passes_others: raw.others == RawOthers::Pass }
+        let bytes_max =
+            self.size(&key_path.key("bytes_max"), raw.bytes_max, TRANSFORM_BYTES) as u64;
+        BodyEdits { edits, bytes_max, passes_non_json: raw.others == RawNonJson::Pass }
     }
 
-    /// One place; nothing, if the text is empty.
-    pub(super) fn place(&mut self, trail: &Trail<'_>, text: &str) -> Option<Pointer> {
-        let found = if text.is_empty() { None } else { self.pointer(trail, text) }?;
-        if !found.is_single() {
-            self.issues.push(self.document.issue(trail, "is one place: `*` stands for several"));
+    /// A JSON pointer without wildcards; `None` if the text is empty.
+    pub(super) fn single_pointer(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<Pointer> {
+        let parsed = if text.is_empty() { None } else { self.pointer(key_path, text) }?;
+        if !parsed.is_single() {
+            self.issues.push(self.document.issue(key_path, "is one place: `*` stands for several"));
         }
-        Some(found)
+        Some(parsed)
     }
 
-    fn pointer(&mut self, trail: &Trail<'_>, text: &str) -> Option<Pointer> {
-        let wrong = |wrong| format!("{wrong}, found \"{}\"", excerpt(text));
-        let found = Pointer::parse(text).map_err(wrong);
-        found.map_err(|message| self.issues.push(self.document.issue(trail, message))).ok()
+    fn pointer(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<Pointer> {
+        let error = |error| format!("{error}, found \"{}\"", excerpt(text));
+        let parsed = Pointer::parse(text).map_err(error);
+        parsed.map_err(|message| self.issues.push(self.document.issue(key_path, message))).ok()
     }
 
-    fn json(
+    fn json_template(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         value: &Value,
         path: &PathPattern,
         scope: Scope<'_>,
     ) -> Option<JsonTemplate> {
         match JsonTemplate::parse(value, path, scope) {
-            Ok(made) => {
-                self.is_of_identity(trail, made.identity().iter());
-                Some(made)
+            Ok(parsed) => {
+                self.check_identity_vars(key_path, parsed.identity().iter());
+                Some(parsed)
             }
-            Err(wrong) => {
-                self.issues.push(self.document.issue(trail, wrong.to_string()));
+            Err(error) => {
+                self.issues.push(self.document.issue(key_path, error.to_string()));
                 None
             }
         }
     }
 
-    /// Refuses names of somebody that nobody knows.
-    pub(super) fn is_of_identity<'a>(
+    /// Rejects unknown identity variables.
+    pub(super) fn check_identity_vars<'a>(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         names: impl Iterator<Item = &'a Arc<str>>,
     ) {
         for name in names {
-            if let Err(wrong) = HeaderSource::parse(name) {
-                self.issues.push(self.document.issue(trail, wrong.to_string()));
+            if let Err(error) = HeaderSource::parse(name) {
+                self.issues.push(self.document.issue(key_path, error.to_string()));
             }
         }
     }
 
     fn query_edits(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawQueryEdits,
         path: &PathPattern,
     ) -> QueryEdits {
         let mut values = |key, all: &BTreeMap<String, String>| {
-            let mut made = Vec::new();
+            let mut parsed = Vec::new();
             for (name, text) in all {
-                let section = trail.key(key);
+                let section = key_path.key(key);
                 let at = section.key(name);
                 match TextTemplate::parse(text, path, Scope::Body) {
                     Ok(value) => {
-                        self.is_of_identity(&at, value.identity());
-                        made.push((name.as_str().into(), value));
+                        self.check_identity_vars(&at, value.identity());
+                        parsed.push((name.as_str().into(), value));
                     }
-                    Err(wrong) => self.issues.push(self.document.issue(&at, wrong.to_string())),
+                    Err(error) => self.issues.push(self.document.issue(&at, error.to_string())),
                 }
             }
-            made
+            parsed
         };
         let (set, add) = (values("set", &raw.set), values("add", &raw.add));
         let renamed =
@@ -187,29 +189,33 @@ impl Validator<'_> {
         QueryEdits { remove, rename: renamed.collect(), set, add }
     }
 
-    pub(super) fn statuses(&mut self, trail: &Trail<'_>, raw: &BTreeMap<String, u64>) -> Statuses {
+    pub(super) fn statuses(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &BTreeMap<String, u64>,
+    ) -> StatusMap {
         let mut all = Vec::new();
-        for (of, to) in raw {
-            let at = trail.key(of);
-            let Some(of) = StatusesOf::parse(of) else {
+        for (from, to) in raw {
+            let at = key_path.key(from);
+            let Some(from) = StatusMatch::parse(from) else {
                 let message =
-                    format!("expected a status as `404` or `5xx`, found \"{}\"", excerpt(of));
+                    format!("expected a status as `404` or `5xx`, found \"{}\"", excerpt(from));
                 self.issues.push(self.document.issue(&at, message));
                 continue;
             };
-            self.whole(&at, *to, STATUSES);
-            all.push((of, status(*to)));
+            self.integer(&at, *to, STATUSES);
+            all.push((from, status(*to)));
         }
         all.into_iter().collect()
     }
 
     pub(super) fn error_format(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawErrorFormat,
         path: &PathPattern,
     ) -> Option<ErrorFormat> {
-        let body = self.json(&trail.key("body"), &raw.body, path, Scope::Error);
+        let body = self.json_template(&key_path.key("body"), &raw.body, path, Scope::Error);
         let kind = match &*raw.content_type {
             "" if raw.body == RawErrorFormat::default().body => "application/problem+json",
             "" => "application/json",
@@ -219,23 +225,23 @@ impl Validator<'_> {
         if content_type.is_none() {
             let message =
                 format!("expected a media type, found \"{}\"", excerpt(&raw.content_type));
-            self.issues.push(self.document.issue(&trail.key("content_type"), message));
+            self.issues.push(self.document.issue(&key_path.key("content_type"), message));
         }
         Some(ErrorFormat { body: body?, content_type: content_type? })
     }
 
     /// A method; nothing, if the text is empty.
-    pub(super) fn method(&mut self, trail: &Trail<'_>, text: &str) -> Option<Method> {
+    pub(super) fn method(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<Method> {
         if text.is_empty() {
             return None;
         }
         let is_upper = text.bytes().all(|byte| byte.is_ascii_uppercase());
-        let found = Method::try_from(text).ok().filter(|_| is_upper);
-        let found = found.filter(|method| ![Method::CONNECT, Method::TRACE].contains(method));
-        if found.is_none() {
+        let parsed = Method::try_from(text).ok().filter(|_| is_upper);
+        let parsed = parsed.filter(|method| ![Method::CONNECT, Method::TRACE].contains(method));
+        if parsed.is_none() {
             let message = format!("expected a method as `POST`, found \"{}\"", excerpt(text));
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
-        found
+        parsed
     }
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DEFAULT_VERSIONS, RootCertStore, SupportedProtocolVersion};
 
-use super::material::{Identity, MaterialError, PairFiles, fingerprint, provider, roots};
+use super::pem::{Identity, KeyPairFiles, PemError, fingerprint, provider, roots};
 
-/// Where systems keep the authorities that they trust, as Go looks for them.
+/// Locations of the system CA bundle, as Go searches them.
 const SYSTEM_ROOTS: [&str; 5] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -23,9 +23,9 @@ const ALPN_H2: &[u8] = b"h2";
 /// How to speak TLS to a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientTls {
-    /// What this node shows, if it shows anything.
-    pub identity: Option<PairFiles>,
-    /// The authorities that may vouch for the server; those of the system unless set.
+    /// The client certificate, if any.
+    pub identity: Option<KeyPairFiles>,
+    /// CAs that verify the server; the system's by default.
     pub roots: Option<PathBuf>,
 }
 
@@ -33,15 +33,15 @@ impl ClientTls {
     /// Reads the files as they stand now.
     ///
     /// # Errors
-    /// [`MaterialError`], for the file that is wrong.
-    pub fn load(&self) -> Result<Arc<ClientConfig>, MaterialError> {
+    /// [`PemError`], for the file that is wrong.
+    pub fn load(&self) -> Result<Arc<ClientConfig>, PemError> {
         let roots = roots(self.roots.as_deref().unwrap_or_else(|| system_roots()))?;
-        let wrong = |error: rustls::Error| MaterialError {
+        let invalid = |error: rustls::Error| PemError {
             path: self.roots.clone().unwrap_or_default(),
-            what: error.to_string(),
+            message: error.to_string(),
         };
-        let identity = self.identity.as_ref().map(PairFiles::load).transpose()?;
-        config(roots, identity, DEFAULT_VERSIONS).map_err(wrong)
+        let identity = self.identity.as_ref().map(KeyPairFiles::load).transpose()?;
+        config(roots, identity, DEFAULT_VERSIONS).map_err(invalid)
     }
 
     /// The files that are read, but for the system's own.
@@ -50,13 +50,13 @@ impl ClientTls {
         pair.chain(&self.roots)
     }
 
-    /// What stands in them, in short.
+    /// A hash of their content.
     pub fn fingerprint(&self) -> u64 {
         fingerprint(self.files())
     }
 }
 
-/// What connects to servers that `roots` vouch for, and shows them `identity`.
+/// A client configuration that trusts `roots` and presents `identity`.
 pub(super) fn config(
     roots: RootCertStore,
     identity: Option<Identity>,
@@ -77,7 +77,7 @@ pub(super) fn config(
 
 fn system_roots() -> &'static Path {
     let mut paths = SYSTEM_ROOTS.into_iter().map(Path::new);
-    // The first one stands for all in the message that there is none.
+    // If none exists, the error names the first.
     let first = Path::new(SYSTEM_ROOTS[0]);
     paths.find(|path| path.is_file()).unwrap_or(first)
 }

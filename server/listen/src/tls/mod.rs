@@ -1,33 +1,33 @@
-//! TLS for what listens and for what connects: certificates from files, one provider, rustls's own
-//! safe defaults (TLS 1.2 and 1.3; between the nodes of a cluster 1.3 alone).
+//! TLS for listeners and clients: certificates from files, one provider, rustls's own safe defaults
+//! (TLS 1.2 and 1.3; between the nodes of a cluster 1.3 alone).
 //!
-//! `client` is what connects; `choice` the certificate that a client is shown; `settings` is what a listener needs, `door` the handshake, `counted`
-//! what it may hold, `renewal` the change of certificates while the node serves, `shown` what
-//! operators see of it, `san` the names of clients that are let in, `peer_certificate` what is asked of a
-//! client's certificate after the handshake, `member` what a node of a cluster needs beside a listener,
-//! `failure` what failed handshakes were about.
+//! `client` is outbound TLS; `sni.rs` selects a certificate by SNI; `settings` configures a
+//! listener; `acceptor.rs` runs the handshake and `budgeted_stream.rs` bounds its memory;
+//! `cert_reload.rs` reloads certificates and `cert_status.rs` reports on them; `san` allows clients
+//! by name; `peer_certificate` revalidates them after the handshake; `cluster_peer.rs` is mTLS
+//! between nodes; `handshake_error.rs` describes failed handshakes.
 
-mod choice;
+mod acceptor;
+mod budgeted_stream;
+mod cert_reload;
+mod cert_status;
 mod client;
-mod counted;
-mod door;
-mod failure;
-#[cfg(any(test, feature = "testing"))]
-pub mod made;
-pub mod material;
-mod member;
+mod cluster_peer;
+mod handshake_error;
 mod peer_certificate;
-mod renewal;
+pub mod pem;
 mod san;
 mod settings;
-mod shown;
+mod sni;
+#[cfg(any(test, feature = "testing"))]
+pub mod test_certs;
 
+pub use self::acceptor::{MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor};
+pub use self::cert_reload::{CertReloader, run as renew};
+pub use self::cert_status::{CertSnapshot, CertStatus};
 pub use self::client::ClientTls;
-pub use self::door::{Door, PEER_HANDSHAKE_MAX, Protocol, Wire};
-pub use self::failure::{error_in, refusal, words};
-pub use self::material::{MaterialError, PairFiles};
+pub use self::handshake_error::{certificate_alert, describe_error, find_tls_error};
 pub use self::peer_certificate::PeerCertificate;
-pub use self::renewal::{Renewal, run as renew};
+pub use self::pem::{KeyPairFiles, PemError};
 pub use self::san::San;
-pub use self::settings::{ClientAuth, Clients, Tls};
-pub use self::shown::{Certificate, Shown};
+pub use self::settings::{ClientAuth, ClientCertPolicy, Tls};

@@ -1,4 +1,4 @@
-//! Names that a client's certificate may have: which ones are let in.
+//! Matches subject alternative names of client certificates against an allowlist.
 
 use std::fmt;
 
@@ -8,20 +8,20 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 /// Bytes of one name; no host name is longer, and no URI that names a workload.
 const NAME_BYTES_MAX: usize = 2_048;
 
-/// Names of one certificate that are looked at; more come from nobody who means them.
+/// Most names examined per certificate; no legitimate one has more.
 const NAMES_MAX: usize = 100;
 
-/// A name: one that a listener lets in, or one that a certificate has.
+/// A subject alternative name, allowed or presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum San {
     /// A DNS name in lower case without a dot at its end; `*` may stand for its first label.
     Dns(String),
-    /// A URI, as SPIFFE has them, letter by letter.
+    /// A URI such as a SPIFFE ID, compared exactly.
     Uri(String),
 }
 
 impl San {
-    /// The name that `text` spells: a URI if it has a scheme, else a DNS name.
+    /// Parses `text`: a URI if it has a scheme, else a DNS name.
     pub fn parse(text: &str) -> Option<Self> {
         if text.len() > NAME_BYTES_MAX {
             return None;
@@ -42,22 +42,21 @@ impl San {
         (labels.split('.').all(is_label) && !is_address).then_some(Self::Dns(name))
     }
 
-    /// A certificate's name, if it is of a kind that is let in. It comes from whoever was vouched
-    /// for, and need not be well formed.
-    fn of(name: &GeneralName<'_>) -> Option<Self> {
-        let is_right = |text: &str| text.len() <= NAME_BYTES_MAX;
+    /// Converts a certificate's DNS or URI name, which is signed but may be malformed.
+    fn from_general_name(name: &GeneralName<'_>) -> Option<Self> {
+        let fits = |text: &str| text.len() <= NAME_BYTES_MAX;
         match name {
-            GeneralName::DNSName(text) if is_right(text) => {
+            GeneralName::DNSName(text) if fits(text) => {
                 let name = text.to_ascii_lowercase();
                 Some(Self::Dns(name.strip_suffix('.').map(str::to_owned).unwrap_or(name)))
             }
-            GeneralName::URI(text) if is_right(text) => Some(Self::Uri((*text).to_owned())),
+            GeneralName::URI(text) if fits(text) => Some(Self::Uri((*text).to_owned())),
             _ => None,
         }
     }
 
-    /// Whether a certificate's name is this one, or one of both stands for the other.
-    pub fn admits(&self, presented: &Self) -> bool {
+    /// Whether the names are equal, or either is a wildcard for the other.
+    pub fn matches(&self, presented: &Self) -> bool {
         match (self, presented) {
             (Self::Dns(allowed), Self::Dns(presented)) => {
                 allowed == presented || covers(presented, allowed) || covers(allowed, presented)
@@ -82,15 +81,15 @@ impl fmt::Display for San {
 }
 
 /// Whether any of the certificate's names is one of `allowed`.
-pub(super) fn admits(allowed: &[San], certificate: &[u8]) -> bool {
-    names(certificate).iter().any(|name| allowed.iter().any(|one| one.admits(name)))
+pub(super) fn is_allowed(allowed: &[San], certificate: &[u8]) -> bool {
+    names(certificate).iter().any(|name| allowed.iter().any(|one| one.matches(name)))
 }
 
-/// The certificate's subject alternative names, as far as they are of a kind that is let in.
+/// The certificate's DNS and URI subject alternative names.
 pub(super) fn names(certificate: &[u8]) -> Vec<San> {
     let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };
     let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
-    names.value.general_names.iter().filter_map(San::of).take(NAMES_MAX).collect()
+    names.value.general_names.iter().filter_map(San::from_general_name).take(NAMES_MAX).collect()
 }
 
 /// Whether `wildcard`, which is one if its first label is `*`, stands for `name` (RFC 6125 §6.4.3:
@@ -98,7 +97,7 @@ pub(super) fn names(certificate: &[u8]) -> Vec<San> {
 fn covers(wildcard: &str, name: &str) -> bool {
     let Some(rest) = wildcard.strip_prefix("*.") else { return false };
     name.split_once('.')
-        .is_some_and(|(first, behind)| !first.is_empty() && first != "*" && behind == rest)
+        .is_some_and(|(first, tail)| !first.is_empty() && first != "*" && tail == rest)
 }
 
 #[cfg(test)]
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_let_in_as_it_stands_or_through_one_leading_wildcard() {
+    fn matches_exactly_or_by_leading_wildcard() {
         for (allowed, presented, expected) in [
             ("envoy.infra", dns("envoy.infra"), true),
             ("Envoy.Infra", dns("eNVOY.iNFRA"), true),
@@ -141,22 +140,22 @@ mod tests {
             ("envoy.infra", SanType::Rfc822Name("envoy.infra".try_into().unwrap()), false),
         ] {
             let name = San::parse(allowed).unwrap();
-            let found = admits(&[name], &certificate(vec![presented.clone()]));
+            let found = is_allowed(&[name], &certificate(vec![presented.clone()]));
             assert_eq!(found, expected, "{allowed} and {presented:?}");
         }
     }
 
     #[test]
-    fn any_name_of_any_entry_does_and_none_does_not() {
+    fn any_matching_san_is_enough() {
         let allowed = [San::parse("a.b").unwrap(), San::parse("spiffe://t/x").unwrap()];
-        assert!(admits(&allowed, &certificate(vec![dns("no.no"), uri("spiffe://t/x")])));
-        assert!(!admits(&allowed, &certificate(vec![])));
-        assert!(!admits(&allowed, b"no certificate"));
-        assert!(!admits(&[], &certificate(vec![dns("a.b")])));
+        assert!(is_allowed(&allowed, &certificate(vec![dns("no.no"), uri("spiffe://t/x")])));
+        assert!(!is_allowed(&allowed, &certificate(vec![])));
+        assert!(!is_allowed(&allowed, b"no certificate"));
+        assert!(!is_allowed(&[], &certificate(vec![dns("a.b")])));
     }
 
     #[test]
-    fn what_is_no_name_is_refused() {
+    fn malformed_names_are_refused() {
         for text in ["", "*", "a..b", "a b", "*.*.b", "a.*.b", "10.0.0.1", "://x", "x://", "a/b"] {
             assert_eq!(San::parse(text), None, "{text}");
         }

@@ -1,4 +1,4 @@
-//! What a listener needs to speak TLS, as configured, and the files turned into rustls's own form.
+//! A listener's TLS settings, and their conversion to a rustls configuration.
 
 use std::iter;
 use std::path::{Path, PathBuf};
@@ -14,34 +14,34 @@ use rustls::{
 };
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::choice::Choice;
-use super::door::Protocol;
-use super::material::{self, MaterialError, PairFiles};
+use super::acceptor::Protocol;
+use super::pem::{self, KeyPairFiles, PemError};
 use super::san::{self, San};
+use super::sni::SniResolver;
 
 /// TLS of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
-    /// What it shows to clients that ask for no name of the others.
-    pub pair: PairFiles,
-    /// What it shows to those that ask for a name in it.
-    pub others: Vec<PairFiles>,
-    /// Which clients it wants to know; `None` asks for no certificate.
-    pub clients: Option<Clients>,
+    /// The default certificate.
+    pub pair: KeyPairFiles,
+    /// Further certificates, selected by SNI.
+    pub others: Vec<KeyPairFiles>,
+    /// Client authentication; `None` requests no certificate.
+    pub clients: Option<ClientCertPolicy>,
 }
 
-/// Clients that show certificates.
+/// How client certificates are verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Clients {
-    /// Who vouches for them.
+pub struct ClientCertPolicy {
+    /// The CA file.
     pub ca: PathBuf,
-    /// Whether those are let in that show none.
+    /// Whether a certificate is required.
     pub auth: ClientAuth,
-    /// The names that are let in; an empty list lets in every one.
+    /// Allowed SANs; an empty list allows all.
     pub names: Vec<San>,
 }
 
-/// What becomes of clients that show no certificate.
+/// How clients without a certificate are treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
     /// They are let in and counted.
@@ -50,110 +50,116 @@ pub enum ClientAuth {
     Require,
 }
 
-/// What the files hold, ready to serve.
+/// The loaded TLS configuration.
 #[derive(Debug)]
-pub(super) struct Served {
+pub(super) struct LoadedTls {
     pub(super) config: Arc<ServerConfig>,
-    /// Of a node of a cluster: how it connects to the others.
-    pub(super) dialing: Option<Arc<ClientConfig>>,
-    /// Who judges certificates of clients, where they are asked for.
+    /// For a cluster node: how it connects to its peers.
+    pub(super) client_config: Option<Arc<ClientConfig>>,
+    /// Verifies client certificates, if they are requested.
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
-    /// Which certificate a client is shown.
-    pub(super) choice: Arc<Choice>,
-    /// When the first of the certificates ends, in seconds since the UNIX epoch.
+    /// Selects the server certificate.
+    pub(super) resolver: Arc<SniResolver>,
+    /// The earliest certificate expiry, in seconds since the UNIX epoch.
     pub(super) not_after: i64,
 }
 
 impl Tls {
-    /// Says what is wrong with the files, for a listener that is to speak `protocol`.
+    /// Validates the files for a listener that speaks `protocol`.
     ///
     /// # Errors
-    /// [`MaterialError`], for the file that is wrong.
-    pub fn check(&self, protocol: Protocol) -> Result<(), MaterialError> {
+    /// [`PemError`], for the file that is wrong.
+    pub fn check(&self, protocol: Protocol) -> Result<(), PemError> {
         self.load(protocol).map(drop)
     }
 
-    /// Reads the files and makes of them what serves `protocol`.
-    pub(super) fn load(&self, protocol: Protocol) -> Result<Served, MaterialError> {
+    /// Loads the files into a configuration for `protocol`.
+    pub(super) fn load(&self, protocol: Protocol) -> Result<LoadedTls, PemError> {
         let identity = self.pair.load()?;
-        let mut ends = not_after(&self.pair.cert, identity.cert.first())?;
-        let mut shown = Choice::new(Arc::clone(&identity));
+        let mut expiry = not_after(&self.pair.cert, identity.cert.first())?;
+        let mut certs = SniResolver::new(Arc::clone(&identity));
         for pair in &self.others {
             let other = pair.load()?;
-            ends = ends.min(not_after(&pair.cert, other.cert.first())?);
-            shown.add(other);
+            expiry = expiry.min(not_after(&pair.cert, other.cert.first())?);
+            certs.add(other);
         }
-        let wrong = |path: &Path, error: &dyn std::fmt::Display| MaterialError {
+        let invalid = |path: &Path, error: &dyn std::fmt::Display| PemError {
             path: path.to_owned(),
-            what: error.to_string(),
+            message: error.to_string(),
         };
-        let builder = ServerConfig::builder_with_provider(material::provider())
+        let builder = ServerConfig::builder_with_provider(pem::provider())
             .with_protocol_versions(protocol.versions())
-            .map_err(|error| wrong(&self.pair.cert, &error))?;
-        let dialing = match &self.clients {
+            .map_err(|error| invalid(&self.pair.cert, &error))?;
+        let client_config = match &self.clients {
             Some(clients) if protocol == Protocol::Cluster => {
-                Some(clients.dialing(&self.pair.cert, &identity, ends)?)
+                Some(clients.client_config(&self.pair.cert, &identity, expiry)?)
             }
             _ => None,
         };
-        let verifier = self.clients.as_ref().map(Clients::verifier).transpose()?;
+        let verifier = self.clients.as_ref().map(ClientCertPolicy::verifier).transpose()?;
         let builder = match &verifier {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
         };
-        let choice = Arc::new(shown);
-        let mut config = builder.with_cert_resolver(Arc::clone(&choice) as _);
-        config.alpn_protocols = protocol.names().iter().map(|name| name.to_vec()).collect();
-        // Every connection shows its certificates anew: connections live long, so that nothing is
-        // gained by sessions, and what was let in once would come back after a change.
+        let resolver = Arc::new(certs);
+        let mut config = builder.with_cert_resolver(Arc::clone(&resolver) as _);
+        config.alpn_protocols = protocol.alpn_names().iter().map(|name| name.to_vec()).collect();
+        // No session resumption: connections are long-lived, so it gains nothing, and it would
+        // readmit clients after a trust change.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(Served { config: Arc::new(config), dialing, verifier, choice, not_after: ends })
+        Ok(LoadedTls {
+            config: Arc::new(config),
+            client_config,
+            verifier,
+            resolver,
+            not_after: expiry,
+        })
     }
 
-    /// What stands in the files, in short.
+    /// A hash of the files' content.
     pub(super) fn fingerprint(&self) -> u64 {
         let pairs = iter::once(&self.pair).chain(&self.others);
         let files = pairs.flat_map(|pair| [&pair.cert, &pair.key]);
-        material::fingerprint(files.chain(self.clients.as_ref().map(|clients| &clients.ca)))
+        pem::fingerprint(files.chain(self.clients.as_ref().map(|clients| &clients.ca)))
     }
 }
 
-impl Clients {
-    pub(super) fn verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, MaterialError> {
-        let roots = Arc::new(material::roots(&self.ca)?);
-        let builder = WebPkiClientVerifier::builder_with_provider(roots, material::provider());
+impl ClientCertPolicy {
+    pub(super) fn verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
+        let roots = Arc::new(pem::roots(&self.ca)?);
+        let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider());
         let builder = match self.auth {
             ClientAuth::Request => builder.allow_unauthenticated(),
             ClientAuth::Require => builder,
         };
         let built = builder.build();
         let inner = built
-            .map_err(|error| MaterialError { path: self.ca.clone(), what: error.to_string() })?;
+            .map_err(|error| PemError { path: self.ca.clone(), message: error.to_string() })?;
         if self.names.is_empty() {
             return Ok(inner);
         }
-        Ok(Arc::new(Named { inner, names: self.names.clone() }))
+        Ok(Arc::new(SanVerifier { inner, names: self.names.clone() }))
     }
 }
 
-fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, MaterialError> {
+fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemError> {
     let parsed = cert.and_then(|cert| X509Certificate::from_der(cert).ok());
-    let wrong = || MaterialError {
+    let invalid = || PemError {
         path: path.to_owned(),
-        what: "holds a certificate that cannot be read".to_owned(),
+        message: "holds a certificate that cannot be read".to_owned(),
     };
-    parsed.map(|(_, cert)| cert.validity().not_after.timestamp()).ok_or_else(wrong)
+    parsed.map(|(_, cert)| cert.validity().not_after.timestamp()).ok_or_else(invalid)
 }
 
-/// Lets in only certificates that have one of the names.
+/// Accepts only certificates with an allowed SAN.
 #[derive(Debug)]
-struct Named {
+struct SanVerifier {
     inner: Arc<dyn ClientCertVerifier>,
     names: Vec<San>,
 }
 
-impl ClientCertVerifier for Named {
+impl ClientCertVerifier for SanVerifier {
     fn offer_client_auth(&self) -> bool {
         self.inner.offer_client_auth()
     }
@@ -173,7 +179,7 @@ impl ClientCertVerifier for Named {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.inner.verify_client_cert(end_entity, intermediates, now)?;
-        if san::admits(&self.names, end_entity) {
+        if san::is_allowed(&self.names, end_entity) {
             return Ok(verified);
         }
         Err(CertificateError::ApplicationVerificationFailure.into())

@@ -1,4 +1,4 @@
-//! Who somebody is taken for.
+//! Tests of caller authentication.
 
 use std::time::Duration;
 
@@ -6,28 +6,32 @@ use tollgate_core::time::{ManualClock, Wall};
 
 use super::*;
 
-const AT: ListenerPermissions =
-    ListenerPermissions { listener: "http", everybody: PermissionSet::NONE };
+const LISTENER: ListenerPermissions =
+    ListenerPermissions { listener: "http", public: PermissionSet::NONE };
 
-fn access(roles: &[(&str, Role)]) -> (Arc<ManualClock>, Access) {
+fn access(roles: &[(&str, Role)]) -> (Arc<ManualClock>, AccessControl) {
     let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000 * NANOS_PER_SECOND)));
     let rule =
         |(san, role): &(&str, Role)| CertificateRole { san: San::parse(san).unwrap(), role: *role };
     let roles = roles.iter().map(rule).collect();
-    let access = Access::open(None, roles, Arc::clone(&clock) as Arc<dyn Clock>).unwrap();
+    let access = AccessControl::open(None, roles, Arc::clone(&clock) as Arc<dyn Clock>).unwrap();
     (clock, access)
 }
 
-fn make(access: &Access, role: Option<Role>, permissions: &[Permission]) -> HeaderValue {
+fn bearer_header(
+    access: &AccessControl,
+    role: Option<Role>,
+    permissions: &[Permission],
+) -> HeaderValue {
     let permissions = permissions.iter().copied().collect();
-    let life = Some(Duration::from_secs(10));
-    let wanted = Wanted { name: "t".into(), role, permissions, life };
-    let (token, _) = access.create_token(&wanted).unwrap();
+    let ttl = Some(Duration::from_secs(10));
+    let spec = TokenSpec { name: "t".into(), role, permissions, ttl };
+    let (token, _) = access.create_token(&spec).unwrap();
     HeaderValue::from_str(&format!("Bearer {}", token.reveal())).unwrap()
 }
 
-fn names(all: &[&str]) -> Shown {
-    Shown::Names(all.iter().map(|name| San::Dns((*name).to_owned())).collect())
+fn names(all: &[&str]) -> PeerIdentity {
+    PeerIdentity::Names(all.iter().map(|name| San::Dns((*name).to_owned())).collect())
 }
 
 fn headers(all: &[&HeaderValue]) -> HeaderMap {
@@ -39,54 +43,61 @@ fn headers(all: &[&HeaderValue]) -> HeaderMap {
 }
 
 #[test]
-fn without_a_header_a_caller_is_anybody_and_with_a_wrong_one_nobody() {
+fn invalid_header_is_not_anonymous() {
     let (clock, access) = access(&[]);
     let refund: PermissionSet = [Permission::Refund].into_iter().collect();
-    let open = ListenerPermissions { listener: "decide", everybody: refund };
-    let anybody = access.caller(None, open).unwrap();
-    assert_eq!((anybody.who, anybody.permissions), (Who::Anybody, refund));
-    let right = make(&access, None, &[Permission::Reset]);
-    let caller = access.caller(Some(&right), open).unwrap();
-    assert!(caller.expect(Permission::Refund).is_ok() && caller.expect(Permission::Reset).is_ok());
-    assert_eq!(
-        caller.expect(Permission::InlineLimits),
-        Err(Forbidden::Permission(Permission::InlineLimits))
+    let open = ListenerPermissions { listener: "decide", public: refund };
+    let anonymous = access.authenticate(None, open).unwrap();
+    assert_eq!((anonymous.actor, anonymous.permissions), (Actor::Anonymous, refund));
+    let valid = bearer_header(&access, None, &[Permission::Reset]);
+    let caller = access.authenticate(Some(&valid), open).unwrap();
+    assert!(
+        caller.require(Permission::Refund).is_ok() && caller.require(Permission::Reset).is_ok()
     );
-    // Whoever is known may not; whoever shows nothing may come again with credentials.
-    let inline = |shown| access.permitted(Permission::InlineLimits, shown, open);
-    let forbidden = Forbidden::Permission(Permission::InlineLimits);
-    assert_eq!(inline(Some(&right)), Err(forbidden.into()));
-    assert_eq!(inline(None), Err(Rejected::Needed(Permission::InlineLimits).into()));
-    assert_eq!(access.permitted(Permission::Refund, None, open).unwrap().who, Who::Anybody);
-    let text = right.to_str().unwrap();
-    for wrong in ["", "Bearer", "Bearer ", "Basic YTpi", &text[..text.len() - 1], &text[7..]] {
-        let wrong = HeaderValue::from_str(wrong).unwrap();
-        assert_eq!(access.caller(Some(&wrong), open), Err(Rejected::Malformed), "{wrong:?}");
+    assert_eq!(
+        caller.require(Permission::InlineLimits),
+        Err(ForbiddenError::Permission(Permission::InlineLimits))
+    );
+    // An authenticated caller is forbidden; an anonymous one may retry with credentials.
+    let inline = |presented| access.authorize(Permission::InlineLimits, presented, open);
+    let forbidden = ForbiddenError::Permission(Permission::InlineLimits);
+    assert_eq!(inline(Some(&valid)), Err(forbidden.into()));
+    assert_eq!(inline(None), Err(AuthnError::MissingFor(Permission::InlineLimits).into()));
+    assert_eq!(access.authorize(Permission::Refund, None, open).unwrap().actor, Actor::Anonymous);
+    let text = valid.to_str().unwrap();
+    for invalid in ["", "Bearer", "Bearer ", "Basic YTpi", &text[..text.len() - 1], &text[7..]] {
+        let invalid = HeaderValue::from_str(invalid).unwrap();
+        assert_eq!(
+            access.authenticate(Some(&invalid), open),
+            Err(AuthnError::Malformed),
+            "{invalid:?}"
+        );
     }
     let long = HeaderValue::from_str(&format!("{text}{}", " x".repeat(200))).unwrap();
-    assert_eq!(access.caller(Some(&long), open), Err(Rejected::Malformed));
+    assert_eq!(access.authenticate(Some(&long), open), Err(AuthnError::Malformed));
     clock.advance(Duration::from_secs(10));
-    assert_eq!(access.caller(Some(&right), open), Err(Rejected::Expired));
+    assert_eq!(access.authenticate(Some(&valid), open), Err(AuthnError::Expired));
 }
 
 #[test]
-fn the_scheme_is_known_in_any_case() {
+fn bearer_scheme_is_case_insensitive() {
     let (_, access) = access(&[]);
-    let right = make(&access, Some(Role::Operator), &[]);
-    let text = right.to_str().unwrap().replace("Bearer", "bEARER");
-    let caller = access.caller(Some(&HeaderValue::from_str(&text).unwrap()), AT).unwrap();
+    let valid = bearer_header(&access, Some(Role::Operator), &[]);
+    let text = valid.to_str().unwrap().replace("Bearer", "bEARER");
+    let caller =
+        access.authenticate(Some(&HeaderValue::from_str(&text).unwrap()), LISTENER).unwrap();
     assert_eq!(caller.permissions, PermissionSet::ALL);
     assert_eq!(caller.role, Some(Role::Operator));
 }
 
 #[test]
-fn a_certificate_gives_the_greatest_of_its_roles_and_a_wildcard_none() {
+fn certificate_gets_highest_non_wildcard_role() {
     let (_, access) = access(&[
         ("view.example.com", Role::Viewer),
         ("ops.example.com", Role::Operator),
         ("*.admins.example.com", Role::Admin),
     ]);
-    for (shown, expected) in [
+    for (presented, expected) in [
         (&["view.example.com"][..], Some(Role::Viewer)),
         (&["view.example.com", "ops.example.com"], Some(Role::Operator)),
         (&["ops.example.com", "view.example.com"], Some(Role::Operator)),
@@ -97,53 +108,58 @@ fn a_certificate_gives_the_greatest_of_its_roles_and_a_wildcard_none() {
         (&["other.example.com"], None),
         (&[], None),
     ] {
-        let found = access.operator(&HeaderMap::new(), &names(shown));
-        assert_eq!(found.as_ref().ok().and_then(|caller| caller.role), expected, "{shown:?}");
+        let found = access.authenticate_admin(&HeaderMap::new(), &names(presented));
+        assert_eq!(found.as_ref().ok().and_then(|caller| caller.role), expected, "{presented:?}");
         if expected.is_none() {
-            assert_eq!(found, Err(Rejected::Missing));
+            assert_eq!(found, Err(AuthnError::Missing));
         }
     }
 }
 
 #[test]
-fn roles_that_are_replaced_hold_from_the_next_request_on() {
+fn replaced_roles_apply_immediately() {
     let (_, access) = access(&[("ops.example.com", Role::Operator)]);
-    let shown = names(&["ops.example.com"]);
-    let role = || access.operator(&HeaderMap::new(), &shown).ok().and_then(|caller| caller.role);
-    let give = |name: &str, role| {
+    let presented = names(&["ops.example.com"]);
+    let role = || {
+        access.authenticate_admin(&HeaderMap::new(), &presented).ok().and_then(|caller| caller.role)
+    };
+    let grant = |name: &str, role| {
         access.replace_roles(&[CertificateRole { san: San::parse(name).unwrap(), role }]);
     };
     assert_eq!(role(), Some(Role::Operator));
-    give("ops.example.com", Role::Viewer);
+    grant("ops.example.com", Role::Viewer);
     assert_eq!(role(), Some(Role::Viewer));
-    give("other.example.com", Role::Admin);
-    assert_eq!((role(), access.gives_role(&shown)), (None, false));
-    give("*.example.com", Role::Admin);
+    grant("other.example.com", Role::Admin);
+    assert_eq!((role(), access.has_role(&presented)), (None, false));
+    grant("*.example.com", Role::Admin);
     assert_eq!(role(), Some(Role::Admin));
 }
 
 #[test]
-fn nobody_is_known_over_a_connection_whose_certificate_has_ended() {
+fn expired_certificate_rejects_every_credential() {
     let (_, access) = access(&[("ops.example.com", Role::Operator)]);
-    let admin = make(&access, Some(Role::Admin), &[]);
+    let admin = bearer_header(&access, Some(Role::Admin), &[]);
     for headers in [HeaderMap::new(), headers(&[&admin])] {
-        assert_eq!(access.operator(&headers, &Shown::Ended), Err(Rejected::Ended));
-        assert!(access.operator(&headers, &names(&["ops.example.com"])).is_ok());
+        assert_eq!(
+            access.authenticate_admin(&headers, &PeerIdentity::Expired),
+            Err(AuthnError::CertificateExpired)
+        );
+        assert!(access.authenticate_admin(&headers, &names(&["ops.example.com"])).is_ok());
     }
 }
 
 #[test]
-fn a_token_goes_before_what_the_connection_shows_and_a_wrong_one_is_not_passed_over() {
+fn token_overrides_connection_identity() {
     let (_, access) = access(&[("ops.example.com", Role::Operator)]);
-    let viewer = make(&access, Some(Role::Viewer), &[]);
-    let wrong = HeaderValue::from_static("Bearer nothing");
-    for shown in [Shown::Socket { uid: 7 }, names(&["ops.example.com"])] {
-        let own = access.operator(&HeaderMap::new(), &shown).unwrap();
+    let viewer = bearer_header(&access, Some(Role::Viewer), &[]);
+    let invalid = HeaderValue::from_static("Bearer nothing");
+    for presented in [PeerIdentity::Socket { uid: 7 }, names(&["ops.example.com"])] {
+        let own = access.authenticate_admin(&HeaderMap::new(), &presented).unwrap();
         assert!(own.role >= Some(Role::Operator));
-        let caller = access.operator(&headers(&[&viewer]), &shown).unwrap();
+        let caller = access.authenticate_admin(&headers(&[&viewer]), &presented).unwrap();
         assert_eq!(caller.role, Some(Role::Viewer));
-        for refused in [headers(&[&wrong]), headers(&[&viewer, &viewer])] {
-            assert_eq!(access.operator(&refused, &shown), Err(Rejected::Malformed));
+        for refused in [headers(&[&invalid]), headers(&[&viewer, &viewer])] {
+            assert_eq!(access.authenticate_admin(&refused, &presented), Err(AuthnError::Malformed));
         }
     }
 }

@@ -1,28 +1,28 @@
-//! Who calls, and why somebody is not let in.
+//! The authenticated caller, and access errors.
 
 use std::fmt;
 use std::sync::Arc;
 
 use tollgate_api::role::{Permission, PermissionSet, Role};
 
-/// Somebody who calls, and what they may do.
+/// A caller and its privileges.
 ///
 /// A gRPC service behind the admin listener finds it in its request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Who it is.
-    pub who: Who,
+    /// Its identity.
+    pub actor: Actor,
     /// What it may do on the admin API; none for callers of the decision API.
     pub role: Option<Role>,
-    /// What it may do on the decision API beside the ordinary; those of the role are among them.
+    /// Its extra permissions on the decision API, including those of the role.
     pub permissions: PermissionSet,
 }
 
-/// By what somebody is known. Its text stands in audit events; no secret is in it.
+/// How a caller is identified. Its text appears in audit events and holds no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Who {
-    /// By nothing.
-    Anybody,
+pub enum Actor {
+    /// Not at all.
+    Anonymous,
     /// By the user of the process at the other end of the admin socket.
     Socket {
         /// The user.
@@ -32,7 +32,7 @@ pub enum Who {
     Token {
         /// The token's public part.
         id: Arc<str>,
-        /// What whoever made it called it.
+        /// The name its creator gave it.
         name: Arc<str>,
     },
     /// By a client's certificate.
@@ -40,7 +40,7 @@ pub enum Who {
         /// The subject alternative name that a role is given to.
         san: Arc<str>,
     },
-    /// By its place in the cluster: no person, but a node that does what it has to.
+    /// As a cluster member acting on its own.
     Node {
         /// The member's name.
         name: Arc<str>,
@@ -51,32 +51,32 @@ impl Caller {
     /// The caller over the admin socket: its owner, or root.
     pub fn owner(uid: u32) -> Self {
         let role = Role::Admin;
-        Self { who: Who::Socket { uid }, role: Some(role), permissions: role.permissions() }
+        Self { actor: Actor::Socket { uid }, role: Some(role), permissions: role.permissions() }
     }
 
-    /// Expects a permission.
+    /// Requires a permission.
     ///
     /// # Errors
-    /// [`Forbidden`], to be answered with 403 or PERMISSION_DENIED.
-    pub fn expect(&self, permission: Permission) -> Result<(), Forbidden> {
-        let may = self.permissions.contains(permission);
-        if may { Ok(()) } else { Err(Forbidden::Permission(permission)) }
+    /// [`ForbiddenError`], to be answered with 403 or PERMISSION_DENIED.
+    pub fn require(&self, permission: Permission) -> Result<(), ForbiddenError> {
+        let is_allowed = self.permissions.contains(permission);
+        if is_allowed { Ok(()) } else { Err(ForbiddenError::Permission(permission)) }
     }
 
-    /// Expects a role, or one that may do more.
+    /// Requires at least this role.
     ///
     /// # Errors
-    /// As of [`Caller::expect`].
-    pub fn expect_role(&self, role: Role) -> Result<(), Forbidden> {
-        let may = self.role.is_some_and(|own| own >= role);
-        if may { Ok(()) } else { Err(Forbidden::Role(role)) }
+    /// As of [`Caller::require`].
+    pub fn require_role(&self, role: Role) -> Result<(), ForbiddenError> {
+        let is_allowed = self.role.is_some_and(|own| own >= role);
+        if is_allowed { Ok(()) } else { Err(ForbiddenError::Role(role)) }
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Anybody => f.write_str("anybody"),
+            Self::Anonymous => f.write_str("anybody"),
             Self::Socket { uid } => write!(f, "socket:{uid}"),
             Self::Token { id, name } => write!(f, "token:{id}:{name}"),
             Self::Certificate { san } => write!(f, "certificate:{san}"),
@@ -85,77 +85,76 @@ impl fmt::Display for Who {
     }
 }
 
-/// Why somebody is not known: to be answered with 401 or UNAUTHENTICATED. Which token was nearly
-/// right is told to nobody.
+/// An authentication failure: 401 or UNAUTHENTICATED. Never reveals which token nearly matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejected {
-    /// Nothing was shown where something is needed.
+pub enum AuthnError {
+    /// No credentials were presented.
     #[error(
         "credentials are needed: `Authorization: Bearer TOKEN` (`tollgate admin token create` on the node's machine makes one), a client certificate with a role, or the admin socket"
     )]
     Missing,
-    /// Nothing was shown, and what is asked for takes a permission that not everybody has here.
+    /// No credentials were presented, and the call needs a permission that is not public.
     #[error(
         "this needs the permission `{0}`, and so `Authorization: Bearer TOKEN` of a token with it"
     )]
-    Needed(Permission),
-    /// What was shown is no bearer token of Tollgate's, or one that was mistyped.
+    MissingFor(Permission),
+    /// Not a Tollgate bearer token, or a mistyped one.
     #[error("`Authorization` must be `Bearer` and a whole token of this node")]
     Malformed,
-    /// There is no such token; there may have been one.
+    /// No such token; it may have been revoked.
     #[error("the token is wrong or has been revoked")]
     Unknown,
-    /// The token is right, but its time is over.
+    /// The token has expired.
     #[error("the token has expired; an admin makes another with `tollgate admin token create`")]
     Expired,
-    /// The token is right, and may have been revoked on another member of the cluster.
+    /// The token matches, but may have been revoked on another member of the cluster.
     #[error(
         "this node was removed from its cluster, or has had no contact with the others for longer \
          than `authorization.max_staleness`, so it cannot tell whether the token was revoked: ask \
          another member, or use the admin socket on its machine"
     )]
     Stale,
-    /// The connection's certificate has ended, or nobody vouches for it any more.
+    /// The connection's certificate has expired, or its CA is no longer trusted.
     #[error(
         "the certificate of this connection has expired, or its CA is no longer trusted; reconnect with a valid one"
     )]
-    Ended,
+    CertificateExpired,
 }
 
-impl Rejected {
-    /// The word of it in the log.
+impl AuthnError {
+    /// The reason code for the log.
     pub(super) const fn reason(self) -> &'static str {
         match self {
-            Self::Missing | Self::Needed(_) => "missing",
+            Self::Missing | Self::MissingFor(_) => "missing",
             Self::Malformed => "malformed",
             Self::Unknown => "unknown",
             Self::Expired => "expired",
             Self::Stale => "stale",
-            Self::Ended => "certificate",
+            Self::CertificateExpired => "certificate",
         }
     }
 }
 
-/// What somebody who is known may not do: to be answered with 403 or PERMISSION_DENIED.
+/// An authenticated caller lacks a privilege: 403 or PERMISSION_DENIED.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Forbidden {
-    /// It takes this permission.
+pub enum ForbiddenError {
+    /// This permission is required.
     #[error("this needs the permission `{0}`")]
     Permission(Permission),
-    /// It takes this role.
+    /// This role is required.
     #[error("this needs the role `{0}`")]
     Role(Role),
 }
 
-/// Why a call is not made.
+/// Why access is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// Nobody knows who calls.
+pub enum AccessError {
+    /// Authentication failed.
     #[error(transparent)]
-    Rejected(#[from] Rejected),
-    /// Whoever calls may not.
+    Unauthenticated(#[from] AuthnError),
+    /// Authorization failed.
     #[error(transparent)]
-    Forbidden(#[from] Forbidden),
+    Forbidden(#[from] ForbiddenError),
 }
 
 #[cfg(test)]
@@ -163,28 +162,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_role_may_what_lesser_ones_may_and_nothing_more() {
-        let caller = |role| Caller { who: Who::Anybody, role, permissions: PermissionSet::NONE };
-        for (own, may) in [
+    fn role_includes_only_lesser_roles() {
+        let caller =
+            |role| Caller { actor: Actor::Anonymous, role, permissions: PermissionSet::NONE };
+        for (own, is_allowed) in [
             (None, [false, false, false]),
             (Some(Role::Viewer), [true, false, false]),
             (Some(Role::Operator), [true, true, false]),
             (Some(Role::Admin), [true, true, true]),
         ] {
             let found = [Role::Viewer, Role::Operator, Role::Admin]
-                .map(|role| caller(own).expect_role(role).is_ok());
-            assert_eq!(found, may, "{own:?}");
+                .map(|role| caller(own).require_role(role).is_ok());
+            assert_eq!(found, is_allowed, "{own:?}");
         }
-        assert!(caller(Some(Role::Viewer)).expect(Permission::Reset).is_err());
-        assert!(Caller::owner(0).expect(Permission::Reset).is_ok());
+        assert!(caller(Some(Role::Viewer)).require(Permission::Reset).is_err());
+        assert!(Caller::owner(0).require(Permission::Reset).is_ok());
     }
 
     #[test]
-    fn everybody_is_told_in_a_line() {
-        let token = Who::Token { id: "0123456789".into(), name: "ci".into() };
+    fn every_actor_formats_on_one_line() {
+        let token = Actor::Token { id: "0123456789".into(), name: "ci".into() };
         assert_eq!(token.to_string(), "token:0123456789:ci");
-        assert_eq!(Who::Socket { uid: 7 }.to_string(), "socket:7");
-        assert_eq!(Who::Certificate { san: "a.b".into() }.to_string(), "certificate:a.b");
-        assert_eq!(Who::Anybody.to_string(), "anybody");
+        assert_eq!(Actor::Socket { uid: 7 }.to_string(), "socket:7");
+        assert_eq!(Actor::Certificate { san: "a.b".into() }.to_string(), "certificate:a.b");
+        assert_eq!(Actor::Anonymous.to_string(), "anybody");
     }
 }

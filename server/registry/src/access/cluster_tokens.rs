@@ -1,34 +1,34 @@
 //! Tokens and revocations that all members of a cluster share: records of group 0.
 //!
-//! A revoked token counts on no member that has applied the entry, whatever stands in its file. A
-//! member whose records are too old cannot say whether a token was revoked, and refuses it.
+//! A revoked token is invalid on every member that has applied the entry, whatever its file says. A
+//! member with stale records cannot rule out a revocation and refuses the token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::is_name;
-use tollgate_auth::KnownKeys as _;
+use tollgate_api::tokens::is_valid_name;
+use tollgate_auth::ApiKeyStore as _;
 use tollgate_proto::records::AdminToken;
-use tollgate_raft::node::NotWritten;
+use tollgate_raft::node::WriteError;
 
 use super::token::Digest;
-use super::token_set::{KEPT_SECONDS, TokenSet, is_forgotten};
-use super::tokens::Record;
+use super::token_set::{TOMBSTONE_SECONDS, TokenSet, is_tombstone_expired};
+use super::token_store::TokenRecord;
 use crate::{AdminTokenWrite, Registry};
 
-/// The records, and how old they may be.
+/// The records and their staleness bound.
 pub struct ClusterTokens {
     registry: Arc<Registry>,
-    /// As the active configuration says; none: however old.
+    /// From the active configuration; `None` for unbounded.
     staleness_max: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
 }
 
 /// The record of one token.
-pub(super) enum Found {
-    /// It counts.
-    Token(Record),
+pub(super) enum TokenState {
+    /// It is valid.
+    Active(TokenRecord),
     /// It was revoked, or is of a kind that only later versions know.
     Revoked,
 }
@@ -42,10 +42,10 @@ impl ClusterTokens {
         Self { registry, staleness_max: Box::new(staleness_max) }
     }
 
-    /// What the records say of the token of this ID, if there is one of it.
-    pub(super) fn find(&self, id: &str) -> Option<Found> {
+    /// Looks up a token's record by ID.
+    pub(super) fn find(&self, id: &str) -> Option<TokenState> {
         let token = self.registry.admin_token(id)?;
-        Some(read(id, &token).map_or(Found::Revoked, Found::Token))
+        Some(decode(id, &token).map_or(TokenState::Revoked, TokenState::Active))
     }
 
     /// Whether the records are too old to rely on: a revocation may be missing.
@@ -53,7 +53,8 @@ impl ClusterTokens {
         self.registry.is_older_than((self.staleness_max)(), self.registry.now())
     }
 
-    /// Whether this node ever surely had all records. Until then, absence of one says nothing.
+    /// Whether this node has ever been fully caught up. Until then, a missing record proves
+    /// nothing.
     pub(super) fn is_complete(&self) -> bool {
         self.registry.age(self.registry.now()).is_some()
     }
@@ -63,9 +64,9 @@ impl ClusterTokens {
         self.registry.is_removed()
     }
 
-    /// Whether they outlast all nodes.
-    pub(super) fn is_lasting(&self) -> bool {
-        self.registry.is_lasting()
+    /// Whether the records survive a restart of all nodes.
+    pub(super) fn is_durable(&self) -> bool {
+        self.registry.is_durable()
     }
 
     /// All tokens and revocations.
@@ -75,41 +76,45 @@ impl ClusterTokens {
             let id = Arc::<str>::from(id);
             if token.revoked {
                 set.revoked.insert(id, token.expires);
-            } else if let Some(record) = read(&id, &token) {
+            } else if let Some(record) = decode(&id, &token) {
                 set.tokens.insert(id, record);
             }
         }
         set
     }
 
-    /// Writes down what is in no record yet, and removes what nobody needs any more.
-    pub(super) async fn publish(&self, set: &TokenSet, now: u64) -> Result<(), NotWritten> {
+    /// Publishes missing records and deletes obsolete ones.
+    pub(super) async fn publish(&self, set: &TokenSet, now: u64) -> Result<(), WriteError> {
         let published: BTreeMap<_, _> = self.registry.admin_tokens().into_iter().collect();
         let is_new = |id: &str| published.get(id).is_none_or(|token| !token.revoked);
         let revoked = set.revoked.iter().filter(|(id, _)| is_new(id));
         let revoked: Vec<_> = revoked
-            .map(|(id, end)| {
-                let revoked = AdminToken { revoked: true, expires: *end, ..AdminToken::default() };
-                (id.to_string(), AdminTokenWrite::Revoked(revoked))
+            .map(|(id, expiry)| {
+                let revoked =
+                    AdminToken { revoked: true, expires: *expiry, ..AdminToken::default() };
+                (id.to_string(), AdminTokenWrite::Revoke(revoked))
             })
             .collect();
-        // By themselves: what is said of others may have been overtaken.
+        // Written separately, because the other changes may be outdated.
         self.registry.write_admin_tokens(&revoked).await?;
-        let is_absent = |record: &&Record| !published.contains_key(&*record.id);
-        let made = set.tokens.values().filter(is_absent).filter(|record| !record.has_ended(now));
-        let made = made.map(|record| (record.id.to_string(), AdminTokenWrite::Made(write(record))));
-        // Later than any member forgets it by itself, so that none publishes it again.
-        let late = now.saturating_sub(KEPT_SECONDS);
-        let over = published
+        let is_absent = |record: &&TokenRecord| !published.contains_key(&*record.id);
+        let created =
+            set.tokens.values().filter(is_absent).filter(|record| !record.is_expired(now));
+        let created =
+            created.map(|record| (record.id.to_string(), AdminTokenWrite::Create(encode(record))));
+        // Later than any member drops it locally, so that none republishes it.
+        let cutoff = now.saturating_sub(TOMBSTONE_SECONDS);
+        let obsolete = published
             .iter()
-            .filter(|(_, token)| token.revoked && is_forgotten(token.expires, late));
-        let over = over.map(|(id, token)| (id.clone(), AdminTokenWrite::Forgotten(token.clone())));
-        let changes: Vec<_> = made.chain(over).collect();
+            .filter(|(_, token)| token.revoked && is_tombstone_expired(token.expires, cutoff));
+        let obsolete =
+            obsolete.map(|(id, token)| (id.clone(), AdminTokenWrite::Delete(token.clone())));
+        let changes: Vec<_> = created.chain(obsolete).collect();
         self.registry.write_admin_tokens(&changes).await
     }
 }
 
-fn write(record: &Record) -> AdminToken {
+fn encode(record: &TokenRecord) -> AdminToken {
     AdminToken {
         name: record.name.to_string(),
         role: record.role.map(Role::name).unwrap_or_default().to_owned(),
@@ -121,24 +126,24 @@ fn write(record: &Record) -> AdminToken {
     }
 }
 
-/// The token of a record; nothing if it was revoked, or cannot be read: then it counts for nobody.
-fn read(id: &str, token: &AdminToken) -> Option<Record> {
+/// Decodes a record; `None` if it is revoked or unreadable, which makes the token invalid.
+fn decode(id: &str, token: &AdminToken) -> Option<TokenRecord> {
     let mut roles = [Role::Viewer, Role::Operator, Role::Admin].into_iter();
     let role = match &*token.role {
         "" => None,
         name => Some(roles.find(|role| role.name() == name)?),
     };
     let permission = |name: &String| Permission::ALL.into_iter().find(|one| one.name() == *name);
-    if token.revoked || !is_name(&token.name) {
+    if token.revoked || !is_valid_name(&token.name) {
         return None;
     }
-    Some(Record {
+    Some(TokenRecord {
         id: id.into(),
         name: token.name.as_str().into(),
         role,
-        // One that this version does not know allows nothing here.
+        // Permissions unknown to this version grant nothing.
         permissions: token.permissions.iter().filter_map(permission).collect(),
-        digest: Digest::of_bytes(&token.digest)?,
+        digest: Digest::from_bytes(&token.digest)?,
         created: token.created,
         expires: token.expires,
     })

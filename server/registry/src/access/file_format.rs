@@ -1,19 +1,19 @@
-//! How tokens stand in their file, and revocations in the one beside it. Both are JSON.
+//! The JSON formats of the tokens file and the revocations file.
 //!
-//! They are two because an earlier version refuses a file of tokens with anything new in it, and would drop what it
-//! does not know.
+//! They are separate because an earlier version refuses a file of tokens with anything new in it,
+//! and would drop what it does not know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tollgate_api::role::{Permission, Role};
-use tollgate_api::tokens::is_name;
+use tollgate_api::tokens::is_valid_name;
 use tollgate_auth::minted::is_id;
 
 use super::token::Digest;
 use super::token_set::{TOKEN_SET_MAX, TokenSet};
-use super::tokens::Record;
+use super::token_store::TokenRecord;
 
 /// What this version writes.
 const VERSION: u32 = 1;
@@ -42,32 +42,32 @@ struct Token {
 #[serde(deny_unknown_fields)]
 struct Revocations {
     version: u32,
-    /// By the tokens' IDs, when each would have ended.
+    /// The original expiry of each, by token ID.
     revoked: BTreeMap<String, Option<u64>>,
 }
 
 /// The text of the file of tokens.
-pub(super) fn tokens(known: &TokenSet) -> serde_json::Result<Vec<u8>> {
-    let tokens = known.tokens.values().map(Token::of).collect();
+pub(super) fn encode_tokens(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
+    let tokens = set.tokens.values().map(Token::from_record).collect();
     serde_json::to_vec_pretty(&Tokens { version: VERSION, tokens })
 }
 
 /// The text of the file of revocations.
-pub(super) fn revoked(known: &TokenSet) -> serde_json::Result<Vec<u8>> {
-    let revoked = known.revoked.iter().map(|(id, end)| (id.to_string(), *end)).collect();
+pub(super) fn encode_revoked(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
+    let revoked = set.revoked.iter().map(|(id, expiry)| (id.to_string(), *expiry)).collect();
     serde_json::to_vec_pretty(&Revocations { version: VERSION, revoked })
 }
 
 /// Reads a file of tokens.
 ///
 /// # Errors
-/// What no node wrote there.
-pub(super) fn read_tokens(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Record>, String> {
+/// If the content is invalid.
+pub(super) fn read_tokens(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, TokenRecord>, String> {
     let Tokens { version, tokens } = parse(bytes)?;
     check_version(version)?;
     check_count(tokens.len())?;
     let mut records = BTreeMap::new();
-    for record in tokens.into_iter().map(Token::read) {
+    for record in tokens.into_iter().map(Token::into_record) {
         let record = record?;
         if let Some(twice) = records.insert(Arc::clone(&record.id), record) {
             return Err(format!("has the token {} twice", twice.id));
@@ -85,7 +85,7 @@ pub(super) fn read_revoked(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Option<u64
     check_version(version)?;
     check_count(revoked.len())?;
     match revoked.keys().all(|id| is_id(id)) {
-        true => Ok(revoked.into_iter().map(|(id, end)| (Arc::from(id), end)).collect()),
+        true => Ok(revoked.into_iter().map(|(id, expiry)| (Arc::from(id), expiry)).collect()),
         false => Err("names a token by something else than ten letters or digits".to_owned()),
     }
 }
@@ -103,36 +103,36 @@ fn check_version(version: u32) -> Result<(), String> {
 
 /// Several members may have filled it at once.
 fn check_count(count: usize) -> Result<(), String> {
-    let most = 2 * TOKEN_SET_MAX;
+    let max = 2 * TOKEN_SET_MAX;
     match count {
-        _ if count <= most => Ok(()),
-        _ => Err(format!("has {count} tokens, at most {most} are read")),
+        _ if count <= max => Ok(()),
+        _ => Err(format!("has {count} tokens, at most {max} are read")),
     }
 }
 
 impl Token {
-    fn of(record: &Record) -> Self {
+    fn from_record(record: &TokenRecord) -> Self {
         Self {
             id: record.id.to_string(),
             name: record.name.to_string(),
             role: record.role,
             permissions: record.permissions.iter().collect(),
-            secret_sha256: record.digest.hex(),
+            secret_sha256: record.digest.to_hex(),
             created: record.created,
             expires: record.expires,
         }
     }
 
-    fn read(self) -> Result<Record, String> {
+    fn into_record(self) -> Result<TokenRecord, String> {
         if !is_id(&self.id) {
             return Err("`id` must be ten letters or digits".to_owned());
         }
-        if !is_name(&self.name) {
+        if !is_valid_name(&self.name) {
             return Err(format!("the token {} has a wrong `name`", self.id));
         }
         let digest = Digest::parse_hex(&self.secret_sha256)
             .ok_or_else(|| format!("the token {} has a wrong `secret_sha256`", self.id))?;
-        Ok(Record {
+        Ok(TokenRecord {
             id: Arc::from(self.id),
             name: Arc::from(self.name),
             role: self.role,
@@ -152,7 +152,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             prop_assert!(read_tokens(&bytes).is_err() && read_revoked(&bytes).is_err());
         }
     }

@@ -1,19 +1,19 @@
-//! A token's text: `tollgate_ID_SECRETCHECK`, as all credentials that are made here ([`minted`]).
+//! A token's text: `tollgate_ID_SECRETCHECK`, like all credentials issued here ([`minted`]).
 //!
-//! Of the secret only its SHA-256 is kept: 256 random bits need no slow hash.
+//! Only the secret's SHA-256 is stored: 256 random bits need no slow hash.
 
 use std::fmt;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest;
-use tollgate_auth::minted::{self, Minted, REST_BYTES};
+use tollgate_auth::minted::{self, MintedToken, REST_BYTES};
 
 const PREFIX: &str = "tollgate";
 
 /// Bytes of a token's text.
 pub(super) const TOKEN_BYTES: usize = PREFIX.len() + 1 + REST_BYTES;
 
-/// A token as its owner has it.
+/// A plaintext token.
 ///
 /// Its text is secret: nothing shows it but `Token::reveal`.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,19 +27,19 @@ pub struct Token {
 pub(super) struct Digest([u8; digest::SHA256_OUTPUT_LEN]);
 
 impl Token {
-    /// A new one of random bits.
+    /// Generates a random token.
     ///
     /// # Errors
-    /// If the system has none.
+    /// If the system RNG fails.
     pub(super) fn generate() -> Result<Self, getrandom::Error> {
         let id = minted::new_id()?;
-        Ok(Self { text: minted::mint_of(PREFIX, &id)?, id })
+        Ok(Self { text: minted::mint_with_id(PREFIX, &id)?, id })
     }
 
-    /// The token that `text` is.
+    /// Parses a token.
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let text = str::from_utf8(text).ok().filter(|text| text.len() == TOKEN_BYTES)?;
-        let Minted { prefix, id, .. } = Minted::read(text)?;
+        let MintedToken { prefix, id, .. } = MintedToken::parse(text)?;
         (prefix == PREFIX).then(|| Self { text: text.to_owned(), id: id.to_owned() })
     }
 
@@ -48,9 +48,10 @@ impl Token {
         &self.id
     }
 
-    /// What is kept of its secret.
+    /// The stored digest of its secret.
     pub(super) fn digest(&self) -> Digest {
-        Minted::read(&self.text).map_or(Digest::NONE, |minted| Digest::of(minted.secret.as_bytes()))
+        MintedToken::parse(&self.text)
+            .map_or(Digest::NONE, |minted| Digest::from_secret(minted.secret.as_bytes()))
     }
 
     /// Its text, for the one answer that shows it.
@@ -66,36 +67,36 @@ impl fmt::Debug for Token {
 }
 
 impl Digest {
-    /// What no secret has: to be compared with where there is no token, which takes as long.
+    /// Matches no secret; compared against for unknown tokens, to take the same time.
     pub(super) const NONE: Self = Self([0; digest::SHA256_OUTPUT_LEN]);
 
-    fn of(secret: &[u8]) -> Self {
+    fn from_secret(secret: &[u8]) -> Self {
         let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
         bytes.copy_from_slice(digest::digest(&digest::SHA256, secret).as_ref());
         Self(bytes)
     }
 
-    /// Whether both are of one secret.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    /// Compares in constant time.
+    pub(super) fn ct_eq(&self, other: &Self) -> bool {
         verify_slices_are_equal(&self.0, &other.0).is_ok()
     }
 
-    /// As it is kept by others.
+    /// The raw digest.
     pub(super) const fn bytes(&self) -> &[u8] {
         &self.0
     }
 
     /// What [`Digest::bytes`] gave.
-    pub(super) fn of_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         bytes.try_into().ok().map(Self)
     }
 
     /// As hexadecimal digits.
-    pub(super) fn hex(&self) -> String {
+    pub(super) fn to_hex(&self) -> String {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// What [`Digest::hex`] wrote.
+    /// What [`Digest::to_hex`] wrote.
     pub(super) fn parse_hex(text: &str) -> Option<Self> {
         let digits = text.as_bytes();
         if digits.len() != 2 * digest::SHA256_OUTPUT_LEN {
@@ -121,36 +122,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_read_back_and_shows_its_secret_nowhere() {
+    fn token_round_trips_and_redacts_secret() {
         let token = Token::generate().unwrap();
         let text = token.reveal().to_owned();
         assert_eq!(text.len(), TOKEN_BYTES);
         assert_eq!(Token::parse(text.as_bytes()).as_ref(), Some(&token));
-        let secret = Minted::read(&text).unwrap().secret;
+        let secret = MintedToken::parse(&text).unwrap().secret;
         let digest = token.digest();
-        for shown in [format!("{token:?}"), format!("{digest:?}"), format!("{token:#?}")] {
-            assert!(!shown.contains(secret) && !shown.contains(&digest.hex()), "{shown}");
+        for rendered in [format!("{token:?}"), format!("{digest:?}"), format!("{token:#?}")] {
+            assert!(
+                !rendered.contains(secret) && !rendered.contains(&digest.to_hex()),
+                "{rendered}"
+            );
         }
         assert_ne!(Token::generate().unwrap(), token);
     }
 
     #[test]
-    fn what_was_made_for_somebody_else_is_no_token() {
+    fn foreign_prefix_is_rejected() {
         for prefix in ["tollgatE", "tg", "tollgate_x"] {
             assert_eq!(Token::parse(minted::mint(prefix).unwrap().as_bytes()), None, "{prefix}");
         }
     }
 
     #[test]
-    fn a_digest_is_of_one_secret_only_and_survives_its_text() {
+    fn digest_is_distinct_and_round_trips() {
         let [one, other] = [(), ()].map(|()| Token::generate().unwrap().digest());
-        assert!(one.is(&one) && !one.is(&other) && !one.is(&Digest::NONE));
-        assert!(Digest::parse_hex(&one.hex()).unwrap().is(&one));
-        for wrong in ["", "0", &"g".repeat(64), &"0".repeat(63), &"0".repeat(65)] {
-            assert!(Digest::parse_hex(wrong).is_none(), "{wrong}");
+        assert!(one.ct_eq(&one) && !one.ct_eq(&other) && !one.ct_eq(&Digest::NONE));
+        assert!(Digest::parse_hex(&one.to_hex()).unwrap().ct_eq(&one));
+        for invalid in ["", "0", &"g".repeat(64), &"0".repeat(63), &"0".repeat(65)] {
+            assert!(Digest::parse_hex(invalid).is_none(), "{invalid}");
         }
         // FIPS 180-2, appendix B.1.
         let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(Digest::of(b"abc").hex(), expected);
+        assert_eq!(Digest::from_secret(b"abc").to_hex(), expected);
     }
 }

@@ -1,36 +1,35 @@
-//! Tokens that count, and tombstones of those that were revoked: a two-phase set (a CRDT).
+//! Live tokens and tombstones of revoked ones: a two-phase set (a CRDT).
 //!
-//! Members of a cluster and processes with one file have copies of it, and so may a backup that was
-//! put back. Two copies are joined into all that either has, and a revocation outweighs its token,
-//! so the order of joins does not matter, and no copy brings a revoked token back.
+//! Cluster members, processes that share a file, and restored backups hold copies. Merging takes
+//! the union and a tombstone wins, so order does not matter and no copy resurrects a revoked token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::tokens::Record;
+use super::token_store::TokenRecord;
 
-/// Tokens that are taken over from others, and revocations that leave room for another token.
+/// The bound on merged tokens, and on tokens plus tombstones when creating one.
 pub(super) const TOKEN_SET_MAX: usize = 10_000;
 
-/// How long a revocation is kept after its token would have ended, in seconds: 30 days. Clocks differ, and a token
-/// that comes back later is refused because it has ended.
-pub(super) const KEPT_SECONDS: u64 = 30 * 24 * 60 * 60;
+/// How long a tombstone outlives its token's expiry: 30 days, since clocks differ. A token that
+/// reappears later is refused as expired.
+pub(super) const TOMBSTONE_SECONDS: u64 = 30 * 24 * 60 * 60;
 
 /// Tokens and revocations by the tokens' IDs. Times are whole seconds since the UNIX epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TokenSet {
-    pub(super) tokens: BTreeMap<Arc<str>, Record>,
-    /// When each of these would have ended; none: never.
+    pub(super) tokens: BTreeMap<Arc<str>, TokenRecord>,
+    /// The original expiry of each; `None` for never.
     pub(super) revoked: BTreeMap<Arc<str>, Option<u64>>,
 }
 
 impl TokenSet {
-    /// Takes over what `other` has.
-    pub(super) fn join(&mut self, other: &Self, now: u64) {
-        for (id, end) in &other.revoked {
-            self.note_revoked(id, *end);
+    /// Merges `other` into this set.
+    pub(super) fn merge(&mut self, other: &Self, now: u64) {
+        for (id, expiry) in &other.revoked {
+            self.add_tombstone(id, *expiry);
         }
-        self.revoked.retain(|_, end| !is_forgotten(*end, now));
+        self.revoked.retain(|_, expiry| !is_tombstone_expired(*expiry, now));
         let Self { tokens, revoked } = self;
         tokens.retain(|id, _| !revoked.contains_key(id));
         for (id, record) in &other.tokens {
@@ -41,14 +40,14 @@ impl TokenSet {
     }
 
     /// Revokes a token.
-    pub(super) fn revoke(&mut self, record: &Record) {
+    pub(super) fn revoke(&mut self, record: &TokenRecord) {
         self.tokens.remove(&record.id);
-        self.note_revoked(&record.id, record.expires);
+        self.add_tombstone(&record.id, record.expires);
     }
 
-    fn note_revoked(&mut self, id: &Arc<str>, end: Option<u64>) {
-        let kept = self.revoked.entry(Arc::clone(id)).or_insert(end);
-        *kept = kept.zip(end).map(|(one, other)| one.max(other));
+    fn add_tombstone(&mut self, id: &Arc<str>, expiry: Option<u64>) {
+        let retained = self.revoked.entry(Arc::clone(id)).or_insert(expiry);
+        *retained = retained.zip(expiry).map(|(one, other)| one.max(other));
     }
 
     /// Whether both have the same tokens: a token's record never changes.
@@ -62,9 +61,9 @@ impl TokenSet {
     }
 }
 
-/// Whether nobody needs to know any more that a token with this end was revoked.
-pub(super) fn is_forgotten(end: Option<u64>, now: u64) -> bool {
-    end.is_some_and(|end| now >= end.saturating_add(KEPT_SECONDS))
+/// Whether the tombstone of a token with this expiry can be dropped.
+pub(super) fn is_tombstone_expired(expiry: Option<u64>, now: u64) -> bool {
+    expiry.is_some_and(|expiry| now >= expiry.saturating_add(TOMBSTONE_SECONDS))
 }
 
 #[cfg(test)]
@@ -75,8 +74,8 @@ mod tests {
     use super::*;
     use crate::access::token::Digest;
 
-    fn record(id: u8) -> Record {
-        Record {
+    fn record(id: u8) -> TokenRecord {
+        TokenRecord {
             id: id.to_string().into(),
             name: "t".into(),
             role: None,
@@ -88,9 +87,9 @@ mod tests {
     }
 
     /// A copy with some tokens and some revocations.
-    fn set(made: &[u8], revoked: &[u8]) -> TokenSet {
+    fn set(created: &[u8], revoked: &[u8]) -> TokenSet {
         let mut set = TokenSet::default();
-        set.tokens.extend(made.iter().map(|id| (record(*id).id, record(*id))));
+        set.tokens.extend(created.iter().map(|id| (record(*id).id, record(*id))));
         revoked.iter().for_each(|id| set.revoke(&record(*id)));
         set
     }
@@ -101,29 +100,29 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_is_forgotten_long_after_its_token_ended() {
-        let mut joined = TokenSet::default();
-        joined.join(&set(&[], &[1]), 100 + KEPT_SECONDS - 1);
-        assert_eq!(ids(&joined), (vec![], vec!["1"]));
-        joined.join(&set(&[1], &[]), 100 + KEPT_SECONDS - 1);
-        assert_eq!(ids(&joined), (vec![], vec!["1"]));
-        joined.join(&TokenSet::default(), 100 + KEPT_SECONDS);
-        assert_eq!(ids(&joined), (vec![], vec![]));
-        assert!(!is_forgotten(None, u64::MAX));
+    fn tombstone_expires_after_retention() {
+        let mut merged = TokenSet::default();
+        merged.merge(&set(&[], &[1]), 100 + TOMBSTONE_SECONDS - 1);
+        assert_eq!(ids(&merged), (vec![], vec!["1"]));
+        merged.merge(&set(&[1], &[]), 100 + TOMBSTONE_SECONDS - 1);
+        assert_eq!(ids(&merged), (vec![], vec!["1"]));
+        merged.merge(&TokenSet::default(), 100 + TOMBSTONE_SECONDS);
+        assert_eq!(ids(&merged), (vec![], vec![]));
+        assert!(!is_tombstone_expired(None, u64::MAX));
     }
 
     proptest! {
         #[test]
-        fn no_join_order_restores_a_revoked_token(
+        fn no_merge_order_resurrects_tokens(
             all in prop::collection::vec(
                 (prop::collection::vec(0_u8..9, 0..6), prop::collection::vec(0_u8..9, 0..3)), 1..5),
-            turn in 0_usize..5,
+            shift in 0_usize..5,
         ) {
-            let all: Vec<_> = all.iter().map(|(made, revoked)| set(made, revoked)).collect();
+            let all: Vec<_> = all.iter().map(|(created, revoked)| set(created, revoked)).collect();
             let (mut one, mut other) = (TokenSet::default(), TokenSet::default());
-            all.iter().for_each(|set| one.join(set, 0));
-            let turned = all.iter().cycle().skip(turn).take(all.len());
-            turned.for_each(|set| other.join(set, 0));
+            all.iter().for_each(|set| one.merge(set, 0));
+            let rotated = all.iter().cycle().skip(shift).take(all.len());
+            rotated.for_each(|set| other.merge(set, 0));
             prop_assert_eq!(ids(&one), ids(&other));
             for set in &all {
                 prop_assert!(set.revoked.keys().all(|id| !one.tokens.contains_key(id)));

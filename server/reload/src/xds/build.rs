@@ -1,9 +1,9 @@
-//! What a response makes of the limits: its good domains as they are, its bad ones as they were.
+//! Builds limits from a response: valid domains are updated, invalid ones keep their previous
+//! rules.
 //!
-//! The reference refuses a whole set for one bad descriptor, so one team's mistake freezes all
-//! others. Here each domain is judged by itself. Nothing is decided for want of a rule that somebody
-//! wrote: a bad domain that was never good is withheld, which is no decision, so that the proxy's
-//! failure mode applies.
+//! The reference refuses a whole set for one invalid descriptor, so one team's mistake freezes all
+//! others. Here each domain is validated separately. A domain that was never valid is unavailable
+//! rather than unlimited, so the proxy's failure mode applies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
@@ -11,41 +11,40 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use siphasher::sip::SipHasher13;
-use tollgate_config::ratelimit::{self, Judged, Options};
-use tollgate_config::{Domains, Issue, Report, excerpt, shortened};
-use tollgate_proto::xds::{Malformed, RATE_LIMIT_CONFIG, RateLimitConfig, Room, Shape};
-use tollgate_service::decide::{Active, Withheld};
+use tollgate_config::ratelimit::{self, DomainResult, Options};
+use tollgate_config::{Domains, Issue, Report, excerpt, truncate};
+use tollgate_proto::xds::{BudgetError, DecodeBudget, RATE_LIMIT_CONFIG, RateLimitConfig, Shape};
+use tollgate_service::decide::{ActiveConfig, UnavailableDomains};
 
-use super::grace::Names;
-use super::wire::{Named, Response};
+use super::grace::DomainNames;
+use super::wire::{RawResource, Response};
 
 /// Descriptors, limits and their parts in all resources of a response: what bounds the memory that
 /// its bytes may become. A rule of Envoy Gateway has about five.
 const MESSAGES_MAX: usize = 250_000;
 
-/// Messages inside each other. As for files, more levels than anyone writes, and few enough for
-/// functions that call themselves.
+/// Message nesting depth. As for files, more than anyone writes, and safe for recursion.
 const DEPTH_MAX: usize = 32;
 
-/// What would decide after a response.
+/// The configuration built from a response.
 #[derive(Debug, Default)]
-pub(super) struct Built {
+pub(super) struct BuildOutput {
     /// The domains, those that keep what they had included.
     pub(super) domains: Domains,
-    /// What is not decided.
-    pub(super) withheld: Withheld,
-    /// The content of each domain.
+    /// Domains for which no decisions are made.
+    pub(super) unavailable: UnavailableDomains,
+    /// Each domain's content hash.
     pub(super) digests: Digests,
-    /// What is wrong, by domain; by resource where a resource does not tell its domain. Long names
-    /// are cut. A domain of which only some descriptors are refused is among those accepted, too.
+    /// Errors by domain, or by resource if its domain is unknown. Long names are truncated. A
+    /// domain with only some descriptors refused also counts as accepted.
     pub(super) refused: Vec<(String, Report)>,
-    /// Domains that are as the response has them.
+    /// Domains taken from the response.
     pub(super) accepted: usize,
-    /// Domains that the response lacks and that were spared.
-    pub(super) missing: Names,
+    /// Domains missing from the response but retained.
+    pub(super) missing: DomainNames,
 }
 
-/// The content of each domain that decides, in short.
+/// The content hash of each active domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digests(BTreeMap<Arc<str>, u64>);
 
@@ -62,27 +61,27 @@ impl Digests {
     }
 }
 
-/// Builds what `response` asks for. `active` decides at the moment, by domains whose contents are
-/// `before`; those of `spared` stay even if the response lacks them.
+/// Builds the configuration in `response`. `active` is the current one and `before` its digests.
+/// Domains in their grace period stay even if the response lacks them.
 pub(super) fn build(
     response: Response,
-    active: &Active,
+    active: &ActiveConfig,
     before: &Digests,
     options: Options,
-    spared: &Names,
-) -> Built {
-    let mut built = Built::default();
-    let (configs, digests) = built.read(response.resources);
-    let judged = ratelimit::judge(&configs, options);
+    retained: &DomainNames,
+) -> BuildOutput {
+    let mut built = BuildOutput::default();
+    let (configs, digests) = built.decode_resources(response.resources);
+    let validated = ratelimit::validate_resources(&configs, options);
     // Where resources of one domain make one tree, any tree may lack what could not be read.
-    let is_lacking = built.withheld.others || judged.iter().any(|one| one.domain.is_empty());
+    let is_lacking = built.unavailable.others || validated.iter().any(|one| one.domain.is_empty());
     let may_lack = options.merge_domains && is_lacking;
     let mut named = BTreeSet::new();
-    for Judged { domain, result, left_out } in judged {
-        built.refused.extend(left_out.map(|report| (shortened(&domain), report)));
+    for DomainResult { domain, result, conflicts: left_out } in validated {
+        built.refused.extend(left_out.map(|report| (truncate(&domain), report)));
         match result {
             Ok(_) if may_lack => {
-                built.keep(&domain, active, before);
+                built.keep_previous(&domain, active, before);
             }
             Ok((rules, options)) => {
                 let digest = digests.get(&*domain).copied().unwrap_or_default();
@@ -90,47 +89,55 @@ pub(super) fn build(
                 built.domains.push((Arc::clone(&domain), rules, options));
                 built.accepted += 1;
             }
-            Err(report) if domain.is_empty() => built.unreadable("a domain without a name", report),
+            Err(report) if domain.is_empty() => {
+                built.reject_unreadable("a domain without a name", report)
+            }
             Err(report) => {
-                built.refused.push((shortened(&domain), report));
-                if !built.keep(&domain, active, before) {
-                    built.withheld.domains.insert(Arc::clone(&domain));
+                built.refused.push((truncate(&domain), report));
+                if !built.keep_previous(&domain, active, before) {
+                    built.unavailable.domains.insert(Arc::clone(&domain));
                 }
             }
         }
         named.insert(domain);
     }
     for domain in active.limits.domains().filter(|domain| !named.contains(domain.name())) {
-        let is_spared = spared.contains(domain.name());
+        let is_retained = retained.contains(domain.name());
         // Any domain that is missing may be the one that could not be read.
-        if is_spared || built.withheld.others {
-            built.keep(domain.name(), active, before);
+        if is_retained || built.unavailable.others {
+            built.keep_previous(domain.name(), active, before);
         }
-        if is_spared {
+        if is_retained {
             built.missing.insert(Arc::clone(domain.name()));
         }
     }
     built
 }
 
-/// What decides, but for the domains in `gone`.
-pub(super) fn without(gone: &Names, active: &Active, before: &Digests) -> (Domains, Digests) {
-    let mut built = Built::default();
-    for domain in active.limits.domains().filter(|domain| !gone.contains(domain.name())) {
-        built.keep(domain.name(), active, before);
+/// The active domains, without the given ones.
+pub(super) fn without(
+    removed: &DomainNames,
+    active: &ActiveConfig,
+    before: &Digests,
+) -> (Domains, Digests) {
+    let mut built = BuildOutput::default();
+    for domain in active.limits.domains().filter(|domain| !removed.contains(domain.name())) {
+        built.keep_previous(domain.name(), active, before);
     }
     (built.domains, built.digests)
 }
 
-impl Built {
-    /// Decodes the resources, and reckons what each domain's are. A resource that cannot be read is
-    /// among what is refused.
-    fn read(&mut self, resources: Vec<Named>) -> (Vec<RateLimitConfig>, BTreeMap<String, u64>) {
-        let mut room = Room { messages: MESSAGES_MAX, depth: DEPTH_MAX };
+impl BuildOutput {
+    /// Decodes the resources and hashes them per domain. Undecodable ones are recorded as refused.
+    fn decode_resources(
+        &mut self,
+        resources: Vec<RawResource>,
+    ) -> (Vec<RateLimitConfig>, BTreeMap<String, u64>) {
+        let mut budget = DecodeBudget { messages: MESSAGES_MAX, depth: DEPTH_MAX };
         let mut configs = Vec::with_capacity(resources.len());
         let mut hashers: BTreeMap<String, SipHasher13> = BTreeMap::new();
         for (at, resource) in resources.into_iter().enumerate() {
-            match decode(&resource, &mut room) {
+            match decode(&resource, &mut budget) {
                 Ok(config) => {
                     let hasher = hashers.entry(config.domain.clone()).or_default();
                     hasher.write(&(resource.bytes.len() as u64).to_le_bytes());
@@ -140,10 +147,10 @@ impl Built {
                 Err(message) => {
                     let name = match &*resource.name {
                         "" => format!("resource {at}"),
-                        name => shortened(name),
+                        name => truncate(name),
                     };
                     let issue = Issue::with_file(&name, message);
-                    self.unreadable(&name, issue.into());
+                    self.reject_unreadable(&name, issue.into());
                 }
             }
         }
@@ -151,13 +158,13 @@ impl Built {
         (configs, digests.collect())
     }
 
-    fn unreadable(&mut self, name: &str, report: Report) {
+    fn reject_unreadable(&mut self, name: &str, report: Report) {
         self.refused.push((name.to_owned(), report));
-        self.withheld.others = true;
+        self.unavailable.others = true;
     }
 
-    /// Leaves a domain as it is; false if it is none yet.
-    fn keep(&mut self, name: &Arc<str>, active: &Active, before: &Digests) -> bool {
+    /// Keeps a domain's current rules; false if it has none.
+    fn keep_previous(&mut self, name: &Arc<str>, active: &ActiveConfig, before: &Digests) -> bool {
         let Some(domain) = active.limits.domain(name) else { return false };
         self.domains.push((Arc::clone(name), domain.rules.clone(), domain.options));
         let digest = before.0.get(name).copied().unwrap_or_default();
@@ -166,15 +173,15 @@ impl Built {
     }
 }
 
-fn decode(resource: &Named, room: &mut Room) -> Result<RateLimitConfig, String> {
+fn decode(resource: &RawResource, budget: &mut DecodeBudget) -> Result<RateLimitConfig, String> {
     if resource.type_url != RATE_LIMIT_CONFIG {
         return Err(format!("is of type {}", excerpt(&resource.type_url)));
     }
-    // A resource that is refused gives back the room that it took.
-    let mut rest = *room;
+    // A refused resource consumes no budget.
+    let mut rest = *budget;
     Shape::Config.admit(&resource.bytes, &mut rest).map_err(|malformed| malformed.to_string())?;
-    *room = rest;
-    RateLimitConfig::decode(&*resource.bytes).map_err(|_| Malformed::Bytes.to_string())
+    *budget = rest;
+    RateLimitConfig::decode(&*resource.bytes).map_err(|_| BudgetError::Bytes.to_string())
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! What a subscription makes of the answers of servers that were restarted, on a clock that the
-//! tests move.
+//! Tests of the client against restarted servers, with a manual clock.
 
 use prost::Message as _;
 use tollgate_config::xds::{Backoff, Headers, Target};
@@ -16,16 +15,16 @@ use super::*;
 const SECRET: KeySecret = KeySecret::new([3; 16]);
 const SECOND: Duration = Duration::from_secs(1);
 
-struct Bench {
+struct Fixture {
     client: Client,
     clock: Arc<ManualClock>,
 }
 
-impl Bench {
-    /// A client on whose first stream these domains were answered.
+impl Fixture {
+    /// A client that received these domains on its first stream.
     async fn serving(domains: &[&str]) -> Self {
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000)));
-        let nothing = Active::unloaded(Answers::default(), &SECRET);
+        let nothing = ActiveConfig::unloaded(ResponseOptions::default(), &SECRET);
         let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
         let decider = Decider::new(nothing, SECRET, bounds, Arc::clone(&clock) as _);
         let settings = Settings {
@@ -38,26 +37,26 @@ impl Bench {
             backoff: Backoff::default(),
             message_bytes_max: 1 << 20,
         };
-        let client = Client::new(Parts {
+        let client = Client::new(ClientParams {
             settings,
             options: Options::default(),
-            answers: Answers::default(),
+            answers: ResponseOptions::default(),
             decider: Arc::new(decider),
             clock: Arc::clone(&clock) as _,
             status: ConfigStatus::new("xds", 0, clock.wall()),
         });
-        let mut bench = Self { client, clock };
-        bench.restarted(domains).await;
-        bench
+        let mut fixture = Self { client, clock };
+        fixture.restart_server(domains).await;
+        fixture
     }
 
     /// The server was restarted and answers on a new stream.
-    async fn restarted(&mut self, domains: &[&str]) {
-        self.client.opened();
-        self.answered(domains).await;
+    async fn restart_server(&mut self, domains: &[&str]) {
+        self.client.on_stream_open();
+        self.respond(domains).await;
     }
 
-    async fn answered(&mut self, domains: &[&str]) {
+    async fn respond(&mut self, domains: &[&str]) {
         let any = |domain: &&str| {
             // A name that ends so has a descriptor without a key, which is an error.
             let key = if domain.ends_with("bad") { "" } else { "k" };
@@ -69,12 +68,12 @@ impl Bench {
         let resources = domains.iter().map(any).collect();
         let type_url = RATE_LIMIT_CONFIG.into();
         let response = DiscoveryResponse { resources, type_url, ..Default::default() };
-        self.client.attend(response.encode_to_vec().into()).await.unwrap();
+        self.client.handle_response(response.encode_to_vec().into()).await.unwrap();
     }
 
-    async fn pass(&mut self, time: Duration) {
+    async fn advance(&mut self, time: Duration) {
         self.clock.advance(time);
-        self.client.let_go().await;
+        self.client.expire_grace().await;
     }
 
     /// The domains that have limits.
@@ -89,44 +88,44 @@ impl Bench {
 
 #[tokio::test]
 async fn missing_domains_stay_for_the_grace() {
-    let mut bench = Bench::serving(&["a", "b", "c"]).await;
-    let hash = bench.client.status.snapshot().hash;
-    bench.restarted(&["a", "bad"]).await;
-    assert_eq!(bench.domains(), ["a", "b", "c"]);
-    // The next answers say more, and time goes on.
-    bench.pass(GRACE - SECOND).await;
-    bench.answered(&["a", "b", "bad"]).await;
-    assert_eq!(bench.domains(), ["a", "b", "c"]);
-    bench.pass(SECOND).await;
-    assert_eq!(bench.domains(), ["a", "b"]);
-    let status = bench.client.status.snapshot();
+    let mut fixture = Fixture::serving(&["a", "b", "c"]).await;
+    let hash = fixture.client.status.snapshot().hash;
+    fixture.restart_server(&["a", "bad"]).await;
+    assert_eq!(fixture.domains(), ["a", "b", "c"]);
+    // Later responses add domains without extending the grace period.
+    fixture.advance(GRACE - SECOND).await;
+    fixture.respond(&["a", "b", "bad"]).await;
+    assert_eq!(fixture.domains(), ["a", "b", "c"]);
+    fixture.advance(SECOND).await;
+    assert_eq!(fixture.domains(), ["a", "b"]);
+    let status = fixture.client.status.snapshot();
     assert_ne!(status.hash, hash);
     assert!(status.error.is_some(), "the other domain is still refused");
-    assert_eq!(bench.client.grace.wait(bench.clock.monotonic()), None);
+    assert_eq!(fixture.client.grace.wait(fixture.clock.monotonic()), None);
 }
 
 #[tokio::test]
 async fn a_dropped_domain_leaves_at_once() {
-    let mut bench = Bench::serving(&["a", "b", "c"]).await;
-    bench.answered(&["a", "b"]).await;
-    assert_eq!(bench.domains(), ["a", "b"]);
-    bench.restarted(&["a"]).await;
-    bench.answered(&["a", "b"]).await;
-    assert_eq!(bench.domains(), ["a", "b"]);
-    bench.answered(&["a"]).await;
-    assert_eq!(bench.domains(), ["a"], "it had come back");
+    let mut fixture = Fixture::serving(&["a", "b", "c"]).await;
+    fixture.respond(&["a", "b"]).await;
+    assert_eq!(fixture.domains(), ["a", "b"]);
+    fixture.restart_server(&["a"]).await;
+    fixture.respond(&["a", "b"]).await;
+    assert_eq!(fixture.domains(), ["a", "b"]);
+    fixture.respond(&["a"]).await;
+    assert_eq!(fixture.domains(), ["a"], "it had come back");
 }
 
 #[tokio::test]
 async fn an_outage_takes_no_limits_away() {
-    let mut bench = Bench::serving(&["a", "b"]).await;
-    bench.restarted(&[]).await;
-    bench.client.opened();
-    bench.pass(GRACE * 10).await;
-    assert_eq!(bench.domains(), ["a", "b"]);
-    bench.answered(&[]).await;
-    bench.pass(GRACE - SECOND).await;
-    assert_eq!(bench.domains(), ["a", "b"]);
-    bench.pass(SECOND).await;
-    assert_eq!(bench.domains(), [""; 0]);
+    let mut fixture = Fixture::serving(&["a", "b"]).await;
+    fixture.restart_server(&[]).await;
+    fixture.client.on_stream_open();
+    fixture.advance(GRACE * 10).await;
+    assert_eq!(fixture.domains(), ["a", "b"]);
+    fixture.respond(&[]).await;
+    fixture.advance(GRACE - SECOND).await;
+    assert_eq!(fixture.domains(), ["a", "b"]);
+    fixture.advance(SECOND).await;
+    assert_eq!(fixture.domains(), [""; 0]);
 }

@@ -1,19 +1,18 @@
 //! Limits from an xDS server: one aggregated stream, state of the world, resources of
 //! `ratelimit.config.ratelimit.v3`. Envoy Gateway drives a rate-limit service this way.
 //!
-//! `machine` is the protocol, pure; `wire` its messages; `build` judges what came, domain by
-//! domain; `grace` knows what a server that was just started may leave out; `client` connects, waits
-//! and replaces what decides; `rehearsal` does without a server. `docs/xds.md` says what happens in
-//! each failure.
+//! `protocol.rs` is the pure protocol; `wire` has its messages; `build` validates a response per
+//! domain; `grace` retains domains that a restarted server omits; `client` connects and swaps the
+//! active configuration; `dry_run.rs` runs without a server. `docs/xds.md` describes each failure.
 
 mod build;
 mod client;
 mod connect;
+mod dry_run;
 mod grace;
-mod machine;
-mod refusals;
-mod rehearsal;
+mod protocol;
+mod refused_domains;
 mod wire;
 
-pub(crate) use self::client::{Client, Parts};
-pub use self::rehearsal::{Outcome, Rehearsal};
+pub(crate) use self::client::{Client, ClientParams};
+pub use self::dry_run::{DryRun, Outcome};

@@ -1,5 +1,5 @@
-//! The messages of the stream. A response is taken as bytes and read off the threads that serve,
-//! within bounds, because one is large when many limits change.
+//! The stream's messages. Responses can be large, so they are received as bytes and decoded off the
+//! serving threads, within bounds.
 
 use std::hash::Hasher as _;
 
@@ -8,18 +8,18 @@ use prost::Message as _;
 use siphasher::sip::SipHasher13;
 use tollgate_config::xds::Settings;
 use tollgate_proto::xds::{
-    Any, DiscoveryRequest, DiscoveryResponse, Kind, Malformed, Node, RATE_LIMIT_CONFIG,
-    ResourceName, Room, Shape, Status as WireStatus, Struct, Value,
+    Any, BudgetError, DecodeBudget, DiscoveryRequest, DiscoveryResponse, Kind, Node,
+    RATE_LIMIT_CONFIG, ResourceName, Shape, Status as WireStatus, Struct, Value,
 };
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-use super::machine::Request;
+use super::protocol::Request;
 
 /// Resources of a response: one a domain. Envoy Gateway makes one for each listener.
 const RESOURCES_MAX: usize = 20_000;
 
-/// gRPC's code for an argument that is wrong, in a refusal.
+/// The gRPC code of a NACK.
 const INVALID_ARGUMENT: i32 = 3;
 
 /// A response of the server.
@@ -27,53 +27,53 @@ const INVALID_ARGUMENT: i32 = 3;
 pub(super) struct Response {
     pub(super) version: String,
     pub(super) nonce: String,
-    /// What its resources call themselves; those of another type are not ours.
+    /// The type of its resources.
     pub(super) type_url: String,
     /// By name, because servers send them in any order.
-    pub(super) resources: Vec<Named>,
+    pub(super) resources: Vec<RawResource>,
     /// The hash of all resources.
     pub(super) content: u64,
 }
 
 /// A resource that is not decoded yet.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Named {
+pub(super) struct RawResource {
     pub(super) name: String,
     pub(super) bytes: Vec<u8>,
     pub(super) type_url: String,
 }
 
 impl Response {
-    /// Reads what came.
+    /// Decodes a response.
     ///
     /// # Errors
-    /// [`Malformed`] if it is no response, or one of too many resources.
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, Malformed> {
-        Shape::Response.admit(bytes, &mut Room { messages: RESOURCES_MAX, depth: 1 })?;
-        let response = DiscoveryResponse::decode(bytes).map_err(|_| Malformed::Bytes)?;
+    /// [`BudgetError`] if it is no response, or one of too many resources.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, BudgetError> {
+        Shape::Response.admit(bytes, &mut DecodeBudget { messages: RESOURCES_MAX, depth: 1 })?;
+        let response = DiscoveryResponse::decode(bytes).map_err(|_| BudgetError::Bytes)?;
         let DiscoveryResponse { version_info, nonce, type_url, resources, .. } = response;
-        let mut resources: Vec<_> = resources.into_iter().map(Named::of).collect();
+        let mut resources: Vec<_> = resources.into_iter().map(RawResource::from_any).collect();
         resources.sort();
         let content = hash(&resources);
         Ok(Self { version: version_info, nonce, type_url, resources, content })
     }
 
     /// Whether it is about limits; a server must not send what nobody subscribed to.
-    pub(super) fn is_ours(&self) -> bool {
+    pub(super) fn is_rate_limit(&self) -> bool {
         self.type_url == RATE_LIMIT_CONFIG
     }
 }
 
-impl Named {
-    fn of(any: Any) -> Self {
+impl RawResource {
+    fn from_any(any: Any) -> Self {
         let Any { type_url, value: bytes } = any;
-        // What cannot be read has no name; whoever decodes all of it says why.
+        // An undecodable resource has no name; the full decode reports why.
         let name = ResourceName::decode(&*bytes).unwrap_or_default().name;
         Self { name, bytes, type_url }
     }
 }
 
-fn hash(resources: &[Named]) -> u64 {
+fn hash(resources: &[RawResource]) -> u64 {
     // Constant keys: it compares contents over time and between nodes, and guards nothing.
     let mut hasher = SipHasher13::new();
     for resource in resources {
@@ -85,7 +85,7 @@ fn hash(resources: &[Named]) -> u64 {
     hasher.finish()
 }
 
-/// The whole message that says `request`.
+/// Builds the full message for `request`.
 pub(super) fn message(settings: &Settings, request: Request) -> DiscoveryRequest {
     let text = |text: &String| Value { kind: Some(Kind::StringValue(text.clone())) };
     let fields = settings.node_metadata.iter().map(|(name, value)| (name.clone(), text(value)));
@@ -95,7 +95,7 @@ pub(super) fn message(settings: &Settings, request: Request) -> DiscoveryRequest
         user_agent_name: "tollgate".to_owned(),
         ..Node::default()
     };
-    let error_detail = request.refusal.map(|message| WireStatus {
+    let error_detail = request.error_detail.map(|message| WireStatus {
         code: INVALID_ARGUMENT,
         message,
         details: Vec::new(),
@@ -111,11 +111,11 @@ pub(super) fn message(settings: &Settings, request: Request) -> DiscoveryRequest
     }
 }
 
-/// Requests as messages, responses as the bytes that came.
+/// Encodes requests and leaves responses as raw bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct BytesIn;
+pub(super) struct RawCodec;
 
-impl Codec for BytesIn {
+impl Codec for RawCodec {
     type Encode = DiscoveryRequest;
     type Decode = Bytes;
     type Encoder = Self;
@@ -130,7 +130,7 @@ impl Codec for BytesIn {
     }
 }
 
-impl Encoder for BytesIn {
+impl Encoder for RawCodec {
     type Item = DiscoveryRequest;
     type Error = Status;
 
@@ -139,7 +139,7 @@ impl Encoder for BytesIn {
     }
 }
 
-impl Decoder for BytesIn {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -165,8 +165,8 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_resources_makes_no_other_content() {
-        let content = |names: &[&str]| Response::read(&response(names)).unwrap().content;
+    fn hash_ignores_resource_order() {
+        let content = |names: &[&str]| Response::decode(&response(names)).unwrap().content;
         assert_eq!(content(&["a", "b", "c"]), content(&["c", "a", "b"]));
         assert_ne!(content(&["a", "b"]), content(&["a", "b", "b"]));
         assert_ne!(content(&["ab"]), content(&["a", "b"]));
@@ -175,10 +175,10 @@ mod tests {
     }
 
     #[test]
-    fn too_many_resources_are_refused_before_they_are_kept() {
+    fn too_many_resources_are_refused() {
         let names = vec![""; RESOURCES_MAX + 1];
-        assert_eq!(Response::read(&response(&names)).unwrap_err(), Malformed::Messages);
-        assert!(Response::read(&response(&names[1..])).is_ok());
-        assert_eq!(Response::read(b"\xff").unwrap_err(), Malformed::Bytes);
+        assert_eq!(Response::decode(&response(&names)).unwrap_err(), BudgetError::Messages);
+        assert!(Response::decode(&response(&names[1..])).is_ok());
+        assert_eq!(Response::decode(b"\xff").unwrap_err(), BudgetError::Bytes);
     }
 }

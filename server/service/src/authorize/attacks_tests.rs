@@ -1,4 +1,4 @@
-//! Requests that try to be read in another way than they will be served, as Envoy tells of them.
+//! Tests of ext_authz requests crafted to be authorized differently from how they are served.
 
 use std::path::Path;
 
@@ -10,7 +10,8 @@ use tollgate_proto::authorization::{
 };
 
 use super::{
-    Answered, Authorization, DecisionId, Sources, asked_by_envoy, authorization, response,
+    Authorization, AuthzResult, DecisionId, SharedAuthState, authorization, parse_envoy_request,
+    response,
 };
 
 /// The key is that of RFC 7515 A.3.
@@ -37,10 +38,10 @@ routes:
   - {id: mesh, match: {path: /mesh}, require: mesh}
 "#;
 
-/// A line of a head.
+/// A header line.
 type Line<'a> = (&'a str, &'a [u8]);
 
-/// What an Envoy tells of a request, in either of its two forms.
+/// An Envoy check request, in either header format.
 fn message(method: &str, target: &str, lines: &[Line<'_>], is_raw: bool) -> CheckRequest {
     let mut http = HttpAttributes {
         method: method.to_owned(),
@@ -57,10 +58,10 @@ fn message(method: &str, target: &str, lines: &[Line<'_>], is_raw: bool) -> Chec
         http.header_map = Some(HeaderMap { headers: lines.iter().map(line).collect() });
     } else {
         for (name, value) in lines {
-            // What is no text becomes one, and lines of one name are put together.
+            // Envoy replaces invalid UTF-8 and merges lines of one name.
             let value = String::from_utf8_lossy(value).replace('\u{fffd}', "!");
-            let known = http.headers.entry((*name).to_owned()).or_default();
-            *known = if known.is_empty() { value } else { format!("{known},{value}") };
+            let merged = http.headers.entry((*name).to_owned()).or_default();
+            *merged = if merged.is_empty() { value } else { format!("{merged},{value}") };
         }
     }
     let request = attribute_context::Request { time: None, http: Some(http) };
@@ -76,27 +77,28 @@ fn message(method: &str, target: &str, lines: &[Line<'_>], is_raw: bool) -> Chec
     CheckRequest { attributes: Some(attributes) }
 }
 
-struct World(Authorization);
+struct Fixture(Authorization);
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let config = Config::parse("t.yaml", CONFIG, Path::new("")).unwrap();
-        Self(authorization(&config.authorization, &Sources::none()))
+        Self(authorization(&config.authorization, &SharedAuthState::none()))
     }
 
-    /// The status that a client is told; 200 if its request goes on.
+    /// The status that the client gets; 200 if allowed.
     fn status(&self, message: &CheckRequest) -> u16 {
-        let asked = asked_by_envoy(message).unwrap();
-        let verdict = self.0.authorizer.judge(&asked, Wall::default()).now_or_never().unwrap();
-        let told = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
-        let answered = Answered { verdict, headers: Vec::new(), id: DecisionId(1) };
-        let answer = response(&asked, answered);
-        assert_eq!(answer.status.unwrap().code == 0, told == 200);
-        told
+        let request = parse_envoy_request(message).unwrap();
+        let verdict =
+            self.0.authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
+        let status = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
+        let result = AuthzResult { verdict, headers: Vec::new(), id: DecisionId(1) };
+        let reply = response(&request, result);
+        assert_eq!(reply.status.unwrap().code == 0, status == 200);
+        status
     }
 
     /// The same in both forms, which must not differ.
-    fn told(&self, method: &str, target: &str, lines: &[Line<'_>]) -> u16 {
+    fn check(&self, method: &str, target: &str, lines: &[Line<'_>]) -> u16 {
         let [map, raw] =
             [false, true].map(|is_raw| self.status(&message(method, target, lines, is_raw)));
         assert_eq!(map, raw, "{method} {target} {lines:?}");
@@ -106,8 +108,8 @@ impl World {
 
 /// E4.
 #[test]
-fn two_credentials_are_refused_in_either_form() {
-    let world = World::new();
+fn duplicate_credentials_are_always_refused() {
+    let fixture = Fixture::new();
     for lines in [
         &[("authorization", &b"Bearer a"[..]), ("authorization", b"Bearer b")][..],
         &[("authorization", b"Basic a"), ("authorization", b"Bearer b")],
@@ -118,17 +120,17 @@ fn two_credentials_are_refused_in_either_form() {
         &[("cookie", b"sid=a; sid=b")],
     ] {
         for target in ["/own", "/optional"] {
-            assert_eq!(world.told("GET", target, lines), 400, "{target} {lines:?}");
+            assert_eq!(fixture.check("GET", target, lines), 400, "{target} {lines:?}");
         }
     }
-    assert_eq!(world.told("GET", "/optional", &[("x-api-key", b"a")]), 401);
-    assert_eq!(world.told("GET", "/optional", &[("cookie", b"a=1"), ("cookie", b"b=2")]), 200);
+    assert_eq!(fixture.check("GET", "/optional", &[("x-api-key", b"a")]), 401);
+    assert_eq!(fixture.check("GET", "/optional", &[("cookie", b"a=1"), ("cookie", b"b=2")]), 200);
 }
 
-/// E6, E13: whoever is asked about decides by what the proxy serves.
+/// E6, E13: the decision is about the request that the proxy serves.
 #[test]
-fn no_header_says_what_the_request_is() {
-    let world = World::new();
+fn override_headers_are_ignored() {
+    let fixture = Fixture::new();
     for (name, value) in [
         ("x-envoy-original-path", &b"/open"[..]),
         ("x-envoy-original-host", b"open.shop"),
@@ -146,17 +148,17 @@ fn no_header_says_what_the_request_is() {
         (":method", b"GET"),
     ] {
         let lines = &[(name, value)];
-        assert_eq!(world.told("GET", "/shut", lines), 403, "{name}");
-        assert_eq!(world.told("DELETE", "/read", lines), 404, "{name}");
-        assert_eq!(world.told("get", "/read", lines), 404, "{name}");
-        assert_eq!(world.told("GET", "/read", lines), 200, "{name}");
+        assert_eq!(fixture.check("GET", "/shut", lines), 403, "{name}");
+        assert_eq!(fixture.check("DELETE", "/read", lines), 404, "{name}");
+        assert_eq!(fixture.check("get", "/read", lines), 404, "{name}");
+        assert_eq!(fixture.check("GET", "/read", lines), 200, "{name}");
     }
 }
 
 /// E7, CVE-2023-27488.
 #[test]
-fn bytes_that_are_no_text_get_a_decision_in_every_header() {
-    let world = World::new();
+fn non_utf8_headers_get_a_decision() {
+    let fixture = Fixture::new();
     for byte in 0x80..=0xff_u8 {
         let [plain, bearer, cookie] =
             [&b"a"[..], b"Bearer a", b"sid=a"].map(|before| [before, &[byte, b'b']].concat());
@@ -171,12 +173,12 @@ fn bytes_that_are_no_text_get_a_decision_in_every_header() {
         ] {
             for is_raw in [false, true] {
                 let status = |target| {
-                    world.status(&message("GET", target, &[(name, value.as_slice())], is_raw))
+                    fixture.status(&message("GET", target, &[(name, value.as_slice())], is_raw))
                 };
-                let is_shown = ["authorization", "x-api-key", "cookie"].contains(&name);
+                let is_credential = ["authorization", "x-api-key", "cookie"].contains(&name);
                 assert_eq!((status("/open"), status("/shut")), (200, 403), "{name} {byte:x}");
                 assert!(matches!(status("/own"), 400 | 401), "{name} {byte:x}");
-                assert_eq!(status("/optional") == 200, !is_shown, "{name} {byte:x}");
+                assert_eq!(status("/optional") == 200, !is_credential, "{name} {byte:x}");
                 assert!(matches!(status("/mesh"), 400 | 401), "{name} {byte:x}");
             }
         }
@@ -186,15 +188,15 @@ fn bytes_that_are_no_text_get_a_decision_in_every_header() {
 /// E12: a policy on a body would decide by what the proxy happened to keep of it.
 #[test]
 fn a_body_changes_nothing() {
-    let world = World::new();
+    let fixture = Fixture::new();
     for partial in [&b"true"[..], b"false"] {
         for (target, status) in [("/open", 200), ("/shut", 403), ("/own", 401)] {
             let lines = &[("x-envoy-auth-partial-body", partial)];
-            let mut told = message("POST", target, lines, false);
-            let request = told.attributes.as_mut().unwrap().request.as_mut().unwrap();
+            let mut input = message("POST", target, lines, false);
+            let request = input.attributes.as_mut().unwrap().request.as_mut().unwrap();
             let http = request.http.as_mut().unwrap();
             (http.body, http.raw_body, http.size) = ("{".into(), vec![0xff; 10], 11);
-            assert_eq!(world.status(&told), status, "{target}");
+            assert_eq!(fixture.status(&input), status, "{target}");
         }
     }
 }
@@ -202,7 +204,7 @@ fn a_body_changes_nothing() {
 /// E14: some of these have no path, for which Envoy itself had no answer.
 #[test]
 fn unusual_requests_get_a_decision() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let upgrade = &[("upgrade", &b"websocket"[..]), ("connection", b"Upgrade")][..];
     for (method, target, lines, status) in [
         ("CONNECT", "", &[][..], 400),
@@ -219,14 +221,14 @@ fn unusual_requests_get_a_decision() {
         ("", "/open", &[], 200),
         ("", "/read", &[], 404),
     ] {
-        assert_eq!(world.told(method, target, lines), status, "{method} {target}");
+        assert_eq!(fixture.check(method, target, lines), status, "{method} {target}");
     }
 }
 
-/// E15: the gateway is known; what it says of its client still has to be a name.
+/// E15: the gateway is trusted, but its client's name is still validated.
 #[test]
-fn a_certificate_in_a_header_is_judged_by_its_name() {
-    let world = World::new();
+fn xfcc_name_is_validated() {
+    let fixture = Fixture::new();
     for (value, status) in [
         (&b"Hash=1;URI=spiffe://prod/billing"[..], 200),
         (b"Hash=1;URI=spiffe://prod/billing\0.evil", 400),
@@ -235,13 +237,13 @@ fn a_certificate_in_a_header_is_judged_by_its_name() {
         (b"URI=spiffe://prod/a,Subject=\"open", 400),
     ] {
         let lines = &[("x-forwarded-client-cert", value)];
-        assert_eq!(world.told("GET", "/mesh", lines), status, "{}", value.escape_ascii());
+        assert_eq!(fixture.check("GET", "/mesh", lines), status, "{}", value.escape_ascii());
     }
 }
 
 /// E10.
 #[test]
-fn a_configuration_cannot_set_what_belongs_to_the_proxy() {
+fn proxy_headers_cannot_be_configured() {
     for name in [
         ":path",
         ":method",

@@ -1,29 +1,30 @@
-//! Envoy's ext_authz, version 3: what it tells of a request, and the one function that answers it.
+//! Envoy's ext_authz v3: parses check requests and encodes responses.
 //!
-//! Envoy takes an answer whose status is 0, or is not there at all, for leave, whatever else it says. So
-//! nothing is answered but what [`response`] and [`denied`] write, and a test holds every outcome against
-//! what Envoy would make of it.
+//! Envoy allows a request whenever the response's status is 0 or absent. So only [`response`] and
+//! [`denied`] build responses, and a test checks every outcome against Envoy's interpretation.
 
 use std::collections::HashMap;
 
-use tollgate_auth::{Allowed, Asked, Denied, HeaderSource, Headers, Identity, Telling, Verdict};
+use tollgate_auth::{
+    AuthRequest, Authorized, Denial, HeaderPolicy, HeaderSource, Headers, Identity, Verdict,
+};
 use tollgate_proto::authorization::{
     Address, AttributeContext, BoolValue, CheckRequest, CheckResponse, DeniedHttpResponse,
     HeaderAppendAction, HeaderValue, HeaderValueOption, HttpAttributes, HttpResponse, HttpStatus,
     OkHttpResponse, Status, Struct, Value, ValueKind,
 };
 
-use super::apart::IDENTITY_KEY;
-use super::{Answered, DecisionId};
+use super::route_version::IDENTITY_KEY;
+use super::{AuthzResult, DecisionId};
 
 /// What Envoy calls gRPC: the client reads trailers, and no body.
 const GRPC: &[u8] = b"application/grpc";
 
-/// The request that a message tells of.
+/// Extracts the request from a message.
 ///
 /// # Errors
-/// A word for what it lacks or has too much of.
-pub(crate) fn asked(message: &CheckRequest) -> Result<Asked<'_>, &'static str> {
+/// A reason code for the malformed message.
+pub(crate) fn parse_request(message: &CheckRequest) -> Result<AuthRequest<'_>, &'static str> {
     let attributes = message.attributes.as_ref().ok_or("no_attributes")?;
     let http = attributes.request.as_ref().and_then(|request| request.http.as_ref());
     let http = http.ok_or("no_http_request")?;
@@ -33,7 +34,7 @@ pub(crate) fn asked(message: &CheckRequest) -> Result<Asked<'_>, &'static str> {
         Some(Address::SocketAddress(address)) => address.address.parse().ok(),
         _ => None,
     };
-    Ok(Asked {
+    Ok(AuthRequest {
         method: &http.method,
         scheme: &http.scheme,
         host: &http.host,
@@ -45,7 +46,7 @@ pub(crate) fn asked(message: &CheckRequest) -> Result<Asked<'_>, &'static str> {
     })
 }
 
-/// Envoy writes names in lower case; another spelling would hide a header from whoever looks for it.
+/// Envoy lowercases names; any other spelling would hide a header from lookups.
 fn headers(http: &HttpAttributes) -> Result<Headers<'_>, &'static str> {
     let lines: Vec<_> = match &http.header_map {
         Some(map) if http.headers.is_empty() => {
@@ -68,42 +69,42 @@ fn context(attributes: &AttributeContext) -> Vec<(&str, &str)> {
     attributes.context_extensions.iter().map(|(key, value)| (&**key, &**value)).collect()
 }
 
-/// Writes a verdict down.
-pub(crate) fn response(asked: &Asked<'_>, answered: Answered<'_>) -> CheckResponse {
-    let Answered { verdict, headers, id } = answered;
+/// Encodes a verdict.
+pub(crate) fn response(request: &AuthRequest<'_>, result: AuthzResult<'_>) -> CheckResponse {
+    let AuthzResult { verdict, headers, id } = result;
     let mut response = match &verdict.outcome {
-        Ok(allowed) => allow(asked, allowed),
-        Err(refused) => denied(asked, refused),
+        Ok(allowed) => allow(request, allowed),
+        Err(denial) => denied(request, denial),
     };
-    let told = headers.into_iter().map(|(name, value)| header(name, value));
+    let extra = headers.into_iter().map(|(name, value)| header(name, value));
     match &mut response.http_response {
-        Some(HttpResponse::OkResponse(ok)) => ok.response_headers_to_add = told.collect(),
-        Some(HttpResponse::DeniedResponse(denied)) => denied.headers.extend(told),
+        Some(HttpResponse::OkResponse(ok)) => ok.response_headers_to_add = extra.collect(),
+        Some(HttpResponse::DeniedResponse(denied)) => denied.headers.extend(extra),
         _ => {}
     }
-    let mut known = metadata(&verdict, id);
+    let mut dynamic = metadata(&verdict, id);
     if let Some(identity) = &verdict.identity {
-        let wanted = asked.context.iter().filter(|(key, _)| *key == IDENTITY_KEY);
-        let wanted = wanted.flat_map(|(_, names)| names.split(','));
-        known
-            .fields
-            .extend(identity_of(wanted, identity).map(|(name, value)| (name.into(), text(value))));
+        let fields = request.context.iter().filter(|(key, _)| *key == IDENTITY_KEY);
+        let fields = fields.flat_map(|(_, names)| names.split(','));
+        dynamic.fields.extend(
+            identity_values(fields, identity).map(|(name, value)| (name.into(), text(value))),
+        );
     }
-    response.dynamic_metadata = Some(known);
+    response.dynamic_metadata = Some(dynamic);
     response
 }
 
-fn allow(asked: &Asked<'_>, allowed: &Allowed<'_>) -> CheckResponse {
-    let told = allowed.told(asked);
-    let headers_to_remove = told.removed().map(str::to_owned).collect();
-    // Envoy sets no bytes that are no text.
-    let cookies = told.cookies.map(|left| String::from_utf8_lossy(&left).into_owned());
-    let set = told.set.into_iter().map(|(name, value)| (name, value.into_owned()));
+fn allow(request: &AuthRequest<'_>, allowed: &Authorized<'_>) -> CheckResponse {
+    let mutations = allowed.mutations(request);
+    let headers_to_remove = mutations.removed().map(str::to_owned).collect();
+    // Envoy sets only UTF-8 values.
+    let cookies = mutations.cookies.map(|left| String::from_utf8_lossy(&left).into_owned());
+    let set = mutations.set.into_iter().map(|(name, value)| (name, value.into_owned()));
     let set = set.chain(cookies.map(|left| ("cookie", left)));
     let ok = OkHttpResponse {
         headers: set.map(|(name, value)| header(name, value)).collect(),
         headers_to_remove,
-        query_parameters_to_remove: allowed.hidden_parameters().map(str::to_owned).collect(),
+        query_parameters_to_remove: allowed.stripped_parameters().map(str::to_owned).collect(),
         ..OkHttpResponse::default()
     };
     CheckResponse {
@@ -113,14 +114,14 @@ fn allow(asked: &Asked<'_>, allowed: &Allowed<'_>) -> CheckResponse {
     }
 }
 
-/// Writes a denial down, for a client that speaks gRPC as one that it understands.
-pub(crate) fn denied(asked: &Asked<'_>, denied: &Denied) -> CheckResponse {
-    let code = i32::from(denied.kind.grpc());
+/// Encodes a denial, in gRPC form for gRPC clients.
+pub(crate) fn denied(request: &AuthRequest<'_>, denied: &Denial) -> CheckResponse {
+    let code = i32::from(denied.kind.grpc_code());
     let challenges = denied.challenges.iter();
     let mut headers: Vec<_> =
         challenges.map(|value| header("www-authenticate", value.clone().into_owned())).collect();
-    if is_grpc(asked) {
-        // Envoy would make another code of the HTTP status: of 429 one that clients try again.
+    if is_grpc(request) {
+        // Envoy would derive another code from the HTTP status: for 429, one that clients retry.
         headers.push(header("grpc-status", code.to_string()));
     } else {
         headers.push(header("content-type", "application/json".to_owned()));
@@ -128,20 +129,21 @@ pub(crate) fn denied(asked: &Asked<'_>, denied: &Denied) -> CheckResponse {
     let response = DeniedHttpResponse {
         status: Some(HttpStatus { code: i32::from(denied.kind.status()) }),
         headers,
-        body: if is_grpc(asked) { denied.kind.message().to_owned() } else { denied.body() },
+        body: if is_grpc(request) { denied.kind.message().to_owned() } else { denied.body() },
     };
     CheckResponse {
-        status: Some(Status { code, message: denied.kind.word().to_owned(), details: Vec::new() }),
+        status: Some(Status { code, message: denied.kind.code().to_owned(), details: Vec::new() }),
         http_response: Some(HttpResponse::DeniedResponse(response)),
         dynamic_metadata: None,
     }
 }
 
-fn is_grpc(asked: &Asked<'_>) -> bool {
-    asked.headers.all("content-type").any(|kind| kind.starts_with(GRPC))
+fn is_grpc(request: &AuthRequest<'_>) -> bool {
+    request.headers.all("content-type").any(|kind| kind.starts_with(GRPC))
 }
 
-/// A header that takes the place of what came: Envoy reads one of both flags, by its version.
+/// A header that overwrites the incoming one; Envoy reads one of the two flags, depending on its
+/// version.
 fn header(name: &str, value: String) -> HeaderValueOption {
     #[expect(deprecated, reason = "Envoy up to 1.40 reads only this one")]
     HeaderValueOption {
@@ -158,7 +160,7 @@ pub const FIRST_KEY: &str = "first";
 /// What Envoy's other filters and its access log can see: `envoy.filters.http.ext_authz`.
 fn metadata(verdict: &Verdict<'_>, id: DecisionId) -> Struct {
     let identity = verdict.identity.as_deref();
-    let known = [
+    let entries = [
         ("route", verdict.route.map(|route| &**route)),
         ("provider", identity.map(|identity| &*identity.provider)),
         ("user", identity.and_then(|identity| identity.user.as_deref())),
@@ -170,9 +172,9 @@ fn metadata(verdict: &Verdict<'_>, id: DecisionId) -> Struct {
         ),
         ("reason", verdict.outcome.as_ref().err().map(|denied| denied.reason)),
     ];
-    let mut fields = HashMap::with_capacity(known.len() + 1);
-    let known = known.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned())));
-    let all = known.chain([("decision_id", id.to_text())]);
+    let mut fields = HashMap::with_capacity(entries.len() + 1);
+    let entries = entries.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned())));
+    let all = entries.chain([("decision_id", id.to_text())]);
     fields.extend(all.map(|(name, value)| (name.to_owned(), text(value))));
     Struct { fields }
 }
@@ -181,14 +183,14 @@ fn text(text: String) -> Value {
     Value { kind: Some(ValueKind::StringValue(text)) }
 }
 
-/// What is known of somebody under these names, `identity.…` or `claims.…`.
-pub fn identity_of<N: AsRef<str>>(
+/// The identity's values for these names, `identity.…` or `claims.…`.
+pub fn identity_values<N: AsRef<str>>(
     names: impl Iterator<Item = N>,
     identity: &Identity,
 ) -> impl Iterator<Item = (N, String)> {
     names.filter_map(|name| {
         let value = HeaderSource::parse(name.as_ref()).ok()?.plain(identity)?.into_owned();
-        (value.len() <= Telling::VALUE_BYTES_MAX).then_some((name, value))
+        (value.len() <= HeaderPolicy::VALUE_BYTES_MAX).then_some((name, value))
     })
 }
 

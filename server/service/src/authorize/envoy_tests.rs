@@ -1,33 +1,32 @@
-//! What Envoy would make of every answer.
+//! Tests how Envoy would interpret every response.
 
 use futures_util::FutureExt as _;
 use proptest::prelude::*;
 use prost::Message as _;
-use tollgate_auth::{Authorizer, Kind, ROUTE_KEY};
+use tollgate_auth::{Authorizer, DenialKind, ROUTE_KEY};
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
 
 use super::*;
 
-/// What Envoy does with an answer, as it was measured on 1.36 to 1.40: a status of 0, or none, is leave,
-/// whatever else there is.
+/// Envoy's reaction, as measured on 1.36 to 1.40: a zero or absent status always allows.
 #[derive(Debug, PartialEq, Eq)]
-enum Made {
-    Leave,
-    Denial(i32),
+enum EnvoyAction {
+    Allow,
+    Deny(i32),
     /// Contradicts itself.
-    Nonsense,
+    Invalid,
 }
 
-fn made_of(answer: &CheckResponse) -> Made {
-    // What arrives is what counts.
-    let answer = CheckResponse::decode(answer.encode_to_vec().as_slice()).unwrap();
-    match (answer.status, answer.http_response) {
-        (Some(status), Some(HttpResponse::OkResponse(_))) if status.code == 0 => Made::Leave,
+fn envoy_action(reply: &CheckResponse) -> EnvoyAction {
+    // Check the wire encoding.
+    let reply = CheckResponse::decode(reply.encode_to_vec().as_slice()).unwrap();
+    match (reply.status, reply.http_response) {
+        (Some(status), Some(HttpResponse::OkResponse(_))) if status.code == 0 => EnvoyAction::Allow,
         (Some(status), Some(HttpResponse::DeniedResponse(denied))) if status.code != 0 => {
-            Made::Denial(denied.status.unwrap().code)
+            EnvoyAction::Deny(denied.status.unwrap().code)
         }
-        _ => Made::Nonsense,
+        _ => EnvoyAction::Invalid,
     }
 }
 
@@ -38,36 +37,40 @@ fn authorizer() -> Authorizer {
         .unwrap()
 }
 
-fn answered(verdict: Verdict<'_>) -> Answered<'_> {
-    Answered { verdict, headers: vec![("RateLimit", "1".into())], id: DecisionId(1) }
+fn authz_result(verdict: Verdict<'_>) -> AuthzResult<'_> {
+    AuthzResult { verdict, headers: vec![("RateLimit", "1".into())], id: DecisionId(1) }
 }
 
 /// E1.
 #[test]
-fn nothing_but_a_verdict_that_allows_is_leave() {
+fn only_allow_verdicts_pass_envoy() {
     let authorizer = authorizer();
-    for (target, made) in [
-        ("/open", Made::Leave),
-        ("/shut", Made::Denial(403)),
-        ("/other", Made::Denial(404)),
-        ("/open/../shut", Made::Denial(400)),
+    for (target, action) in [
+        ("/open", EnvoyAction::Allow),
+        ("/shut", EnvoyAction::Deny(403)),
+        ("/other", EnvoyAction::Deny(404)),
+        ("/open/../shut", EnvoyAction::Deny(400)),
     ] {
-        let asked = Asked { host: "a", target, ..Asked::default() };
-        let verdict = authorizer.judge(&asked, Wall::default()).now_or_never().unwrap();
-        assert_eq!(made_of(&response(&asked, answered(verdict))), made, "{target}");
+        let request = AuthRequest { host: "a", target, ..AuthRequest::default() };
+        let verdict = authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
+        assert_eq!(envoy_action(&response(&request, authz_result(verdict))), action, "{target}");
     }
 }
 
-/// E1: also for what is answered when nobody has judged anything.
+/// E1: also for denials made before evaluation.
 #[test]
 fn every_denial_is_one_for_envoy() {
-    for kind in Kind::ALL {
+    for kind in DenialKind::ALL {
         for content_type in ["application/grpc+proto", "application/json"] {
             let headers = Headers::merged(vec![("content-type", content_type.as_bytes())]);
-            let asked = Asked { headers, ..Asked::default() };
-            let answer = denied(&asked, &Denied::new(kind, "any"));
-            assert_eq!(made_of(&answer), Made::Denial(i32::from(kind.status())), "{kind:?}");
-            let Some(HttpResponse::DeniedResponse(response)) = answer.http_response else {
+            let request = AuthRequest { headers, ..AuthRequest::default() };
+            let reply = denied(&request, &Denial::new(kind, "any"));
+            assert_eq!(
+                envoy_action(&reply),
+                EnvoyAction::Deny(i32::from(kind.status())),
+                "{kind:?}"
+            );
+            let Some(HttpResponse::DeniedResponse(response)) = reply.http_response else {
                 panic!("no denial");
             };
             let is_grpc = content_type.starts_with("application/grpc");
@@ -93,13 +96,13 @@ fn message(http: HttpAttributes, context: &[(&str, &str)]) -> CheckRequest {
 }
 
 #[test]
-fn a_message_without_a_request_is_refused_with_a_word() {
-    assert_eq!(asked(&CheckRequest::default()).unwrap_err(), "no_attributes");
+fn malformed_message_gives_reason_code() {
+    assert_eq!(parse_request(&CheckRequest::default()).unwrap_err(), "no_attributes");
     let empty = CheckRequest { attributes: Some(AttributeContext::default()) };
-    assert_eq!(asked(&empty).unwrap_err(), "no_http_request");
+    assert_eq!(parse_request(&empty).unwrap_err(), "no_http_request");
     let headers = [("X-User-Id".to_owned(), "x".to_owned())].into();
     let http = HttpAttributes { headers, ..HttpAttributes::default() };
-    assert_eq!(asked(&message(http, &[])).unwrap_err(), "header_name");
+    assert_eq!(parse_request(&message(http, &[])).unwrap_err(), "header_name");
 }
 
 #[test]
@@ -107,32 +110,32 @@ fn headers_are_read_in_either_form() {
     let headers = [("a".to_owned(), "b".to_owned())].into();
     let merged =
         message(HttpAttributes { headers, ..HttpAttributes::default() }, &[(ROUTE_KEY, "r")]);
-    let read = asked(&merged).unwrap();
+    let read = parse_request(&merged).unwrap();
     assert_eq!(read.headers.all("a").collect::<Vec<_>>(), [b"b"]);
     assert_eq!(read.context, [(ROUTE_KEY, "r")]);
     let raw = HeaderValue { key: "a".into(), raw_value: vec![0xff], ..HeaderValue::default() };
     let map = tollgate_proto::authorization::HeaderMap { headers: vec![raw] };
     let http = HttpAttributes { header_map: Some(map), ..HttpAttributes::default() };
     let raw = message(http, &[]);
-    assert_eq!(asked(&raw).unwrap().headers.all("a").collect::<Vec<_>>(), [[0xff]]);
+    assert_eq!(parse_request(&raw).unwrap().headers.all("a").collect::<Vec<_>>(), [[0xff]]);
 }
 
 proptest! {
-    /// E1, E14: whatever is asked, the answer is one that Envoy understands.
+    /// E1, E14: every request gets a response that Envoy understands.
     #[test]
-    fn no_request_gets_leave_that_no_route_gives(
+    fn only_open_routes_are_allowed(
         method in "[A-Za-z]{0,8}",
         host in "[a-zA-Z0-9.:\\[\\] ]{0,12}",
         target in "[/.%a-z0-9;?#*\\\\ ]{0,20}",
     ) {
         let authorizer = authorizer();
-        let asked = Asked { method: &method, host: &host, target: &target, ..Asked::default() };
-        let verdict = authorizer.judge(&asked, Wall::default()).now_or_never().unwrap();
+        let request = AuthRequest { method: &method, host: &host, target: &target, ..AuthRequest::default() };
+        let verdict = authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let is_allowed = verdict.outcome.is_ok();
-        let made = made_of(&response(&asked, answered(verdict)));
+        let action = envoy_action(&response(&request, authz_result(verdict)));
         let path = target.split('?').next().unwrap_or_default();
         let is_open = matches!(path, "/open" | "/open/") || path.contains('%') && is_allowed;
-        prop_assert_eq!(made == Made::Leave, is_allowed);
-        prop_assert!(made != Made::Nonsense && (is_open || made != Made::Leave));
+        prop_assert_eq!(action == EnvoyAction::Allow, is_allowed);
+        prop_assert!(action != EnvoyAction::Invalid && (is_open || action != EnvoyAction::Allow));
     }
 }

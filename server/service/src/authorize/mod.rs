@@ -1,21 +1,21 @@
-//! May this request go on? The question of Envoy's ext_authz and of forward-auth, whatever its wire.
+//! Request authorization for Envoy's ext_authz and forward-auth, independent of the protocol.
 //!
-//! `envoy/` and `forward.rs` read what a proxy tells and write down the verdict; this decides, counts
-//! and logs. Every answer comes from a [`Verdict`]: nothing else says that somebody may.
+//! `envoy.rs` and `forward_auth.rs` parse requests and encode verdicts; this module decides, counts
+//! and logs. Only a [`Verdict`] can allow a request.
 
-mod apart;
 #[cfg(test)]
 mod attacks_tests;
 mod build;
-mod counting;
+mod decision_log;
 mod envoy;
-mod forward;
-mod guesses;
-mod log;
-mod over_http;
+mod forward_auth;
+mod key_throttle;
+mod limits;
+mod passthrough;
 #[cfg(test)]
 mod path_tests;
-mod sources;
+mod route_version;
+mod shared_state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
@@ -23,56 +23,58 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{Asked, Authorizer, Charged, Denied, Kind, Verdict};
-use tollgate_config::authorization::{DecisionLog, OnRouteMismatch, WrongKeysMax};
-use tollgate_config::{Issuing, Rollout};
+use tollgate_auth::{AuthRequest, Authorizer, Denial, DenialKind, RouteLimit, Verdict};
+use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
+use tollgate_config::{IssueSettings, Rollout};
 use tollgate_core::limit::headers::RETRY_AFTER;
 use tollgate_core::time::Monotonic;
-use tollgate_edge::Table;
-use tollgate_telemetry::metrics::Authorizations;
+use tollgate_edge::RouteTable;
+use tollgate_telemetry::metrics::AuthCounters;
 
-use self::apart::Judging;
-pub use self::apart::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::build::authorization;
-pub use self::counting::Met;
-use self::counting::{Counted, Headers, Limits};
-pub use self::envoy::{FIRST_KEY, identity_of};
-pub(crate) use self::envoy::{asked as asked_by_envoy, denied as envoy_denial, response};
-pub(crate) use self::forward::Form;
-pub use self::guesses::Guesses;
-use self::guesses::{Late, Patience};
-use self::log::Log;
-pub use self::over_http::OverHttp;
-use self::over_http::Sends;
-pub use self::sources::Sources;
-use crate::decide::{Active, Decider};
+use self::decision_log::DecisionLogger;
+pub use self::envoy::{FIRST_KEY, identity_values};
+pub(crate) use self::envoy::{
+    denied as envoy_denial, parse_request as parse_envoy_request, response,
+};
+pub(crate) use self::forward_auth::ProxyKind;
+pub use self::key_throttle::KeyThrottle;
+use self::key_throttle::{Delay, DelayPolicy};
+pub use self::limits::MatchedLimits;
+use self::limits::{Headers, LimitResult, RequestLimits};
+pub use self::passthrough::HttpAuthz;
+use self::passthrough::Passthrough;
+use self::route_version::RouteVersion;
+pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
+pub use self::shared_state::SharedAuthState;
+use crate::decide::{ActiveConfig, Decider};
 
-/// What judges requests at the moment. Without a configuration nobody may do anything.
+/// The active authorization state. The default denies everything.
 #[derive(Default)]
 pub struct Authorization {
-    /// The routes, and who vouches for clients.
+    /// The routes and authentication providers.
     pub authorizer: Authorizer,
     /// The same routes, with where the edge sends their requests.
-    pub table: Arc<Table>,
-    /// What the configuration says of each route, as a digest, by its id.
+    pub table: Arc<RouteTable>,
+    /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
-    /// Limits of every request, charged before anybody looks at what it shows.
-    pub before: Box<[Charged]>,
-    /// Limits of credentials that do not count.
-    pub failed: Box<[Charged]>,
-    /// All that requests can be charged against.
-    pub named: Box<[Charged]>,
-    /// Those that count each client or user by itself, and so may have numbers of their own.
-    pub personal: Box<[Charged]>,
-    /// Tiers that have numbers; sorted.
+    /// Limits charged for every request before authentication.
+    pub before: Box<[RouteLimit]>,
+    /// Limits on failed authentications.
+    pub failed: Box<[RouteLimit]>,
+    /// All named limits.
+    pub named: Box<[RouteLimit]>,
+    /// Per-client and per-user limits, whose quotas can be overridden.
+    pub personal: Box<[RouteLimit]>,
+    /// Tiers that have quotas; sorted.
     pub tiers: Arc<[Box<str>]>,
-    /// How API keys are made.
-    pub issuing: Issuing,
-    /// How old may be what is known of API keys and revocations; nothing: whatever it is.
+    /// How API keys are issued.
+    pub issuing: IssueSettings,
+    /// The staleness bound for API keys and revocations; `None` for unbounded.
     pub staleness_max: Option<Duration>,
-    /// Who has shown wrong ones, and how many an address may show before it is slowed; nothing: any number.
-    pub wrong_keys: Option<(Arc<Guesses>, WrongKeysMax)>,
-    /// What becomes of requests on a route of which an edge apart has a version that is not known here.
+    /// The throttle for invalid API keys, and its threshold per address; `None` disables it.
+    pub wrong_keys: Option<(Arc<KeyThrottle>, InvalidKeyLimit)>,
+    /// What to do when a standalone edge uses an unknown route version.
     pub on_route_mismatch: OnRouteMismatch,
     /// Which decisions are logged.
     pub log: DecisionLog,
@@ -86,7 +88,7 @@ impl Authorization {
         self.hashes.get(route).is_some_and(|own| **own == *hash)
     }
 
-    /// Whether `other` says the same of each of these routes.
+    /// Whether `other` has the same version of each route.
     pub(crate) fn routes_are_in(&self, other: &Self) -> bool {
         self.hashes.iter().all(|(route, hash)| other.has_route(route, hash))
     }
@@ -96,42 +98,42 @@ impl Authorization {
         self.hashes.len()
     }
 
-    /// The limit of this name, as a route charges it; as it is everywhere, where the route does not.
-    fn limit(&self, name: &str, route: &str) -> Option<&Charged> {
+    /// The named limit as this route charges it, else its global definition.
+    fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
         let all = self.authorizer.limits(route).iter().chain(&self.named);
         all.into_iter().find(|limit| *limit.name == *name)
     }
 }
 
-/// A request that was judged, and what its client is told beside the verdict.
-pub struct Answered<'a> {
+/// A verdict, with its response headers and decision id.
+pub struct AuthzResult<'a> {
     /// Whether the request is allowed or denied.
     pub verdict: Verdict<'a>,
-    /// What is left of its limits.
+    /// Rate limit headers.
     pub headers: Headers,
     pub(crate) id: DecisionId,
 }
 
-/// Without what it is made of: keys are among it.
+/// Omits the contents, which include keys.
 impl std::fmt::Debug for Authorization {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Authorization").field("log", &self.log).finish_non_exhaustive()
     }
 }
 
-/// Authorizes requests by what decides at the moment.
+/// Authorizes requests against the active configuration.
 #[derive(Clone)]
-pub struct Authorize {
+pub struct AuthzService {
     decider: Arc<Decider>,
-    counted: Authorizations,
-    log: Log,
-    /// What whoever asks sends on as it came.
-    sends: Sends,
-    /// How long a denial may be held back.
-    patience: Patience,
+    metrics: AuthCounters,
+    log: DecisionLogger,
+    /// What the calling proxy forwards unchanged.
+    passthrough: Passthrough,
+    /// How long a denial may be delayed.
+    delay_policy: DelayPolicy,
 }
 
-/// Names one decision, in the log and in what proxies are told.
+/// Identifies a decision in the log and in responses to proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecisionId(u64);
 
@@ -151,120 +153,130 @@ impl DecisionId {
     }
 }
 
-impl Authorize {
-    /// One that counts its answers under `api`.
+impl AuthzService {
+    /// Creates a service whose metrics are labelled `api`.
     pub fn new(decider: Arc<Decider>, api: &'static str) -> Self {
-        let (counted, log) = (Authorizations::of(api), Log::new(api));
-        Self { decider, counted, log, sends: Sends::Nothing, patience: Patience::ToDeadline }
+        let (metrics, log) = (AuthCounters::new(api), DecisionLogger::new(api));
+        Self {
+            decider,
+            metrics,
+            log,
+            passthrough: Passthrough::Nothing,
+            delay_policy: DelayPolicy::WithinDeadline,
+        }
     }
 
-    /// For whoever refuses a request, or goes on waiting, as long as there is no answer.
-    pub fn patient(self) -> Self {
-        Self { patience: Patience::Enough, ..self }
+    /// For callers that wait or fail closed while there is no response.
+    pub fn with_full_delay(self) -> Self {
+        Self { delay_policy: DelayPolicy::Full, ..self }
     }
 
-    /// For proxies that cannot take away everything that they are told to.
-    fn sending(self, sends: Sends) -> Self {
-        Self { sends, ..self }
+    /// For proxies that cannot strip every header.
+    fn with_passthrough(self, passthrough: Passthrough) -> Self {
+        Self { passthrough, ..self }
     }
 
-    /// What decides now, for an edge of this process: see [`Self::judge_by`].
-    pub fn snapshot(&self) -> Arc<Active> {
+    /// The active configuration, for an edge of this process: see [`Self::check_with`].
+    pub fn snapshot(&self) -> Arc<ActiveConfig> {
         self.decider.snapshot()
     }
 
-    /// Judges a request that a proxy asks about, and has `then` write the answer down. Its limits are charged, until
-    /// `deadline` at the latest where they are kept by a cluster.
-    pub(crate) async fn judge<R>(
+    /// Authorizes a request and has `respond` encode the result. Charges its limits, by `deadline`
+    /// at the latest on a cluster.
+    pub(crate) async fn check<R>(
         &self,
-        asked: &Asked<'_>,
+        request: &AuthRequest<'_>,
         deadline: Option<Monotonic>,
-        then: impl FnOnce(Answered<'_>) -> R,
+        respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> R {
-        let (answer, late) = {
+        let (response, delay) = {
             let active = self.decider.active();
-            let judging = self.judging(&active, asked);
-            self.judged(&active, judging, asked, deadline, then).await
+            let version = self.route_version(&active, request);
+            self.evaluate(&active, version, request, deadline, respond).await
         };
-        given(answer, late).await
+        after_delay(response, delay).await
     }
 
     /// The same for a request that is forwarded by the routes of `active`.
-    pub async fn judge_by<R>(
+    pub async fn check_with<R>(
         &self,
-        active: &Active,
-        asked: &Asked<'_>,
-        then: impl FnOnce(Answered<'_>) -> R,
+        active: &ActiveConfig,
+        request: &AuthRequest<'_>,
+        respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> R {
-        let (answer, late) = self.judged(active, Judging::Newest, asked, None, then).await;
-        given(answer, late).await
+        let (response, delay) =
+            self.evaluate(active, RouteVersion::Newest, request, None, respond).await;
+        after_delay(response, delay).await
     }
 
-    async fn judged<R>(
+    async fn evaluate<R>(
         &self,
-        active: &Active,
-        judging: Judging,
-        asked: &Asked<'_>,
+        active: &ActiveConfig,
+        version: RouteVersion,
+        request: &AuthRequest<'_>,
         deadline: Option<Monotonic>,
-        then: impl FnOnce(Answered<'_>) -> R,
-    ) -> (R, Option<Late>) {
-        let (now, earlier) = (self.decider.clock().wall(), judging.earlier());
-        let limits = Limits { decider: &self.decider, active, earlier, asked, deadline };
-        let (mut verdict, mut headers) = match (limits.before().await, judging.refused()) {
-            (Some(Counted { headers, denied: Some(denied), .. }), _) => (unjudged(denied), headers),
-            (_, Some(denied)) => (unjudged(denied), vec![("Retry-After", "1".to_owned())]),
+        respond: impl FnOnce(AuthzResult<'_>) -> R,
+    ) -> (R, Option<Delay>) {
+        let (now, previous) = (self.decider.clock().wall(), version.previous());
+        let limits = RequestLimits { decider: &self.decider, active, previous, request, deadline };
+        let (mut verdict, mut headers) = match (limits.before_auth().await, version.denial()) {
+            (Some(LimitResult { headers, denied: Some(denied), .. }), _) => {
+                (early_denial(denied), headers)
+            }
+            (_, Some(denied)) => (early_denial(denied), vec![("Retry-After", "1".to_owned())]),
             _ => {
                 let newest = &active.authorization.authorizer;
-                let routes = earlier.map_or(newest, |earlier| &earlier.authorization.authorizer);
-                let verdict = routes.judge_with(newest, asked, now).await;
-                limits.after(self.sends.judge(asked, verdict)).await
+                let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
+                let verdict = routes.authorize_with(newest, request, now).await;
+                limits.after_auth(self.passthrough.enforce(request, verdict)).await
             }
         };
-        let late = self.slow(&active.authorization, asked, deadline, &mut verdict, &mut headers);
-        let id = self.log.id();
-        self.counted.count(&verdict);
-        self.log.tell(active.authorization.log, now, id, asked, &verdict, &headers);
-        (then(Answered { verdict, headers, id }), late)
+        let delay =
+            self.throttle(&active.authorization, request, deadline, &mut verdict, &mut headers);
+        let id = self.log.next_id();
+        self.metrics.count(&verdict);
+        self.log.write(active.authorization.log, now, id, request, &verdict, &headers);
+        (respond(AuthzResult { verdict, headers, id }), delay)
     }
 
-    /// Refuses a wrong API key in another way if its address has shown too many, and says whether the answer is to
-    /// come late. It touches nothing else.
-    fn slow(
+    /// Turns the denial of an invalid API key into a rate limit denial if its address has sent too
+    /// many, and returns any delay. Other verdicts are untouched.
+    fn throttle(
         &self,
         authorization: &Authorization,
-        asked: &Asked<'_>,
+        request: &AuthRequest<'_>,
         deadline: Option<Monotonic>,
         verdict: &mut Verdict<'_>,
         headers: &mut Headers,
-    ) -> Option<Late> {
+    ) -> Option<Delay> {
         let denied = verdict.outcome.as_mut().err().filter(|denied| denied.is_wrong_key)?;
-        let (guesses, most) = authorization.wrong_keys.as_ref()?;
+        let (throttle, max) = authorization.wrong_keys.as_ref()?;
         let now = self.decider.clock().monotonic();
-        let wait = guesses.count(asked.source, *most, now)?;
-        self.counted.count_slowed();
-        denied.kind = Kind::Limited;
+        let wait = throttle.count(request.source, *max, now)?;
+        self.metrics.count_slowed();
+        denied.kind = DenialKind::Limited;
         denied.challenges.clear();
         headers.push((RETRY_AFTER, wait.as_secs().saturating_add(1).to_string()));
-        guesses.delay(self.patience, deadline, now)
+        throttle.delay(self.delay_policy, deadline, now)
     }
 
-    /// Counts a request that nothing could be made of, and gives the denial.
-    pub(crate) fn unreadable(&self, reason: &'static str) -> Denied {
-        self.counted.count_denied(Kind::Invalid);
-        Denied::new(Kind::Invalid, reason)
+    /// Counts and denies a malformed request.
+    pub(crate) fn deny_malformed(&self, reason: &'static str) -> Denial {
+        self.metrics.count_denied(DenialKind::Invalid);
+        Denial::new(DenialKind::Invalid, reason)
     }
 }
 
-/// The answer, when it is its time. By then nothing of the configuration is held.
-async fn given<R>(answer: R, late: Option<Late>) -> R {
-    if let Some(late) = late {
-        // In a place of its own: hardly any request has one.
-        Box::pin(late.wait()).await;
+/// Returns the response after its delay, without holding the configuration.
+async fn after_delay<R>(response: R, delay: Option<Delay>) -> R {
+    if let Some(delay) = delay {
+        // Boxed, because few requests take this path.
+        Box::pin(delay.wait()).await;
     }
-    answer
+    response
 }
 
-/// What becomes of a request that nobody has looked at.
-const fn unjudged(denied: Denied) -> Verdict<'static> {
+/// The verdict for a request denied before evaluation.
+const fn early_denial(denied: Denial) -> Verdict<'static> {
     Verdict { route: None, identity: None, shadow: None, outcome: Err(denied) }
 }

@@ -1,4 +1,4 @@
-//! Paths in several encodings, as each proxy tells of them.
+//! Tests of path encodings through each proxy convention.
 
 use std::path::Path;
 
@@ -18,17 +18,17 @@ routes:
   - {id: all, require: none}
 ";
 
-/// The route of a request that goes on, or why it does not.
-fn judged(authorizer: &Authorizer, asked: &Asked<'_>) -> Result<String, &'static str> {
-    let verdict = authorizer.judge(asked, Wall::default()).now_or_never().unwrap();
+/// The route of an allowed request, or the denial's reason.
+fn route_for(authorizer: &Authorizer, auth: &AuthRequest<'_>) -> Result<String, &'static str> {
+    let verdict = authorizer.authorize(auth, Wall::default()).now_or_never().unwrap();
     verdict.outcome.map(|_| verdict.route.unwrap().to_string()).map_err(|denied| denied.reason)
 }
 
 #[test]
-fn every_proxy_gets_the_same_answer_for_a_path() {
+fn all_proxies_route_paths_alike() {
     let config = Config::parse("t.yaml", CONFIG, Path::new("")).unwrap();
-    let authorization = authorization(&config.authorization, &Sources::none());
-    for (target, due) in [
+    let authorization = authorization(&config.authorization, &SharedAuthState::none());
+    for (target, expected) in [
         ("/a+b", Ok("sum")),
         ("/a%2Bb?x=/../y", Ok("sum")),
         ("/%61%2bb/", Ok("sum")),
@@ -48,19 +48,23 @@ fn every_proxy_gets_the_same_answer_for_a_path() {
         ("/x/%252e%252e/admin", Err("other_route")),
         ("/x/../admin", Err("not_canonical")),
     ] {
-        let due = due.map(str::to_owned);
-        let asked = Asked { method: "GET", host: "shop", target, ..Asked::default() };
-        assert_eq!(judged(&authorization.authorizer, &asked), due, "{target}");
+        let expected = expected.map(str::to_owned);
+        let auth = AuthRequest { method: "GET", host: "shop", target, ..AuthRequest::default() };
+        assert_eq!(route_for(&authorization.authorizer, &auth), expected, "{target}");
         let request = http::Request::builder().header("host", "shop");
-        let told = request.uri(format!("/auth/envoy{target}")).body(()).unwrap().into_parts().0;
-        let asked = Form::Envoy.asked(&told).unwrap();
-        assert_eq!(judged(&authorization.authorizer, &asked), due, "Envoy over HTTP: {target}");
-        let told = http::Request::builder()
+        let head = request.uri(format!("/auth/envoy{target}")).body(()).unwrap().into_parts().0;
+        let auth = ProxyKind::Envoy.parse_request(&head).unwrap();
+        assert_eq!(
+            route_for(&authorization.authorizer, &auth),
+            expected,
+            "Envoy over HTTP: {target}"
+        );
+        let head = http::Request::builder()
             .header("x-forwarded-method", "GET")
             .header("x-forwarded-host", "shop")
             .header("x-forwarded-uri", target);
-        let told = told.body(()).unwrap().into_parts().0;
-        let asked = Form::Forward.asked(&told).unwrap();
-        assert_eq!(judged(&authorization.authorizer, &asked), due, "forward-auth: {target}");
+        let head = head.body(()).unwrap().into_parts().0;
+        let auth = ProxyKind::Forward.parse_request(&head).unwrap();
+        assert_eq!(route_for(&authorization.authorizer, &auth), expected, "forward-auth: {target}");
     }
 }

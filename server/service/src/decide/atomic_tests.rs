@@ -3,20 +3,24 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tollgate_config::Answers;
+use tollgate_config::ResponseOptions;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Quota, Rules, Unit};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_testing::done::Done as _;
+use tollgate_testing::block_on::BlockOn as _;
 
-use super::double::{On, on_both};
+use super::testing::{LedgerKind, on_both};
 use super::*;
 
 const SECRET: KeySecret = KeySecret::new([3; 16]);
-const ROOMY: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
+const LARGE: Bounds = Bounds { keys_max: 1_000_000, bytes_max: 1 << 30 };
 
 /// One limit an hour for each key, in a domain that charges all or none.
-fn decider(on: On, bounds: Bounds, limits: &[(&str, Quota)]) -> (Arc<ManualClock>, Decider) {
+fn decider(
+    kind: LedgerKind,
+    bounds: Bounds,
+    limits: &[(&str, Quota)],
+) -> (Arc<ManualClock>, Decider) {
     let mut rules = Rules::default();
     for (key, quota) in limits {
         let limit = Limit::new(Bound::Limited(*quota), Arc::from(*key));
@@ -24,10 +28,14 @@ fn decider(on: On, bounds: Bounds, limits: &[(&str, Quota)]) -> (Arc<ManualClock
         rules.add(Node { key: (*key).into(), limits, ..Node::default() }).unwrap();
     }
     let options = Options { atomic: true, ..Options::default() };
-    let active = Active::new(vec![(Arc::from("d"), rules, options)], Answers::default(), &SECRET);
+    let active = ActiveConfig::new(
+        vec![(Arc::from("d"), rules, options)],
+        ResponseOptions::default(),
+        &SECRET,
+    );
     let clock =
         Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000 * NANOS_PER_SECOND)));
-    let decider = on.decider(active, SECRET, bounds, Arc::clone(&clock) as Arc<dyn Clock>);
+    let decider = kind.decider(active, SECRET, bounds, Arc::clone(&clock) as Arc<dyn Clock>);
     (clock, decider)
 }
 
@@ -36,7 +44,7 @@ fn quota(limit: u32, algorithm: Algorithm) -> Quota {
 }
 
 /// Asks for one hit of each key; the overall code and what remains of each.
-fn ask(decider: &Decider, keys: &[&str]) -> Result<(Code, Vec<u32>), Unavailable> {
+fn check(decider: &Decider, keys: &[&str]) -> Result<(Code, Vec<u32>), DecideError> {
     charge(decider, keys, None)
 }
 
@@ -44,13 +52,13 @@ fn charge(
     decider: &Decider,
     keys: &[&str],
     charge: Option<Charge>,
-) -> Result<(Code, Vec<u32>), Unavailable> {
+) -> Result<(Code, Vec<u32>), DecideError> {
     let entries: Vec<_> = keys.iter().map(|&key| [Entry { key, value: "v" }]).collect();
     let descriptor = |entries| Descriptor { entries, limit_override: None, charge };
     let descriptors: Vec<_> = entries.iter().map(|entries| descriptor(&entries[..])).collect();
     let request = Request { domain: "d", descriptors: &descriptors, hits_addend: 0 };
     let active = decider.active();
-    let checked = decider.check(&active, &request, Terms::default()).done()?;
+    let checked = decider.check(&active, &request, CallOptions::default()).block_on()?;
     let statuses = &checked.decision.statuses;
     Ok((checked.decision.overall, statuses.iter().map(|status| status.remaining).collect()))
 }
@@ -58,42 +66,42 @@ fn charge(
 const ALL: [Algorithm; 3] =
     [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 2 }];
 
-fn a_denied_request_spends_nothing_of_any_limit(on: On) {
+fn denied_request_spends_nothing(kind: LedgerKind) {
     for algorithm in ALL {
         let wide = Quota { algorithm: Algorithm::FixedWindow, ..quota(10, algorithm) };
-        let (_, decider) = decider(on, ROOMY, &[("wide", wide), ("narrow", quota(2, algorithm))]);
-        assert_eq!(ask(&decider, &["wide", "narrow"]), Ok((Code::Ok, vec![9, 1])));
-        assert_eq!(ask(&decider, &["wide", "narrow"]), Ok((Code::Ok, vec![8, 0])));
+        let (_, decider) = decider(kind, LARGE, &[("wide", wide), ("narrow", quota(2, algorithm))]);
+        assert_eq!(check(&decider, &["wide", "narrow"]), Ok((Code::Ok, vec![9, 1])));
+        assert_eq!(check(&decider, &["wide", "narrow"]), Ok((Code::Ok, vec![8, 0])));
         for _ in 0..5 {
-            let (code, remaining) = ask(&decider, &["wide", "narrow"]).unwrap();
+            let (code, remaining) = check(&decider, &["wide", "narrow"]).unwrap();
             assert_eq!((code, remaining), (Code::OverLimit, vec![8, 0]), "{algorithm:?}");
         }
-        assert_eq!(ask(&decider, &["wide"]), Ok((Code::Ok, vec![7])));
+        assert_eq!(check(&decider, &["wide"]), Ok((Code::Ok, vec![7])));
     }
 }
 
-fn a_request_that_stands_in_its_own_way_is_no_reason_for_a_penalty(on: On) {
+fn self_blocking_request_gets_no_penalty(kind: LedgerKind) {
     let penalty_max = Some(Duration::from_secs(7_200));
     let strict = Quota { penalty_max, ..quota(2, Algorithm::FixedWindow) };
-    let (_, decider) = decider(on, ROOMY, &[("a", strict)]);
-    assert_eq!(ask(&decider, &["a", "a", "a"]).unwrap().0, Code::OverLimit);
-    assert_eq!(ask(&decider, &["a", "a"]), Ok((Code::Ok, vec![1, 0])));
-    assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::OverLimit);
+    let (_, decider) = decider(kind, LARGE, &[("a", strict)]);
+    assert_eq!(check(&decider, &["a", "a", "a"]).unwrap().0, Code::OverLimit);
+    assert_eq!(check(&decider, &["a", "a"]), Ok((Code::Ok, vec![1, 0])));
+    assert_eq!(check(&decider, &["a"]).unwrap().0, Code::OverLimit);
 }
 
-fn a_bucket_met_twice_in_one_request_is_charged_twice_or_not_at_all(on: On) {
+fn repeated_bucket_is_charged_atomically(kind: LedgerKind) {
     for algorithm in ALL {
-        let (_, decider) = decider(on, ROOMY, &[("a", quota(2, algorithm))]);
-        assert_eq!(ask(&decider, &["a", "a", "a"]).unwrap().0, Code::OverLimit);
-        assert_eq!(ask(&decider, &["a", "a"]), Ok((Code::Ok, vec![1, 0])), "{algorithm:?}");
-        assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::OverLimit);
+        let (_, decider) = decider(kind, LARGE, &[("a", quota(2, algorithm))]);
+        assert_eq!(check(&decider, &["a", "a", "a"]).unwrap().0, Code::OverLimit);
+        assert_eq!(check(&decider, &["a", "a"]), Ok((Code::Ok, vec![1, 0])), "{algorithm:?}");
+        assert_eq!(check(&decider, &["a"]).unwrap().0, Code::OverLimit);
     }
 }
 
-fn threads_that_meet_the_same_limits_in_any_order_spend_exactly_what_passes(on: On) {
+fn concurrent_requests_spend_exactly_what_passes(kind: LedgerKind) {
     let (_, decider) = decider(
-        on,
-        ROOMY,
+        kind,
+        LARGE,
         &[
             ("wide", quota(10_000, Algorithm::FixedWindow)),
             ("narrow", quota(500, Algorithm::SlidingWindow)),
@@ -105,7 +113,7 @@ fn threads_that_meet_the_same_limits_in_any_order_spend_exactly_what_passes(on: 
             let (decider, admitted) = (&decider, &admitted);
             scope.spawn(move || {
                 for _ in 0..500 {
-                    if ask(decider, &order).unwrap().0 == Code::Ok {
+                    if check(decider, &order).unwrap().0 == Code::Ok {
                         admitted.fetch_add(1, Ordering::Relaxed);
                     }
                 }
@@ -117,44 +125,45 @@ fn threads_that_meet_the_same_limits_in_any_order_spend_exactly_what_passes(on: 
     assert_eq!(remaining, [9_500]);
 }
 
-fn a_full_ledger_charges_nothing(on: On) {
+fn a_full_ledger_charges_nothing(kind: LedgerKind) {
     let bounds = Bounds { keys_max: 256, bytes_max: 1 << 30 };
     let names: Vec<String> = (0..200).map(|i| format!("k{i}")).collect();
     let limits: Vec<_> =
         names.iter().map(|name| (&**name, quota(1, Algorithm::FixedWindow))).collect();
-    let (_, decider) = decider(on, bounds, &limits);
+    let (_, decider) = decider(kind, bounds, &limits);
     let all: Vec<_> = names.iter().map(|name| &**name).collect();
     // One key a shard: two hundred of them cannot all find room.
-    assert_eq!(ask(&decider, &all), Err(Unavailable::LedgerFull));
+    assert_eq!(check(&decider, &all), Err(DecideError::LedgerFull));
     assert_eq!(decider.totals().keys, 0);
 }
 
-fn a_penalty_is_remembered_although_the_request_was_charged_nothing(on: On) {
+fn penalty_persists_without_a_charge(kind: LedgerKind) {
     let penalty_max = Some(Duration::from_secs(7_200));
     let strict = Quota { penalty_max, ..quota(1, Algorithm::FixedWindow) };
-    let (clock, decider) = decider(on, ROOMY, &[("a", strict)]);
-    assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::Ok);
+    let (clock, decider) = decider(kind, LARGE, &[("a", strict)]);
+    assert_eq!(check(&decider, &["a"]).unwrap().0, Code::Ok);
     for _ in 0..8 {
-        assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::OverLimit);
+        assert_eq!(check(&decider, &["a"]).unwrap().0, Code::OverLimit);
     }
     clock.advance(Duration::from_secs(3_601));
-    assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::OverLimit, "it came back too early");
+    assert_eq!(check(&decider, &["a"]).unwrap().0, Code::OverLimit, "it came back too early");
     clock.advance(Duration::from_secs(7_201));
-    assert_eq!(ask(&decider, &["a"]).unwrap().0, Code::Ok);
+    assert_eq!(check(&decider, &["a"]).unwrap().0, Code::Ok);
 }
 
-fn refused_hits_of_a_lone_limit_spend_nothing(on: On) {
-    let (_, decider) = decider(on, ROOMY, &[("a", quota(2, Algorithm::FixedWindow))]);
+fn single_limit_denial_spends_nothing(kind: LedgerKind) {
+    let (_, decider) = decider(kind, LARGE, &[("a", quota(2, Algorithm::FixedWindow))]);
     assert_eq!(charge(&decider, &["a"], Some(Charge::Hits(5))).unwrap().0, Code::OverLimit);
-    assert_eq!(ask(&decider, &["a"]), Ok((Code::Ok, vec![1])));
+    assert_eq!(check(&decider, &["a"]), Ok((Code::Ok, vec![1])));
 }
 
-fn a_refund_in_a_denied_request_asks_nobody_to_wait(on: On) {
+fn refund_does_not_extend_retry_after(kind: LedgerKind) {
     for algorithm in ALL {
         let second = Quota { algorithm, ..Quota::per_unit(1, Unit::Second) };
-        let (_, decider) = decider(on, ROOMY, &[("slow", quota(2, algorithm)), ("quick", second)]);
+        let (_, decider) =
+            decider(kind, LARGE, &[("slow", quota(2, algorithm)), ("quick", second)]);
         assert_eq!(charge(&decider, &["slow"], Some(Charge::Hits(2))).unwrap().0, Code::Ok);
-        while ask(&decider, &["quick"]).unwrap().0 == Code::Ok {}
+        while check(&decider, &["quick"]).unwrap().0 == Code::Ok {}
         let (slow, quick) =
             ([Entry { key: "slow", value: "v" }], [Entry { key: "quick", value: "v" }]);
         let descriptor = |entries, charge| Descriptor { entries, limit_override: None, charge };
@@ -162,8 +171,9 @@ fn a_refund_in_a_denied_request_asks_nobody_to_wait(on: On) {
             [descriptor(&slow, Some(Charge::Refund(1))), descriptor(&quick, Some(Charge::Hits(1)))];
         let request = Request { domain: "d", descriptors: &descriptors, hits_addend: 0 };
         let active = decider.active();
-        let previewed = decider.preview(&active, &request, Terms::default()).done().unwrap();
-        let checked = decider.check(&active, &request, Terms::default()).done().unwrap();
+        let previewed =
+            decider.preview(&active, &request, CallOptions::default()).block_on().unwrap();
+        let checked = decider.check(&active, &request, CallOptions::default()).block_on().unwrap();
         assert_eq!(checked.decision.overall, Code::OverLimit);
         let retry_after = checked.decision.retry_after.unwrap();
         assert!(retry_after <= Duration::from_secs(1), "{algorithm:?}: {retry_after:?}");
@@ -172,12 +182,12 @@ fn a_refund_in_a_denied_request_asks_nobody_to_wait(on: On) {
 }
 
 on_both! {
-    a_denied_request_spends_nothing_of_any_limit,
-    a_request_that_stands_in_its_own_way_is_no_reason_for_a_penalty,
-    a_bucket_met_twice_in_one_request_is_charged_twice_or_not_at_all,
-    threads_that_meet_the_same_limits_in_any_order_spend_exactly_what_passes,
+    denied_request_spends_nothing,
+    self_blocking_request_gets_no_penalty,
+    repeated_bucket_is_charged_atomically,
+    concurrent_requests_spend_exactly_what_passes,
     a_full_ledger_charges_nothing,
-    a_penalty_is_remembered_although_the_request_was_charged_nothing,
-    refused_hits_of_a_lone_limit_spend_nothing,
-    a_refund_in_a_denied_request_asks_nobody_to_wait,
+    penalty_persists_without_a_charge,
+    single_limit_denial_spends_nothing,
+    refund_does_not_extend_retry_after,
 }

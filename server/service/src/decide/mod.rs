@@ -1,25 +1,25 @@
-//! HOT PATH: one question, one answer.
+//! HOT PATH: decides one rate-limit request.
 //!
-//! [`Decider::check`] plans against the active limits, charges the ledger and combines. On a ledger
-//! of this node's own it reads the clock once, awaits nothing, so that it is ready when it is first
-//! polled, and holds one shard's lock at a time (those of all its buckets where the domain charges
-//! all or none). A replicated ledger is asked once, and waited for.
+//! [`Decider::check`] plans against the active limits, charges the ledger and combines the
+//! outcomes. On a local ledger it reads the clock once, is ready on the first poll, and holds one
+//! shard lock at a time (those of all its buckets in an atomic domain). On a replicated ledger it
+//! makes one call and awaits it.
 
-mod active;
-mod apart;
-mod asking;
-mod earlier;
-mod ledger;
-mod ledgers;
-mod open;
+mod active_config;
+mod any_ledger;
+mod config_history;
+mod error;
+mod fallback;
+mod local_ledger;
+mod open_reservations;
 mod origins;
 mod preview;
-mod replicated;
+mod refund;
+mod replicated_ledger;
 mod reserve;
 mod settle;
-mod spent;
 mod statistics;
-mod unavailable;
+mod submit;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use tollgate_config::OriginBounds;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::Once;
+use tollgate_core::command::Idempotency;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::KeySecret;
@@ -38,140 +38,145 @@ use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{Statistics, Totals};
 
-use self::apart::Apart;
-use self::earlier::Earlier;
-use self::origins::Origins;
-pub use active::{Active, Withheld};
-pub use ledger::LocalLedger;
-pub use ledgers::Ledger;
-pub use open::OpenReservation;
+use self::config_history::ConfigHistory;
+use self::fallback::Fallback;
+use self::origins::OriginLimiter;
+pub use active_config::{ActiveConfig, UnavailableDomains};
+pub use any_ledger::Ledger;
+pub use error::DecideError;
+pub use local_ledger::LocalLedger;
+pub use open_reservations::OpenReservation;
 pub use origins::Origin;
-pub use preview::Previewed;
-pub use replicated::{Answered, NotAnswered, Replicated};
-pub use reserve::{Reserved, Unreserved};
-pub use settle::{Settlement, Unsettled};
-pub use spent::{Forgotten, Refunded};
-pub use unavailable::Unavailable;
+pub use preview::PreviewResult;
+pub use refund::{RefundResult, ResetCounter};
+pub use replicated_ledger::{LedgerError, LedgerReply, ReplicatedStore};
+pub use reserve::{ReserveError, ReserveResult};
+pub use settle::{SettleError, Settlement};
 
-/// Open reservations of a decider that is told no other number.
+/// Default limit on open reservations.
 pub const RESERVATIONS_MAX: usize = 100_000;
 
-/// A decision, with what it was made of.
+/// A decision and the plan behind it.
 #[derive(Clone, Debug)]
-pub struct Checked<'a> {
-    /// Which limits were met.
+pub struct CheckResult<'a> {
+    /// The limits that matched.
     pub plan: Plan<'a>,
     /// What was decided.
     pub decision: Decision<'a>,
-    /// When.
+    /// The time of the decision.
     pub now: Now,
 }
 
-/// What a question is asked with, beside its request. A ledger of this node's own needs none of it.
+/// Per-call options. A local ledger ignores them.
 #[derive(Clone, Debug, Default)]
-pub struct Terms {
-    /// Until when it is worth waiting; where it is absent, the ledger has a bound of its own.
+pub struct CallOptions {
+    /// When to stop waiting; without it the ledger applies its own timeout.
     pub deadline: Option<Monotonic>,
-    /// The replicated ledger executes it once by this key.
-    pub once: Option<Once>,
+    /// The replicated ledger executes the call only once per key.
+    pub idempotency_key: Option<Idempotency>,
 }
 
-/// What charges were told, and what was decided of it.
-struct Charged<'a> {
+/// The outcomes of the charges and the resulting decision.
+struct ChargeResult<'a> {
     outcomes: Vec<Outcome>,
     decision: Decision<'a>,
     now: Now,
-    /// An earlier call with the same idempotency key was told it, and counted.
-    is_repeated: bool,
+    /// Replayed from an earlier call with the same idempotency key, which was counted.
+    is_replay: bool,
 }
 
 /// Answers requests from the active limits and one ledger.
 pub struct Decider {
-    active: ArcSwap<Active>,
-    /// What decided before it.
-    earlier: Earlier,
+    active: ArcSwap<ActiveConfig>,
+    /// Recently replaced configurations.
+    history: ConfigHistory,
     ledger: Ledger,
     clock: Arc<dyn Clock>,
     time: LogClock,
     secret: KeySecret,
     statistics: Arc<Statistics>,
-    /// Those of a ledger of this node's own, each with the figures of its parts. Its lock is taken
-    /// before those of shards, never after.
-    reservations: Mutex<reserve::Record>,
+    /// A local ledger's reservations, each with the stats of its parts. Lock it before any shard,
+    /// never after.
+    reservations: Mutex<reserve::ReservationTable>,
     /// What callers without credentials have reserved here.
-    origins: Origins,
-    /// What decides while a replicated ledger is out of reach.
-    apart: Apart,
+    origins: OriginLimiter,
+    /// Decides while a replicated ledger is unavailable.
+    fallback: Fallback,
 }
 
 impl Decider {
-    /// A decider with an empty ledger of its own, whose keys are hashed with `secret`; `active` must
+    /// A decider with an empty local ledger, whose keys are hashed with `secret`; `active` must
     /// have been made with the same.
-    pub fn new(active: Active, secret: KeySecret, bounds: Bounds, clock: Arc<dyn Clock>) -> Self {
-        let nothing = Bounds { keys_max: 0, bytes_max: 0 };
-        let own = |now| Ledger::Local(LocalLedger::new(bounds, now));
-        Self::on(own, active, secret, nothing, clock)
-    }
-
-    /// A decider on a ledger that several nodes keep. What limits ask of this node alone while that
-    /// ledger is out of reach is bounded by `apart`.
-    pub fn replicated(
-        active: Active,
+    pub fn new(
+        active: ActiveConfig,
         secret: KeySecret,
-        ledger: Arc<dyn Replicated>,
-        apart: Bounds,
+        bounds: Bounds,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        metrics::unavailable_answers_awaited();
-        Self::on(|_| Ledger::Replicated(ledger), active, secret, apart, clock)
+        let zero = Bounds { keys_max: 0, bytes_max: 0 };
+        let local = |now| Ledger::Local(LocalLedger::new(bounds, now));
+        Self::with_ledger(local, active, secret, zero, clock)
     }
 
-    fn on(
-        ledger: impl FnOnce(Now) -> Ledger,
-        active: Active,
+    /// A decider on a replicated ledger. The given bounds apply to the local counters used while
+    /// that ledger is unavailable.
+    pub fn replicated(
+        active: ActiveConfig,
         secret: KeySecret,
-        apart: Bounds,
+        ledger: Arc<dyn ReplicatedStore>,
+        fallback: Bounds,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        metrics::init_unavailable_answers();
+        Self::with_ledger(|_| Ledger::Replicated(ledger), active, secret, fallback, clock)
+    }
+
+    fn with_ledger(
+        ledger: impl FnOnce(Now) -> Ledger,
+        active: ActiveConfig,
+        secret: KeySecret,
+        fallback: Bounds,
         clock: Arc<dyn Clock>,
     ) -> Self {
         let monotonic = clock.monotonic();
         let time = LogClock::new(monotonic, clock.wall());
         Self {
             active: ArcSwap::from_pointee(active),
-            earlier: Earlier::default(),
+            history: ConfigHistory::default(),
             ledger: ledger(time.now(monotonic)),
             time,
             clock,
             secret,
             statistics: Arc::default(),
             reservations: Mutex::new(Reservations::new(RESERVATIONS_MAX)),
-            origins: Origins::new(RESERVATIONS_MAX, OriginBounds::default()),
-            apart: Apart::new(apart),
+            origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
+            fallback: Fallback::new(fallback),
         }
     }
 
-    /// The same with room for so many open reservations; with zero none can be made. To be called
-    /// before there are any. A replicated ledger has a bound of its own.
-    pub fn with_reservations_max(self, most: usize) -> Self {
-        Self { reservations: Mutex::new(Reservations::new(most)), ..self }
+    /// Sets the maximum open reservations; zero disables them. Call it before any exist. A
+    /// replicated ledger has its own bound.
+    pub fn with_reservations_max(self, max: usize) -> Self {
+        Self { reservations: Mutex::new(Reservations::new(max)), ..self }
     }
 
-    /// The same with these bounds for each address of callers without credentials, where so many
-    /// reservations may be open in all. To be called before there are any.
-    pub fn bounding_origins(self, reservations_max: usize, bounds: OriginBounds) -> Self {
-        Self { origins: Origins::new(reservations_max, bounds), ..self }
+    /// Sets the per-address bounds for anonymous callers, out of `reservations_max` in total. Call
+    /// it before any reservation exists.
+    pub fn with_origin_bounds(self, reservations_max: usize, bounds: OriginBounds) -> Self {
+        Self { origins: OriginLimiter::new(reservations_max, bounds), ..self }
     }
 
-    /// What decides now. Take it once per request and pass it to [`Self::check`].
-    pub fn active(&self) -> Guard<Arc<Active>> {
+    /// The active configuration. Take it once per request and pass it to [`Self::check`].
+    pub fn active(&self) -> Guard<Arc<ActiveConfig>> {
         match self.ledger {
             Ledger::Local(_) => self.active.load(),
-            // It is kept while others ask: a core has few places for what it only borrows.
+            // Held across an await while other calls run, and a thread has only a few borrow slots.
             Ledger::Replicated(_) => Guard::from_inner(self.active.load_full()),
         }
     }
 
-    /// The same, to be kept for as long as a request takes.
-    pub fn snapshot(&self) -> Arc<Active> {
+    /// The active configuration, to hold for a whole request.
+    pub fn snapshot(&self) -> Arc<ActiveConfig> {
         self.active.load_full()
     }
 
@@ -185,7 +190,7 @@ impl Decider {
         &self.ledger
     }
 
-    /// What is counted, of all decisions and calls.
+    /// Statistics of all decisions and calls.
     pub fn statistics(&self) -> &Arc<Statistics> {
         &self.statistics
     }
@@ -198,46 +203,46 @@ impl Decider {
     /// The time of a decision taken now, as far as this node knows it.
     pub fn now(&self) -> Now {
         match &self.ledger {
-            Ledger::Local(_) => self.own_now(),
+            Ledger::Local(_) => self.local_now(),
             Ledger::Replicated(ledger) => ledger.now(),
         }
     }
 
-    /// The time of what this node decides by itself.
-    fn own_now(&self) -> Now {
+    /// The time for decisions that this node makes locally.
+    fn local_now(&self) -> Now {
         self.time.now(self.clock.monotonic())
     }
 
-    /// Decides `request` and charges for it. Ready at once on a ledger of this node's own.
+    /// Decides `request` and charges for it. Ready immediately on a local ledger.
     ///
     /// # Errors
-    /// [`Unavailable`] if a bucket could not be charged. Where each limit counts by itself, buckets
-    /// that were charged before it stay charged: a limit may be reached early, never exceeded. Where
-    /// a replicated ledger is out of reach, only if a limit of the request wants that:
+    /// [`DecideError`] if a bucket could not be charged. In a non-atomic domain, buckets that were
+    /// charged before it stay charged: a limit may be reached early, never exceeded. An unavailable
+    /// replicated ledger is an error only if a matched limit says so:
     /// [`OnUnavailable`](tollgate_core::limit::OnUnavailable).
     pub async fn check<'a>(
         &self,
-        active: &'a Active,
+        active: &'a ActiveConfig,
         request: &Request<'a>,
-        terms: Terms,
-    ) -> Result<Checked<'a>, Unavailable> {
-        if !active.decides(request.domain) {
-            return Err(Unavailable::NotLoaded);
+        options: CallOptions,
+    ) -> Result<CheckResult<'a>, DecideError> {
+        if !active.can_decide(request.domain) {
+            return Err(DecideError::NotLoaded);
         }
-        let plan = Plan::of(&active.limits, request);
+        let plan = Plan::new(&active.limits, request);
         let charged = match &self.ledger {
-            Ledger::Local(ledger) => charge(ledger, &plan, active, self.own_now())?,
-            // In a place of its own, so that the future of a lone node stays small.
+            Ledger::Local(ledger) => charge(ledger, &plan, active, self.local_now())?,
+            // Boxed, so that a single node's future stays small.
             Ledger::Replicated(ledger) => {
-                Box::pin(self.charge_there(ledger, &plan, active, terms)).await?
+                Box::pin(self.charge_replicated(ledger, &plan, active, options)).await?
             }
         };
-        let Charged { outcomes, decision, now, is_repeated } = charged;
-        if !is_repeated {
+        let ChargeResult { outcomes, decision, now, is_replay } = charged;
+        if !is_replay {
             self.count_unknown_domain(&plan, request);
             statistics::count(&self.statistics, &plan, &outcomes, &decision, active);
         }
-        Ok(Checked { plan, decision, now })
+        Ok(CheckResult { plan, decision, now })
     }
 
     fn count_unknown_domain(&self, plan: &Plan<'_>, request: &Request<'_>) {
@@ -247,8 +252,8 @@ impl Decider {
         }
     }
 
-    /// Keeps time and frees ended buckets and reservations. To be called about once a second by one
-    /// owner.
+    /// Disciplines the clock and frees expired buckets and reservations. One owner calls it about
+    /// once a second.
     pub fn tick(&self) {
         let monotonic = self.clock.monotonic();
         self.time.discipline(monotonic, self.clock.wall());
@@ -257,8 +262,8 @@ impl Decider {
             ledger.sweep(now);
             self.sweep_reservations(ledger, now);
         }
-        self.apart.sweep(now);
-        self.earlier.sweep(monotonic);
+        self.fallback.sweep(now);
+        self.history.sweep(monotonic);
     }
 
     /// What the ledger and the record of reservations hold.
@@ -266,24 +271,25 @@ impl Decider {
         if self.ledger.is_replicated() {
             return self.ledger.totals();
         }
-        let (reservations, reservations_ended) = {
+        let (reservations, reservations_expired) = {
             let reservations = self.reservations.lock();
-            (reservations.len(), reservations.ended())
+            (reservations.len(), reservations.expired())
         };
-        Totals { reservations, reservations_ended, ..self.ledger.totals() }
+        Totals { reservations, reservations_expired, ..self.ledger.totals() }
     }
 }
 
-/// Charges the operations of a plan, each by itself or all or none, as their domain says.
+/// Charges a plan's operations, atomically if their domain is atomic.
 fn charge<'a>(
     ledger: &LocalLedger,
     plan: &Plan<'a>,
-    active: &Active,
+    active: &ActiveConfig,
     now: Now,
-) -> Result<Charged<'a>, Unavailable> {
-    let modes = active.answers.modes;
+) -> Result<ChargeResult<'a>, DecideError> {
+    let modes = active.responses.modes;
     let outcomes = if is_atomic(plan) {
-        let passes = |outcomes: &[Outcome]| Decision::of(plan, outcomes, modes).overall == Code::Ok;
+        let passes =
+            |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
         ledger.charge_all_or_none(&plan.operations, now, passes)?
     } else {
         let mut outcomes = Vec::with_capacity(plan.operations.len());
@@ -292,8 +298,8 @@ fn charge<'a>(
         }
         outcomes
     };
-    let decision = Decision::of(plan, &outcomes, modes);
-    Ok(Charged { outcomes, decision, now, is_repeated: false })
+    let decision = Decision::new(plan, &outcomes, modes);
+    Ok(ChargeResult { outcomes, decision, now, is_replay: false })
 }
 
 fn is_atomic(plan: &Plan<'_>) -> bool {
@@ -301,7 +307,7 @@ fn is_atomic(plan: &Plan<'_>) -> bool {
 }
 
 #[cfg(any(test, feature = "testing"))]
-pub mod double;
+pub mod testing;
 
 #[cfg(test)]
 #[path = "tests.rs"]

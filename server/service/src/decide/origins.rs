@@ -1,9 +1,8 @@
-//! What callers without credentials have reserved, by their addresses: nobody takes the room of all
-//! others, and nobody has to be known for that.
+//! Limits anonymous callers' reservations per address, so that one caller cannot take all capacity
+//! and none has to authenticate.
 //!
-//! A node counts what was reserved through it. Where several nodes keep the ledger, another one may
-//! have settled a reservation since; so before an address is refused, the book is compared with the
-//! ledger.
+//! A node counts the reservations made through it. On a replicated ledger another node may have
+//! settled one since, so the counts are reconciled with the ledger before an address is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,30 +15,29 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::key::ReservationId;
 use tollgate_core::reservation::PARTS_MEAN_MAX;
 use tollgate_core::time::Monotonic;
-use tollgate_runtime::seldom::Seldom;
-use tollgate_runtime::stream::subscriber;
+use tollgate_runtime::log_throttle::LogThrottle;
+use tollgate_runtime::stream::subscriber_prefix;
 
-use super::{Active, Decider, Reserved, Terms, Unreserved};
+use super::{ActiveConfig, CallOptions, Decider, ReserveError, ReserveResult};
 
-/// How long a reservation counts as one. One that lasts longer counts as several, because it keeps
-/// others from its hits for so much longer.
-const COUNTS_ONCE: Duration = Duration::from_secs(600);
+/// The duration that weighs as one reservation. A longer one weighs more, because it holds its hits
+/// longer.
+const WEIGHT_UNIT: Duration = Duration::from_secs(600);
 
-/// The book is compared with the ledger once in this time, at most: whoever is refused can come back
-/// at once.
-const COMPARED_EVERY: Duration = Duration::from_secs(1);
+/// Minimum interval between reconciliations, because a refused caller can retry immediately.
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What was reserved this recently may not have come to this node's copy of a replicated ledger.
-const REPLICATED_WITHIN: Duration = Duration::from_secs(10);
+/// A reservation this recent may not have reached this node's replica.
+const REPLICATION_LAG: Duration = Duration::from_secs(10);
 
-/// Where callers come from that show nothing: an address, or of IPv6 the 64 bits that name a
-/// network, in which one subscriber has all the rest.
+/// An anonymous caller's source: an IPv4 address, or an IPv6 /64, which one subscriber owns
+/// entirely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin(IpAddr);
 
 impl From<IpAddr> for Origin {
     fn from(address: IpAddr) -> Self {
-        Self(subscriber(address))
+        Self(subscriber_prefix(address))
     }
 }
 
@@ -54,63 +52,65 @@ impl fmt::Display for Origin {
 
 /// Reservations of callers without credentials.
 #[derive(Debug)]
-pub(super) struct Origins {
+pub(super) struct OriginLimiter {
     bounds: OriginBounds,
     /// Reservations that may be open in all.
-    most: usize,
-    book: Mutex<Book>,
-    refused: Seldom,
+    max: usize,
+    admissions: Mutex<Admissions>,
+    refusal_log: LogThrottle,
 }
 
-/// Which reservations are whose, by the number under which they were admitted.
+/// Reservations and their origins, by admission number.
 #[derive(Debug, Default)]
-struct Book {
-    open: BTreeMap<u64, Admitted>,
+struct Admissions {
+    open: BTreeMap<u64, Admission>,
     by_id: BTreeMap<ReservationId, u64>,
-    by_end: BTreeSet<(Monotonic, u64)>,
-    /// What those of each address count as.
+    by_expiry: BTreeSet<(Monotonic, u64)>,
+    /// Total weight per address.
     sums: BTreeMap<Origin, usize>,
-    made: u64,
+    last_number: u64,
     /// When it was last compared with the ledger.
-    compared_at: Option<Monotonic>,
+    reconciled_at: Option<Monotonic>,
 }
 
 #[derive(Debug)]
-struct Admitted {
+struct Admission {
     origin: Origin,
-    counts_as: usize,
+    weight: usize,
     at: Monotonic,
-    end: Monotonic,
-    /// Absent while nobody knows whether it was made.
+    expires_at: Monotonic,
+    /// `None` while the outcome is unknown.
     id: Option<ReservationId>,
 }
 
 impl Decider {
-    /// [`Decider::reserve`] for a caller without credentials, within the bounds of its address. Where
-    /// it asks for more time than it may have, the response says how much it got.
+    /// [`Decider::reserve`] for a caller without credentials, within the bounds of its address.
+    /// Where it asks for more time than it may have, the response says how much it got.
     ///
     /// # Errors
-    /// [`Unreserved`].
+    /// [`ReserveError`].
     pub async fn reserve_from<'a>(
         &self,
         origin: Origin,
-        active: &'a Active,
+        active: &'a ActiveConfig,
         request: &Request<'a>,
         hold_for: Duration,
-        terms: Terms,
-    ) -> Result<Reserved<'a>, Unreserved> {
+        options: CallOptions,
+    ) -> Result<ReserveResult<'a>, ReserveError> {
         let hold_for = hold_for.min(self.origins.bounds.hold_max);
-        if self.origins.most == 0 {
-            return self.reserve(active, request, hold_for, terms).await;
+        if self.origins.max == 0 {
+            return self.reserve(active, request, hold_for, options).await;
         }
-        let counts_as = counts_as(request.descriptors.len(), hold_for);
-        let number = self.admit_from(origin, counts_as, hold_for)?;
-        // Whoever does not wait for the answer is counted until the end, for it may be made.
-        let reserved = self.reserve(active, request, hold_for, terms).await;
+        let weight = weight(request.descriptors.len(), hold_for);
+        let number = self.admit_from(origin, weight, hold_for)?;
+        // If the caller stops waiting, it counts until expiry, because it may still be made.
+        let reserved = self.reserve(active, request, hold_for, options).await;
         match &reserved {
-            Ok(Reserved { id: Some(id), .. }) => self.origins.book.lock().name(number, *id),
-            Err(Unreserved::Unavailable(error)) if error.may_be_executed() => {}
-            Ok(_) | Err(_) => self.origins.book.lock().remove(number),
+            Ok(ReserveResult { id: Some(id), .. }) => {
+                self.origins.admissions.lock().set_id(number, *id)
+            }
+            Err(ReserveError::Unavailable(error)) if error.may_be_executed() => {}
+            Ok(_) | Err(_) => self.origins.admissions.lock().remove(number),
         }
         reserved
     }
@@ -118,135 +118,141 @@ impl Decider {
     fn admit_from(
         &self,
         origin: Origin,
-        counts_as: usize,
+        weight: usize,
         hold_for: Duration,
-    ) -> Result<u64, Unreserved> {
+    ) -> Result<u64, ReserveError> {
         let (origins, now) = (&self.origins, self.clock.monotonic());
-        let admitted = Admitted { origin, counts_as, at: now, end: now.plus(hold_for), id: None };
-        let mut book = origins.book.lock();
-        book.sweep(now);
-        let mut room = origins.room(&book, &admitted);
-        // Whatever is settled on a ledger of this node's own leaves the book at once.
-        if room.is_err() && self.ledger.is_replicated() && book.is_comparison_due(now) {
+        let admission =
+            Admission { origin, weight, at: now, expires_at: now.plus(hold_for), id: None };
+        let mut admissions = origins.admissions.lock();
+        admissions.sweep(now);
+        let mut capacity = origins.check_capacity(&admissions, &admission);
+        // On a local ledger, settled reservations are removed immediately.
+        if capacity.is_err() && self.ledger.is_replicated() && admissions.is_reconcile_due(now) {
             // Others reserve meanwhile.
-            drop(book);
+            drop(admissions);
             let mut open = Vec::new();
             self.visit_reservations(|one| open.push(one.reservation.id));
             open.sort_unstable();
-            book = origins.book.lock();
-            book.retain(&open, now);
-            room = origins.room(&book, &admitted);
+            admissions = origins.admissions.lock();
+            admissions.retain(&open, now);
+            capacity = origins.check_capacity(&admissions, &admission);
         }
-        if let Err(error) = room {
-            drop(book);
-            if let Some(number) = origins.refused.count() {
+        if let Err(error) = capacity {
+            drop(admissions);
+            if let Some(number) = origins.refusal_log.count() {
                 tracing::warn!(event = "anonymous_reservation_refused", %origin, number, "{error}");
             }
             return Err(error);
         }
-        Ok(book.insert(admitted))
+        Ok(admissions.insert(admission))
     }
 }
 
-/// How many reservations one counts as that has so many descriptors and lasts so long.
-fn counts_as(descriptors: usize, hold_for: Duration) -> usize {
-    let times = hold_for.as_nanos().div_ceil(COUNTS_ONCE.as_nanos());
+/// A reservation's weight, by descriptor count and duration.
+fn weight(descriptors: usize, hold_for: Duration) -> usize {
+    let times = hold_for.as_nanos().div_ceil(WEIGHT_UNIT.as_nanos());
     let times = usize::try_from(times).unwrap_or(usize::MAX).max(1);
     descriptors.div_ceil(PARTS_MEAN_MAX).max(1).saturating_mul(times)
 }
 
-impl Origins {
-    /// None yet, where so many may be open in all.
-    pub(super) fn new(most: usize, bounds: OriginBounds) -> Self {
-        Self { bounds, most, book: Mutex::default(), refused: Seldom::default() }
+impl OriginLimiter {
+    /// An empty limiter with the given total capacity.
+    pub(super) fn new(max: usize, bounds: OriginBounds) -> Self {
+        Self { bounds, max, admissions: Mutex::default(), refusal_log: LogThrottle::default() }
     }
 
     /// Where a reservation came from.
-    pub(super) fn of(&self, id: ReservationId) -> Option<Origin> {
-        let book = self.book.lock();
-        Some(book.open.get(book.by_id.get(&id)?)?.origin)
+    pub(super) fn origin_of(&self, id: ReservationId) -> Option<Origin> {
+        let admissions = self.admissions.lock();
+        Some(admissions.open.get(admissions.by_id.get(&id)?)?.origin)
     }
 
     /// Counts a reservation no more.
     pub(super) fn forget(&self, id: ReservationId) {
-        let mut book = self.book.lock();
-        if let Some(number) = book.by_id.get(&id).copied() {
-            book.remove(number);
+        let mut admissions = self.admissions.lock();
+        if let Some(number) = admissions.by_id.get(&id).copied() {
+            admissions.remove(number);
         }
     }
 
-    fn room(&self, book: &Book, admitted: &Admitted) -> Result<(), Unreserved> {
-        if book.open.len() >= self.most {
-            return Err(Unreserved::Full);
+    fn check_capacity(
+        &self,
+        admissions: &Admissions,
+        admission: &Admission,
+    ) -> Result<(), ReserveError> {
+        if admissions.open.len() >= self.max {
+            return Err(ReserveError::Full);
         }
-        let most = self.most.saturating_mul(self.bounds.percent.into()).div_ceil(100);
-        let sum = book.sums.get(&admitted.origin).copied().unwrap_or(0);
-        // One alone always fits, whatever it counts as.
-        let fits = sum == 0 || sum.saturating_add(admitted.counts_as) <= most;
-        if fits || self.bounds.percent >= 100 { Ok(()) } else { Err(Unreserved::OriginFull) }
+        let max = self.max.saturating_mul(self.bounds.percent.into()).div_ceil(100);
+        let sum = admissions.sums.get(&admission.origin).copied().unwrap_or(0);
+        // The first one always fits, whatever its weight.
+        let fits = sum == 0 || sum.saturating_add(admission.weight) <= max;
+        if fits || self.bounds.percent >= 100 { Ok(()) } else { Err(ReserveError::OriginFull) }
     }
 }
 
-impl Book {
-    fn insert(&mut self, admitted: Admitted) -> u64 {
-        self.made += 1;
-        *self.sums.entry(admitted.origin).or_default() += admitted.counts_as;
-        self.by_end.insert((admitted.end, self.made));
-        self.open.insert(self.made, admitted);
-        self.made
+impl Admissions {
+    fn insert(&mut self, admission: Admission) -> u64 {
+        self.last_number += 1;
+        *self.sums.entry(admission.origin).or_default() += admission.weight;
+        self.by_expiry.insert((admission.expires_at, self.last_number));
+        self.open.insert(self.last_number, admission);
+        self.last_number
     }
 
-    /// It was made, under this name.
-    fn name(&mut self, number: u64, id: ReservationId) {
+    /// Records the id of a reservation that was made.
+    fn set_id(&mut self, number: u64, id: ReservationId) {
         if self.by_id.contains_key(&id) {
             // The same call again, with the same idempotency key.
             return self.remove(number);
         }
-        if let Some(admitted) = self.open.get_mut(&number) {
-            admitted.id = Some(id);
+        if let Some(admission) = self.open.get_mut(&number) {
+            admission.id = Some(id);
             self.by_id.insert(id, number);
         }
     }
 
     fn remove(&mut self, number: u64) {
-        let Some(Admitted { origin, counts_as, end, id, .. }) = self.open.remove(&number) else {
+        let Some(Admission { origin, weight, expires_at, id, .. }) = self.open.remove(&number)
+        else {
             return;
         };
-        self.by_end.remove(&(end, number));
+        self.by_expiry.remove(&(expires_at, number));
         if let Some(id) = id {
             self.by_id.remove(&id);
         }
         if let Some(sum) = self.sums.get_mut(&origin) {
-            *sum = sum.saturating_sub(counts_as);
+            *sum = sum.saturating_sub(weight);
             if *sum == 0 {
                 self.sums.remove(&origin);
             }
         }
     }
 
-    /// Removes those that have ended.
+    /// Removes expired entries.
     fn sweep(&mut self, now: Monotonic) {
-        while let Some((end, number)) = self.by_end.first().copied()
-            && end <= now
+        while let Some((expires_at, number)) = self.by_expiry.first().copied()
+            && expires_at <= now
         {
             self.remove(number);
         }
     }
 
-    fn is_comparison_due(&mut self, now: Monotonic) -> bool {
-        let is_due = self.compared_at.is_none_or(|at| now.since(at) >= COMPARED_EVERY);
+    fn is_reconcile_due(&mut self, now: Monotonic) -> bool {
+        let is_due = self.reconciled_at.is_none_or(|at| now.since(at) >= RECONCILE_INTERVAL);
         if is_due {
-            self.compared_at = Some(now);
+            self.reconciled_at = Some(now);
         }
         is_due
     }
 
-    /// Removes those that are not among `open`: all that this node's copy of the ledger had at `now`,
-    /// sorted.
+    /// Removes those that are not among `open`: all that this node's copy of the ledger had at
+    /// `now`, sorted.
     fn retain(&mut self, open: &[ReservationId], now: Monotonic) {
-        let is_known = |one: &Admitted| one.at.plus(REPLICATED_WITHIN) <= now;
+        let is_replicated = |one: &Admission| one.at.plus(REPLICATION_LAG) <= now;
         let is_settled = |id| open.binary_search(&id).is_err();
-        let is_gone = |one: &Admitted| is_known(one) && one.id.is_some_and(is_settled);
+        let is_gone = |one: &Admission| is_replicated(one) && one.id.is_some_and(is_settled);
         let gone = self.open.iter().filter(|(_, one)| is_gone(one)).map(|(number, _)| *number);
         for number in gone.collect::<Vec<_>>() {
             self.remove(number);

@@ -1,12 +1,12 @@
-//! What a request would be told, spending nothing.
+//! Previews a decision without spending anything.
 //!
-//! [`store::preview`] charges copies of the buckets that the request meets, by the same code as a
+//! [`store::preview`] charges copies of the buckets that the request matches, by the same code as a
 //! decision; a replicated ledger does so itself.
 
 use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Answer, Command};
+use tollgate_core::command::{Command, Reply};
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::limit::Quota;
@@ -15,77 +15,80 @@ use tollgate_core::store;
 use tollgate_core::time::Now;
 
 use super::{
-    Active, Decider, Ledger, LocalLedger, Replicated, Terms, Unavailable, asking, is_atomic,
+    ActiveConfig, CallOptions, DecideError, Decider, Ledger, LocalLedger, ReplicatedStore,
+    is_atomic, submit,
 };
 
 /// What would be decided, and why.
 #[derive(Clone, Debug)]
-pub struct Previewed<'a> {
-    /// Which limits are met.
+pub struct PreviewResult<'a> {
+    /// The limits that match.
     pub plan: Plan<'a>,
     /// What each operation of the plan finds now: a peek at its bucket.
-    pub found: Vec<Outcome>,
+    pub current: Vec<Outcome>,
     /// What would be decided.
     pub decision: Decision<'a>,
 }
 
 impl Decider {
-    /// What `request` would be told now. Ready at once on a ledger of this node's own.
+    /// The decision that `request` would get now. Ready immediately on a local ledger.
     ///
     /// # Errors
-    /// [`Unavailable`], on a replicated ledger alone.
+    /// [`DecideError`], on a replicated ledger alone.
     pub async fn preview<'a>(
         &self,
-        active: &'a Active,
+        active: &'a ActiveConfig,
         request: &Request<'a>,
-        terms: Terms,
-    ) -> Result<Previewed<'a>, Unavailable> {
-        let plan = Plan::of(&active.limits, request);
-        let (found, outcomes) = match &self.ledger {
-            Ledger::Local(ledger) => look(ledger, &plan, active, self.own_now()),
+        options: CallOptions,
+    ) -> Result<PreviewResult<'a>, DecideError> {
+        let plan = Plan::new(&active.limits, request);
+        let (current, outcomes) = match &self.ledger {
+            Ledger::Local(ledger) => preview_local(ledger, &plan, active, self.local_now()),
             Ledger::Replicated(_) if plan.operations.is_empty() => (Vec::new(), Vec::new()),
             Ledger::Replicated(ledger) => {
-                Box::pin(self.look_there(ledger, &plan, active, terms)).await?
+                Box::pin(self.preview_replicated(ledger, &plan, active, options)).await?
             }
         };
-        let decision = Decision::of(&plan, &outcomes, active.answers.modes);
-        Ok(Previewed { plan, found, decision })
+        let decision = Decision::new(&plan, &outcomes, active.responses.modes);
+        Ok(PreviewResult { plan, current, decision })
     }
 
-    async fn look_there(
+    async fn preview_replicated(
         &self,
-        ledger: &Arc<dyn Replicated>,
+        ledger: &Arc<dyn ReplicatedStore>,
         plan: &Plan<'_>,
-        active: &Active,
-        terms: Terms,
-    ) -> Result<(Vec<Outcome>, Vec<Outcome>), Unavailable> {
+        active: &ActiveConfig,
+        options: CallOptions,
+    ) -> Result<(Vec<Outcome>, Vec<Outcome>), DecideError> {
         let charges = plan.charges(&self.secret);
-        let rule = asking::rule(plan, active.answers.modes);
-        let answered = self.ask(ledger, Command::Preview { charges, rule }, terms).await?;
-        let wanted = plan.operations.len();
-        match answered.answer {
-            Answer::Previewed { found, outcomes }
-                if (found.len(), outcomes.len()) == (wanted, wanted) =>
+        let rule = submit::charge_rule(plan, active.responses.modes);
+        let reply =
+            self.submit(ledger, Command::Preview { charges, atomicity: rule }, options).await?;
+        let expected = plan.operations.len();
+        match reply.response {
+            Reply::Previewed { peeked: current, outcomes }
+                if (current.len(), outcomes.len()) == (expected, expected) =>
             {
-                Ok((found, outcomes))
+                Ok((current, outcomes))
             }
-            _ => Err(Unavailable::Senseless),
+            _ => Err(DecideError::Internal),
         }
     }
 }
 
-/// What the operations of a plan find, and what they would be told.
-fn look(
+/// The current state of each operation's bucket, and the outcome it would get.
+fn preview_local(
     ledger: &LocalLedger,
     plan: &Plan<'_>,
-    active: &Active,
+    active: &ActiveConfig,
     now: Now,
 ) -> (Vec<Outcome>, Vec<Outcome>) {
     let passes = |outcomes: &[Outcome]| {
-        let decision = || Decision::of(plan, outcomes, active.answers.modes);
+        let decision = || Decision::new(plan, outcomes, active.responses.modes);
         !is_atomic(plan) || decision().overall == Code::Ok
     };
-    let see = |key, quota: &Quota| ledger.seen(key, quota, now);
-    let store::Preview { found, outcomes } = store::preview(&plan.operations, now, see, passes);
-    (found, outcomes)
+    let peek = |key, quota: &Quota| ledger.peek(key, quota, now);
+    let store::Preview { peeked: current, outcomes } =
+        store::preview(&plan.operations, now, peek, passes);
+    (current, outcomes)
 }

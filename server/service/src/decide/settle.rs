@@ -1,37 +1,37 @@
-//! The end of a reservation: what it needed is spent, what it held is free again.
+//! Commits and cancels reservations: spends what was needed and frees the holds.
 //!
-//! A reservation owns what it needs, for it outlives the configuration that it was made by; where a
-//! limit still stands, it is settled by the numbers of now.
+//! A reservation owns its data, because it outlives the configuration that made it. If a limit
+//! still exists, its current quota applies.
 
 use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Answer, Command, NotDone};
+use tollgate_core::command::{Command, CommandError, Reply};
 use tollgate_core::decision::Status;
 use tollgate_core::descriptor::Charge;
+use tollgate_core::hit_stats::HitStats;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::reservation::{Reservation, ReservationId};
-use tollgate_core::store::{self, Cost, Part, Settled};
-use tollgate_core::tally::Tally;
+use tollgate_core::store::{self, Cost, Part, SettleOutcome};
 use tollgate_core::time::Now;
-use tollgate_telemetry::statistics::LimitFigures;
+use tollgate_telemetry::statistics::LimitStats;
 
-use super::reserve::Record;
+use super::reserve::ReservationTable;
 use super::{
-    Active, Answered, Decider, Ledger, LocalLedger, NotAnswered, Replicated, Terms, Unavailable,
-    statistics,
+    ActiveConfig, CallOptions, DecideError, Decider, Ledger, LedgerError, LedgerReply, LocalLedger,
+    ReplicatedStore, statistics,
 };
 
 /// Why a reservation could not be committed or cancelled. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unsettled {
-    /// It was never made, or it has ended, or it was committed or cancelled.
+pub enum SettleError {
+    /// It was never made, or it has expired, or it was committed or cancelled.
     #[error("there is no open reservation of this name")]
     Unknown,
-    /// See [`Unavailable`]; the reservation stands.
+    /// See [`Unavailable`]; the reservation stays open.
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    Unavailable(#[from] DecideError),
 }
 
 /// What became of a reservation, and what is left after it.
@@ -39,12 +39,12 @@ pub enum Unsettled {
 pub struct Settlement {
     /// Hits that were spent.
     pub charged: u64,
-    /// Hits that were needed beyond that, and found no room. Never spent.
+    /// Hits that were needed but exceeded the remaining quota. Never spent.
     pub uncharged: u64,
     reservation: Reservation,
     outcomes: Vec<Outcome>,
-    /// An earlier call with the same idempotency key was told it, and counted.
-    is_repeated: bool,
+    /// Replayed from an earlier call with the same idempotency key, which was counted.
+    is_replay: bool,
 }
 
 impl Settlement {
@@ -55,199 +55,217 @@ impl Settlement {
     }
 }
 
-impl From<NotAnswered> for Unsettled {
-    fn from(error: NotAnswered) -> Self {
+impl From<LedgerError> for SettleError {
+    fn from(error: LedgerError) -> Self {
         match error {
-            NotAnswered::NotDone(NotDone::UnknownReservation) => Self::Unknown,
+            LedgerError::Rejected(CommandError::UnknownReservation) => Self::Unknown,
             error => Self::Unavailable(error.into()),
         }
     }
 }
 
 impl Decider {
-    /// Spends what a reservation really needed, in the windows of now, and frees the rest of what it
-    /// held. More than it held is spent only as far as every enforced limit has room, and of what it
-    /// held no more than limits allow that were lowered since.
+    /// Spends the hits actually needed, in the current windows, and frees the rest of the hold.
+    /// Hits beyond the hold are spent only as far as every enforced limit allows; limits lowered
+    /// since also cap the held hits.
     ///
     /// # Errors
-    /// [`Unsettled`].
+    /// [`SettleError`].
     pub async fn commit(
         &self,
         id: ReservationId,
         hits: u64,
-        terms: Terms,
-    ) -> Result<Settlement, Unsettled> {
+        options: CallOptions,
+    ) -> Result<Settlement, SettleError> {
         let ledger = match &self.ledger {
-            Ledger::Local(ledger) => return self.gone(id, self.settle(ledger, id, hits)),
+            Ledger::Local(ledger) => {
+                return self.release_origin(id, self.settle_local(ledger, id, hits));
+            }
             Ledger::Replicated(ledger) => ledger,
         };
-        let quotas = Box::pin(self.quotas(ledger, id, &terms)).await?;
+        let quotas = Box::pin(self.current_quotas(ledger, id, &options)).await?;
         let command = Command::Settle { id, hits, quotas };
-        let settlement = Box::pin(self.settled(ledger, command, terms)).await;
-        let settlement = self.gone(id, settlement)?;
-        if settlement.is_repeated {
+        let settlement = Box::pin(self.settle_replicated(ledger, command, options)).await;
+        let settlement = self.release_origin(id, settlement)?;
+        if settlement.is_replay {
             return Ok(settlement);
         }
         let active = self.active();
-        let of = |part| statistics::figures_of_part(&self.statistics, &active, part);
-        let figures: Vec<_> = settlement.reservation.parts.iter().map(of).collect();
-        self.count_settled(&settlement, hits, figures.iter().map(Option::as_ref));
+        let stats_for = |part| statistics::part_stats(&self.statistics, &active, part);
+        let stats: Vec<_> = settlement.reservation.parts.iter().map(stats_for).collect();
+        self.count_settled(&settlement, hits, stats.iter().map(Option::as_ref));
         Ok(settlement)
     }
 
     /// Frees all that a reservation held.
     ///
     /// # Errors
-    /// [`Unsettled`].
-    pub async fn cancel(&self, id: ReservationId, terms: Terms) -> Result<Settlement, Unsettled> {
+    /// [`SettleError`].
+    pub async fn cancel(
+        &self,
+        id: ReservationId,
+        options: CallOptions,
+    ) -> Result<Settlement, SettleError> {
         let released = match &self.ledger {
-            Ledger::Local(ledger) => self.release(ledger, id),
+            Ledger::Local(ledger) => self.release_local(ledger, id),
             Ledger::Replicated(ledger) => {
-                Box::pin(self.settled(ledger, Command::Release { id }, terms)).await
+                Box::pin(self.settle_replicated(ledger, Command::Release { id }, options)).await
             }
         };
-        self.gone(id, released)
+        self.release_origin(id, released)
     }
 
-    /// Lets the address that made a reservation make another, unless it stands.
-    fn gone<T>(&self, id: ReservationId, settled: Result<T, Unsettled>) -> Result<T, Unsettled> {
-        if matches!(settled, Ok(_) | Err(Unsettled::Unknown)) {
+    /// Frees the origin's share, unless the reservation is still open.
+    fn release_origin<T>(
+        &self,
+        id: ReservationId,
+        settled: Result<T, SettleError>,
+    ) -> Result<T, SettleError> {
+        if matches!(settled, Ok(_) | Err(SettleError::Unknown)) {
             self.origins.forget(id);
         }
         settled
     }
 
-    fn settle(
+    fn settle_local(
         &self,
         ledger: &LocalLedger,
         id: ReservationId,
         hits: u64,
-    ) -> Result<Settlement, Unsettled> {
+    ) -> Result<Settlement, SettleError> {
         let mut reservations = self.reservations.lock();
-        let now = self.own_now();
-        let reservation = open(&mut reservations, id, now)?;
+        let now = self.local_now();
+        let reservation = find_open(&mut reservations, id, now)?;
         let active = self.active();
         for part in &mut reservation.parts {
-            // One that is gone, or that the caller brought, bounds as it did.
-            part.quota = quota_of(&active, part).unwrap_or(part.quota);
+            // A removed or caller-supplied limit keeps its original quota.
+            part.quota = current_quota(&active, part).unwrap_or(part.quota);
         }
         let settled = ledger.settle(reservation, hits, now);
-        let (settlement, figures) = closed(&mut reservations, id, settled)?;
+        let (settlement, stats) = close(&mut reservations, id, settled)?;
         drop(reservations);
-        self.count_settled(&settlement, hits, figures.iter().map(Some));
+        self.count_settled(&settlement, hits, stats.iter().map(Some));
         Ok(settlement)
     }
 
-    fn release(&self, ledger: &LocalLedger, id: ReservationId) -> Result<Settlement, Unsettled> {
+    fn release_local(
+        &self,
+        ledger: &LocalLedger,
+        id: ReservationId,
+    ) -> Result<Settlement, SettleError> {
         let mut reservations = self.reservations.lock();
-        let now = self.own_now();
-        let reservation = open(&mut reservations, id, now)?;
+        let now = self.local_now();
+        let reservation = find_open(&mut reservations, id, now)?;
         let released = ledger.release(reservation, now);
-        Ok(closed(&mut reservations, id, released)?.0)
+        Ok(close(&mut reservations, id, released)?.0)
     }
 
-    /// The numbers of now for what a reservation holds, as far as there are any: only the ledger
-    /// knows what that is, and only the configuration knows the numbers.
-    async fn quotas(
+    /// The current quotas of a reservation's buckets, where there are any. Only the ledger knows
+    /// the buckets, and only the configuration knows the quotas.
+    async fn current_quotas(
         &self,
-        ledger: &Arc<dyn Replicated>,
+        ledger: &Arc<dyn ReplicatedStore>,
         id: ReservationId,
-        terms: &Terms,
-    ) -> Result<Vec<(Key, Quota)>, Unsettled> {
-        let describe = Terms { deadline: terms.deadline, once: None };
-        match self.ask(ledger, Command::Describe { id }, describe).await {
-            Ok(Answered { answer: Answer::Described(parts), .. }) => {
+        options: &CallOptions,
+    ) -> Result<Vec<(Key, Quota)>, SettleError> {
+        let describe = CallOptions { deadline: options.deadline, idempotency_key: None };
+        match self.submit(ledger, Command::Describe { id }, describe).await {
+            Ok(LedgerReply { response: Reply::Described(parts), .. }) => {
                 let active = self.active();
-                let known = |part: &Part| Some((part.key, quota_of(&active, part)?));
-                Ok(parts.iter().filter_map(known).collect())
+                let current = |part: &Part| Some((part.key, current_quota(&active, part)?));
+                Ok(parts.iter().filter_map(current).collect())
             }
-            Ok(_) => Err(Unavailable::Senseless.into()),
+            Ok(_) => Err(DecideError::Internal.into()),
             // It may be settled already by the same key, and the answer to that remembered.
-            Err(NotAnswered::NotDone(NotDone::UnknownReservation)) if terms.once.is_some() => {
+            Err(LedgerError::Rejected(CommandError::UnknownReservation))
+                if options.idempotency_key.is_some() =>
+            {
                 Ok(Vec::new())
             }
-            // Nothing is settled by looking.
-            Err(NotAnswered::TimedOut) => Err(Unavailable::NoLeader.into()),
+            // This read-only call cannot have settled anything.
+            Err(LedgerError::TimedOut) => Err(DecideError::NoLeader.into()),
             Err(error) => Err(error.into()),
         }
     }
 
-    async fn settled(
+    async fn settle_replicated(
         &self,
-        ledger: &Arc<dyn Replicated>,
+        ledger: &Arc<dyn ReplicatedStore>,
         command: Command,
-        terms: Terms,
-    ) -> Result<Settlement, Unsettled> {
-        let Answered { answer, is_repeated, .. } = self.ask(ledger, command, terms).await?;
+        options: CallOptions,
+    ) -> Result<Settlement, SettleError> {
+        let LedgerReply { response: answer, is_replay, .. } =
+            self.submit(ledger, command, options).await?;
         match answer {
-            Answer::Settled { settled, reservation } => {
-                let Settled { charged, uncharged, outcomes } = settled;
+            Reply::Settled { settled, reservation } => {
+                let SettleOutcome { charged, uncharged, outcomes } = settled;
                 let reservation = *reservation;
-                Ok(Settlement { charged, uncharged, reservation, outcomes, is_repeated })
+                Ok(Settlement { charged, uncharged, reservation, outcomes, is_replay })
             }
-            _ => Err(Unavailable::Senseless.into()),
+            _ => Err(DecideError::Internal.into()),
         }
     }
 
-    /// Hits count in a limit's figures when they are spent; what found no room counts as refused.
+    /// Counts spent hits in the limit's stats; hits that did not fit count as refused.
     fn count_settled<'f>(
         &self,
         settlement: &Settlement,
         hits: u64,
-        figures: impl Iterator<Item = Option<&'f Arc<LimitFigures>>>,
+        stats: impl Iterator<Item = Option<&'f Arc<LimitStats>>>,
     ) {
-        let ratio = self.active().answers.near_limit_ratio;
+        let ratio = self.active().responses.near_limit_ratio;
         let parts = settlement.reservation.parts.iter().zip(&settlement.outcomes);
-        for ((part, outcome), figures) in parts.zip(figures) {
-            let Some(figures) = figures else { continue };
+        for ((part, outcome), stats) in parts.zip(stats) {
+            let Some(stats) = stats else { continue };
             let spent = outcome.after.saturating_sub(outcome.before);
             let needed = match part.cost {
-                Cost::Told => hits,
+                Cost::Variable => hits,
                 Cost::Fixed(fixed) => fixed,
             };
             let admitted = Outcome { over: false, ..*outcome };
             let number = part.quota.burst();
-            let mut tally = Tally::of(&admitted, Charge::Hits(spent), number, part.shadow, ratio);
+            let mut tally =
+                HitStats::from_outcome(&admitted, Charge::Hits(spent), number, part.shadow, ratio);
             if outcome.over {
                 let over = needed.saturating_sub(spent);
                 let shadow = if part.shadow { over } else { 0 };
-                tally = Tally { total: tally.total + over, over, shadow, ..tally };
+                tally = HitStats { total: tally.total + over, over, shadow, ..tally };
             }
-            figures.figures.add(&tally);
+            stats.counters.add(&tally);
         }
     }
 }
 
-/// What a part's limit allows now, if it still stands.
-fn quota_of(active: &Active, part: &Part) -> Option<Quota> {
-    active.met(part.key, &part.text, |operation| operation.quota)
+/// The current quota of a part's limit, if it still exists.
+fn current_quota(active: &ActiveConfig, part: &Part) -> Option<Quota> {
+    active.with_operation(part.key, &part.text, |operation| operation.quota)
 }
 
-fn open(
-    reservations: &mut Record,
+fn find_open(
+    reservations: &mut ReservationTable,
     id: ReservationId,
     now: Now,
-) -> Result<&mut Reservation, Unsettled> {
-    let found = reservations.find(id, now).ok_or(Unsettled::Unknown)?;
+) -> Result<&mut Reservation, SettleError> {
+    let found = reservations.get_mut(id, now).ok_or(SettleError::Unknown)?;
     Ok(&mut found.0)
 }
 
-/// Takes the reservation out of the record, unless it stands.
-fn closed(
-    reservations: &mut Record,
+/// Removes the reservation from the table, unless it stays open.
+fn close(
+    reservations: &mut ReservationTable,
     id: ReservationId,
-    settled: Result<Settled, store::Unsettled>,
-) -> Result<(Settlement, Vec<Arc<LimitFigures>>), Unsettled> {
+    settled: Result<SettleOutcome, store::SettleError>,
+) -> Result<(Settlement, Vec<Arc<LimitStats>>), SettleError> {
     match settled {
-        Ok(Settled { charged, uncharged, outcomes }) => {
-            let (reservation, figures) = reservations.take(id).ok_or(Unsettled::Unknown)?;
-            let is_repeated = false;
-            Ok((Settlement { charged, uncharged, reservation, outcomes, is_repeated }, figures))
+        Ok(SettleOutcome { charged, uncharged, outcomes }) => {
+            let (reservation, stats) = reservations.take(id).ok_or(SettleError::Unknown)?;
+            let is_replay = false;
+            Ok((Settlement { charged, uncharged, reservation, outcomes, is_replay }, stats))
         }
-        Err(store::Unsettled::Ended) => {
-            reservations.take_ended(id);
-            Err(Unsettled::Unknown)
+        Err(store::SettleError::Expired) => {
+            reservations.take_expired(id);
+            Err(SettleError::Unknown)
         }
-        Err(store::Unsettled::Refused(refused)) => Err(Unavailable::from(refused).into()),
+        Err(store::SettleError::Refused(refused)) => Err(DecideError::from(refused).into()),
     }
 }

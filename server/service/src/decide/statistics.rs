@@ -1,17 +1,17 @@
-//! Which figures a decision counts in.
+//! Attributes a decision to per-limit stats.
 
 use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Entry;
+use tollgate_core::hit_stats::HitStats;
 use tollgate_core::limit::{Limit, level};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::store::Part;
-use tollgate_core::tally::Tally;
-use tollgate_telemetry::statistics::{LimitFigures, Names, Origin, Statistics};
+use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
-use super::Active;
+use super::ActiveConfig;
 
 /// Counts what a decision did. Where a denied request was charged nothing, only the limits that
 /// denied it count.
@@ -20,11 +20,11 @@ pub(super) fn count(
     plan: &Plan<'_>,
     outcomes: &[Outcome],
     decision: &Decision<'_>,
-    active: &Active,
+    active: &ActiveConfig,
 ) {
     let is_atomic = plan.domain.is_some_and(|domain| domain.options.atomic);
     let only_over = is_atomic && decision.overall == Code::OverLimit;
-    count_some(statistics, plan, outcomes, active, |outcome| !only_over || outcome.over);
+    count_matching(statistics, plan, outcomes, active, |outcome| !only_over || outcome.over);
     if decision.shadowed {
         statistics.count_shadowed();
     }
@@ -37,48 +37,49 @@ pub(super) fn count_reserved(
     plan: &Plan<'_>,
     outcomes: &[Outcome],
     decision: &Decision<'_>,
-    active: &Active,
+    active: &ActiveConfig,
 ) {
-    count_some(statistics, plan, outcomes, active, |outcome| outcome.over);
+    count_matching(statistics, plan, outcomes, active, |outcome| outcome.over);
     if decision.shadowed {
         statistics.count_shadowed();
     }
 }
 
-/// The figures of an operation, for whoever counts in them when the configuration may be gone.
-pub(super) fn figures(
+/// An operation's stats, for a caller that updates them after the configuration may be gone.
+pub(super) fn operation_stats(
     statistics: &Statistics,
     plan: &Plan<'_>,
     operation: &Operation<'_>,
-) -> Arc<LimitFigures> {
+) -> Arc<LimitStats> {
     let names = &statistics.limits;
     match operation.limit {
-        None => brought_along(names, operation),
-        Some(limit) if limit.shows_request => of_request(names, plan, operation, limit),
-        Some(limit) => configured(names, plan, operation, limit),
+        None => override_stats(names, operation),
+        Some(limit) if limit.has_dynamic_stats => detailed_stats(names, plan, operation, limit),
+        Some(limit) => configured_stats(names, plan, operation, limit),
     }
 }
 
-/// The figures of a part of a reservation, found by its label: the node that settles it may not be
-/// the one that made it. None where the label does not say all.
-pub(super) fn figures_of_part(
+/// The stats of a reservation part, found by label, because another node may have made it. `None`
+/// if the label is incomplete.
+pub(super) fn part_stats(
     statistics: &Statistics,
-    active: &Active,
+    active: &ActiveConfig,
     part: &Part,
-) -> Option<Arc<LimitFigures>> {
-    let met = active.met_in(part.key, &part.text, |plan, one| figures(statistics, plan, one));
-    met.or_else(|| {
-        // Its rule is gone, or the caller brought it along.
+) -> Option<Arc<LimitStats>> {
+    let matched =
+        active.with_plan(part.key, &part.text, |plan, one| operation_stats(statistics, plan, one));
+    matched.or_else(|| {
+        // Its rule is gone, or the caller supplied the limit.
         let (domain, entries) = Label::parse(&part.text)?;
         Some(named_by_entries(&statistics.limits, domain, &entries))
     })
 }
 
-fn count_some(
+fn count_matching(
     statistics: &Statistics,
     plan: &Plan<'_>,
     outcomes: &[Outcome],
-    active: &Active,
+    active: &ActiveConfig,
     counts: impl Fn(&Outcome) -> bool,
 ) {
     let names = &statistics.limits;
@@ -86,62 +87,65 @@ fn count_some(
         if !counts(outcome) {
             continue;
         }
-        let ratio = active.answers.near_limit_ratio;
+        let ratio = active.responses.near_limit_ratio;
         let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
         let number = operation.quota.burst();
-        let tally = Tally::of(outcome, operation.charge, number, is_shadow, ratio);
+        let tally = HitStats::from_outcome(outcome, operation.charge, number, is_shadow, ratio);
         let Some(limit) = operation.limit else {
-            brought_along(names, operation).figures.add(&tally);
+            override_stats(names, operation).counters.add(&tally);
             continue;
         };
-        match active.figures.get(limit.id as usize) {
-            Some(known) if !limit.shows_request => {
-                known.get_or_init(|| configured(names, plan, operation, limit)).figures.add(&tally);
+        match active.stats.get(limit.id as usize) {
+            Some(cached) if !limit.has_dynamic_stats => {
+                cached
+                    .get_or_init(|| configured_stats(names, plan, operation, limit))
+                    .counters
+                    .add(&tally);
             }
-            _ => of_request(names, plan, operation, limit).figures.add(&tally),
+            _ => detailed_stats(names, plan, operation, limit).counters.add(&tally),
         }
     }
 }
 
-/// The figures of a limit that has its path as its name.
-fn configured(
-    names: &Names,
+/// The stats of a limit that is named by its path.
+fn configured_stats(
+    names: &LimitRegistry,
     plan: &Plan<'_>,
     operation: &Operation<'_>,
     limit: &Limit,
-) -> Arc<LimitFigures> {
+) -> Arc<LimitStats> {
     let levels = || levels(plan, operation, limit);
-    names.figures(Origin::Configuration, operation.label.domain, &limit.path, levels)
+    names.get_or_insert(Origin::Configuration, operation.label.domain, &limit.path, levels)
 }
 
-/// The figures of a limit whose name shows the request.
-fn of_request(
-    names: &Names,
+/// The stats of a limit whose name includes request values.
+fn detailed_stats(
+    names: &LimitRegistry,
     plan: &Plan<'_>,
     operation: &Operation<'_>,
     limit: &Limit,
-) -> Arc<LimitFigures> {
+) -> Arc<LimitStats> {
     let domain = operation.label.domain;
     let levels = levels(plan, operation, limit);
-    names.figures(Origin::Request, domain, &joined(domain, &levels), || levels.clone())
+    names.get_or_insert(Origin::Request, domain, &stat_name(domain, &levels), || levels.clone())
 }
 
-/// The figures of a limit that the caller brought along: named by the descriptor itself.
-fn brought_along(names: &Names, operation: &Operation<'_>) -> Arc<LimitFigures> {
+/// The stats of a caller-supplied limit, named after the descriptor.
+fn override_stats(names: &LimitRegistry, operation: &Operation<'_>) -> Arc<LimitStats> {
     named_by_entries(names, operation.label.domain, operation.label.entries)
 }
 
-fn named_by_entries(names: &Names, domain: &str, entries: &[Entry<'_>]) -> Arc<LimitFigures> {
+fn named_by_entries(names: &LimitRegistry, domain: &str, entries: &[Entry<'_>]) -> Arc<LimitStats> {
     let levels: Vec<_> = entries.iter().map(|entry| level(entry.key, entry.value)).collect();
-    names.figures(Origin::Request, domain, &joined(domain, &levels), || levels.clone())
+    names.get_or_insert(Origin::Request, domain, &stat_name(domain, &levels), || levels.clone())
 }
 
 /// The levels of a limit's name; several limits of one rule are told apart by their number.
 fn levels(plan: &Plan<'_>, operation: &Operation<'_>, limit: &Limit) -> Vec<String> {
     let entries = operation.label.entries;
     let rules = plan.domain.map(|domain| &domain.rules);
-    let shown = rules.and_then(|rules| rules.statistics_levels(entries));
-    let mut levels = shown.unwrap_or_else(|| vec![limit.path.to_string()]);
+    let detailed = rules.and_then(|rules| rules.statistics_levels(entries));
+    let mut levels = detailed.unwrap_or_else(|| vec![limit.path.to_string()]);
     let found = rules.and_then(|rules| rules.find(entries, |_| ()));
     let siblings = found.map_or(&[][..], |found| &found.node.limits);
     let index = siblings.iter().position(|sibling| sibling.id == limit.id);
@@ -151,7 +155,7 @@ fn levels(plan: &Plan<'_>, operation: &Operation<'_>, limit: &Limit) -> Vec<Stri
     levels
 }
 
-fn joined(domain: &str, levels: &[String]) -> String {
+fn stat_name(domain: &str, levels: &[String]) -> String {
     levels.iter().fold(domain.to_owned(), |name, level| name + "." + level)
 }
 

@@ -1,40 +1,40 @@
-//! `envoy.service.auth.v3.Authorization`: a thin adapter around [`Authorize`].
+//! `envoy.service.auth.v3.Authorization`: a thin adapter around [`AuthzService`].
 
-use tollgate_auth::{Asked, Denied, Kind};
+use tollgate_auth::{AuthRequest, Denial, DenialKind};
 use tollgate_core::time::Monotonic;
 use tollgate_proto::authorization::authorization_server::Authorization;
 use tollgate_proto::authorization::{CheckRequest, CheckResponse};
-use tollgate_telemetry::guard::guarded_future;
+use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
-use crate::authorize::{Authorize, asked_by_envoy, envoy_denial, response};
+use crate::authorize::{AuthzService, envoy_denial, parse_envoy_request, response};
 use crate::native::Deadline;
 
 /// Answers Envoy's ext_authz filter.
 ///
-/// Every call that can be read is answered with a verdict, a panic too: an error would let the filter's
-/// `failure_mode_allow` decide, and a client must not be able to bring that about.
+/// Every call that can be read is answered with a verdict, a panic too: an error would let the
+/// filter's `failure_mode_allow` decide, and a client must not be able to bring that about.
 #[derive(Clone)]
-pub struct ExtAuthz(Authorize);
+pub struct ExtAuthz(AuthzService);
 
 impl ExtAuthz {
     /// The adapter.
-    pub fn new(authorize: Authorize) -> Self {
+    pub fn new(authorize: AuthzService) -> Self {
         Self(authorize)
     }
 
-    /// Answers one message, whatever wire it came over. Ready at once, unless keys have to be fetched or
-    /// counters are in other nodes.
+    /// Answers one message, whatever wire it came over. Ready at once, unless keys have to be
+    /// fetched or counters are in other nodes.
     pub async fn answer(
         &self,
         message: &CheckRequest,
         deadline: Option<Monotonic>,
     ) -> CheckResponse {
-        match asked_by_envoy(message) {
-            Ok(asked) => {
-                self.0.judge(&asked, deadline, |answered| response(&asked, answered)).await
+        match parse_envoy_request(message) {
+            Ok(request) => {
+                self.0.check(&request, deadline, |answered| response(&request, answered)).await
             }
-            Err(reason) => envoy_denial(&Asked::default(), &self.0.unreadable(reason)),
+            Err(reason) => envoy_denial(&AuthRequest::default(), &self.0.deny_malformed(reason)),
         }
     }
 }
@@ -45,9 +45,10 @@ impl Authorization for ExtAuthz {
         &self,
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let panicked = || envoy_denial(&Asked::default(), &Denied::new(Kind::Internal, "panic"));
+        let panicked =
+            || envoy_denial(&AuthRequest::default(), &Denial::new(DenialKind::Internal, "panic"));
         let deadline = request.extensions().get().map(|Deadline(end)| *end);
-        let answer = guarded_future(self.answer(request.get_ref(), deadline), panicked);
+        let answer = catch_panic_async(self.answer(request.get_ref(), deadline), panicked);
         Ok(Response::new(answer.await))
     }
 }

@@ -10,17 +10,17 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tollgate_listen::budget::{Budget, Metered};
-use tollgate_listen::drained::{Age, Ends, in_time, until_drained};
-use tollgate_listen::tls::Door;
+use tollgate_listen::budget::{MemoryBudget, MeteredBody};
+use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
+use tollgate_listen::tls::TlsAcceptor;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::Serve;
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::patience::{Patience, Patient};
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
 use tollgate_runtime::stream::{Peer, Stream};
 use tower::Service;
 
-use super::calls::Calls;
+use super::executor::CallExecutor;
 use crate::decide::Origin;
 
 /// What one HTTP/2 connection may use.
@@ -37,10 +37,10 @@ pub struct Http2Bounds {
     pub ping_after: Duration,
     /// …and closed when the ping is not answered in this time.
     pub ping_timeout: Duration,
-    /// How long the peer may neither send nor take anything.
-    pub patience: Patience,
-    /// How long a call may wait for its message and then for its answer to be taken; a watch of
-    /// health excepted.
+    /// Read and write timeouts.
+    pub io_timeouts: IoTimeouts,
+    /// How long a call may wait for its message and for its response to be read; health watches are
+    /// exempt.
     pub wait_max: Duration,
 }
 
@@ -52,7 +52,10 @@ impl Default for Http2Bounds {
             resets_max: 256,
             ping_after: Duration::from_secs(60),
             ping_timeout: Duration::from_secs(20),
-            patience: Patience { read: Duration::from_secs(90), write: Duration::from_secs(30) },
+            io_timeouts: IoTimeouts {
+                read: Duration::from_secs(90),
+                write: Duration::from_secs(30),
+            },
             wait_max: Duration::from_secs(40),
         }
     }
@@ -61,25 +64,25 @@ impl Default for Http2Bounds {
 /// Serves gRPC connections with clones of one service, which must always be ready, as those that
 /// `tonic` generates are.
 #[derive(Clone, Debug)]
-pub struct ServeGrpc<S> {
+pub struct GrpcServer<S> {
     /// The service.
     pub service: S,
     /// The bounds of each connection.
     pub bounds: Http2Bounds,
-    /// What waiting calls hold of the process.
-    pub budget: Budget,
-    /// How connections come in.
-    pub door: Door,
-    /// How old connections may become.
-    pub age: Age,
+    /// The process-wide memory budget for pending calls.
+    pub budget: MemoryBudget,
+    /// Performs the TLS handshake, if any.
+    pub acceptor: TlsAcceptor,
+    /// Maximum connection age.
+    pub age: ConnectionAge,
     /// Ends connections once their calls are answered.
-    pub draining: Draining,
+    pub draining: DrainSignal,
 }
 
-impl<S> Serve for ServeGrpc<S>
+impl<S> Serve for GrpcServer<S>
 where
     S: Service<
-            Request<Metered<Incoming>>,
+            Request<MeteredBody<Incoming>>,
             Response = Response<tonic::body::Body>,
             Error = Infallible,
         > + Clone
@@ -90,24 +93,25 @@ where
         &self,
         stream: Stream,
         peer: Peer,
-        own: Connection,
+        handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let (service, bounds, door) = (self.service.clone(), self.bounds, self.door.clone());
-        let ends = Ends::new(own.draining(&self.draining), self.age);
-        let calls = Calls::new(self.budget, bounds.wait_max).of(peer, own);
+        let (service, bounds, acceptor) =
+            (self.service.clone(), self.bounds, self.acceptor.clone());
+        let shutdown = CloseTriggers::new(handle.draining(&self.draining), self.age);
+        let calls = CallExecutor::new(self.budget, bounds.wait_max).with_connection(peer, handle);
         async move {
-            let entered = in_time(door.enter(stream, peer), &ends.draining).await;
-            let Some(wire) = entered else { return };
-            let origin = wire.only_address(peer).map(Origin::from);
+            let accepted = unless_drained(acceptor.accept(stream, peer), &shutdown.draining).await;
+            let Some(io) = accepted else { return };
+            let origin = io.anonymous_address(peer).map(Origin::from);
             let connection = bounds.builder(&calls).serve_connection(
-                TokioIo::new(Patient::new(wire, bounds.patience)),
-                calls.to(service, origin),
+                TokioIo::new(TimeoutStream::new(io, bounds.io_timeouts)),
+                calls.wrap(service, origin),
             );
             until_drained(
                 connection,
                 |one| one.graceful_shutdown(),
-                || !calls.are_waiting(),
-                ends,
+                || !calls.has_pending(),
+                shutdown,
                 "decide",
                 peer,
             )
@@ -117,7 +121,7 @@ where
 }
 
 impl Http2Bounds {
-    fn builder(&self, calls: &Calls) -> http2::Builder<Calls> {
+    fn builder(&self, calls: &CallExecutor) -> http2::Builder<CallExecutor> {
         let mut builder = http2::Builder::new(calls.clone());
         builder
             .timer(TokioTimer::new())

@@ -11,7 +11,7 @@ const DIGITS_MAX: usize = 8;
 
 /// The timeout that a call's head names; none if there is none or it is malformed. Source: the
 /// gRPC specification over HTTP/2, `Timeout`.
-pub(super) fn of(head: &HeaderMap) -> Option<Duration> {
+pub(super) fn from_headers(head: &HeaderMap) -> Option<Duration> {
     parse(head.get(HEADER)?.to_str().ok()?)
 }
 
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_is_up_to_eight_digits_and_a_unit() {
+    fn timeout_is_digits_and_a_unit() {
         for (text, expected) in [
             ("20m", Some(Duration::from_millis(20))),
             ("1S", Some(Duration::from_secs(1))),

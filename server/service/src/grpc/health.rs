@@ -7,7 +7,7 @@ use tonic_health::server::{HealthReporter, HealthService};
 /// The name under which Envoy's rate-limit service is known to health checkers.
 pub const SERVICE_NAME: &str = "ratelimit";
 
-/// What health checkers are told.
+/// The status reported to health checkers.
 #[derive(Clone, Debug)]
 pub struct Health {
     reporter: HealthReporter,
@@ -16,13 +16,13 @@ pub struct Health {
 impl Health {
     /// Serving, under the empty name and under [`SERVICE_NAME`].
     pub async fn serving() -> Self {
-        let health = Self::held_back().await;
+        let health = Self::not_ready().await;
         health.resume().await;
         health
     }
 
     /// Serving under the empty name only: the process lives, but wants no traffic yet.
-    pub async fn held_back() -> Self {
+    pub async fn not_ready() -> Self {
         let reporter = HealthReporter::new();
         reporter.set_service_status("", ServingStatus::Serving).await;
         reporter.set_service_status(SERVICE_NAME, ServingStatus::NotServing).await;
@@ -34,7 +34,7 @@ impl Health {
         self.reporter.set_service_status(SERVICE_NAME, ServingStatus::Serving).await;
     }
 
-    /// Not serving any more, under either name: checkers that name no service are to go, too.
+    /// Reports NOT_SERVING under both names, so checkers that name no service see it too.
     pub async fn stop(&self) {
         for name in [SERVICE_NAME, ""] {
             self.reporter.set_service_status(name, ServingStatus::NotServing).await;

@@ -1,22 +1,22 @@
 //! The decide listener: gRPC over HTTP/2, one connection on one core.
 
-mod arriving;
 mod authorization;
-mod calls;
 mod connection;
 mod deadline;
-mod denying;
+mod drain_body;
+mod executor;
+mod fail_closed;
 mod health;
 mod ratelimit;
 mod router;
-mod watch;
+mod timeout_body;
 
-pub use tollgate_listen::drained::Age;
+pub use tollgate_listen::drain::ConnectionAge;
 
-pub use arriving::Arriving;
 pub use authorization::ExtAuthz;
-pub use calls::Calls;
-pub use connection::{Http2Bounds, ServeGrpc};
+pub use connection::{GrpcServer, Http2Bounds};
+pub use executor::CallExecutor;
 pub use health::{Health, SERVICE_NAME};
 pub use ratelimit::RateLimit;
 pub use router::{Router, Services, Stopwatches};
+pub use timeout_body::TimeoutBody;

@@ -7,12 +7,12 @@ use tollgate_core::time::Monotonic;
 use tollgate_proto::ratelimit::{self, Bounds};
 use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
-use tollgate_runtime::turns;
-use tollgate_telemetry::guard::guarded_future;
-use tollgate_telemetry::metrics::Decisions;
+use tollgate_runtime::time_slice;
+use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::metrics::DecisionMetrics;
 use tonic::Status;
 
-use crate::decide::{Decider, Terms};
+use crate::decide::{CallOptions, Decider};
 use crate::error::CallError;
 use crate::native::Deadline;
 
@@ -21,13 +21,13 @@ use crate::native::Deadline;
 pub struct RateLimit {
     decider: Arc<Decider>,
     bounds: Bounds,
-    decisions: Decisions,
+    decisions: DecisionMetrics,
 }
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
     pub fn new(decider: Arc<Decider>, bounds: Bounds, api: &'static str) -> Self {
-        Self { decider, bounds, decisions: Decisions::of(api) }
+        Self { decider, bounds, decisions: DecisionMetrics::new(api) }
     }
 
     /// Answers one message, whatever wire it came over. Where the ledger is this node's own it is
@@ -72,14 +72,14 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
-        let terms = Terms { deadline, once: None };
+        let terms = CallOptions { deadline, idempotency_key: None };
         let checked = self.decider.check(&active, &request, terms).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
-            let (style, names) = (active.headers(domain), &active.answers.header_names);
+            let (style, names) = (active.headers(domain), &active.responses.header_names);
             ratelimit::add_headers(&mut response, &checked.decision, style, names, checked.now);
         }
-        if active.answers.dynamic_metadata {
+        if active.responses.dynamic_metadata {
             let metadata = ratelimit::dynamic_metadata(message, &checked.plan, &checked.decision);
             response.dynamic_metadata = Some(metadata);
         }
@@ -93,11 +93,11 @@ impl RateLimitService for RateLimit {
         &self,
         request: tonic::Request<RateLimitRequest>,
     ) -> Result<tonic::Response<RateLimitResponse>, Status> {
-        turns::before(request.get_ref().descriptors.len()).await;
+        time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
         let deadline = request.extensions().get().map(|Deadline(end)| *end);
         let answer =
             async { Ok(tonic::Response::new(self.answer(request.get_ref(), deadline).await?)) };
-        guarded_future(answer, || Err(Status::internal("internal error"))).await
+        catch_panic_async(answer, || Err(Status::internal("internal error"))).await
     }
 }
 

@@ -1,18 +1,18 @@
-//! Answers of the reference service, recorded, and ours beside them: codes, limits, what remains,
-//! headers (but the reset, which is a matter of the moment) and dynamic metadata.
+//! Compares our responses with recordings of the reference service: codes, limits, remaining hits,
+//! headers (except the time-dependent reset) and dynamic metadata.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
-use tollgate_config::Answers;
+use tollgate_config::ResponseOptions;
 use tollgate_core::limit::HeaderStyle;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_proto::rls::value::Kind;
 use tollgate_proto::rls::{RateLimitResponse, Struct, Value};
-use tollgate_testing::done::Done as _;
-use tollgate_testing::vectors;
+use tollgate_testing::block_on::BlockOn as _;
+use tollgate_testing::test_vectors;
 
 use super::*;
-use crate::decide::double::{On, on_both};
+use crate::decide::testing::{LedgerKind, on_both};
 
 #[derive(Deserialize)]
 struct Case {
@@ -26,15 +26,18 @@ struct Case {
 const NOON: Wall =
     Wall::from_nanos((1_700_000_000 - 1_700_000_000 % 86_400 + 43_201) * NANOS_PER_SECOND);
 
-fn service(on: On, cases: &[Case]) -> RateLimit {
-    let answers =
-        Answers { headers: HeaderStyle::RateLimit, dynamic_metadata: true, ..Answers::default() };
+fn service(kind: LedgerKind, cases: &[Case]) -> RateLimit {
+    let answers = ResponseOptions {
+        headers: HeaderStyle::RateLimit,
+        dynamic_metadata: true,
+        ..ResponseOptions::default()
+    };
     let files = cases.iter().map(|case| (case.file.as_str(), case.yaml.as_str()));
-    testing::service(on, files, answers, NOON)
+    testing::service(kind, files, answers, NOON)
 }
 
 /// An answer in the recording's own form.
-fn recorded_form(answer: &RateLimitResponse) -> Json {
+fn recorded_form(response: &RateLimitResponse) -> Json {
     let status = |status: &tollgate_proto::rls::rate_limit_response::DescriptorStatus| {
         let mut json = serde_json::json!({
             "code": status.code, "remaining": status.limit_remaining,
@@ -45,19 +48,19 @@ fn recorded_form(answer: &RateLimitResponse) -> Json {
         }
         json
     };
-    let headers: Vec<_> = answer
+    let headers: Vec<_> = response
         .response_headers_to_add
         .iter()
         .map(|header| (header.key.to_lowercase(), header.value.clone()))
         .filter(|(key, _)| key != "ratelimit-reset" && key != "retry-after")
         .collect();
     serde_json::json!({
-        "overall": answer.overall_code,
-        "statuses": answer.statuses.iter().map(status).collect::<Vec<_>>(),
+        "overall": response.overall_code,
+        "statuses": response.statuses.iter().map(status).collect::<Vec<_>>(),
         "headers": headers,
-        "metadata": answer.dynamic_metadata.as_ref().map(|metadata| {
+        "metadata": response.dynamic_metadata.as_ref().map(|metadata| {
             let mut metadata = object(metadata);
-            // What the reference does not say.
+            // The reference has no such field.
             if let Some(fields) = metadata.as_object_mut() {
                 fields.remove("deniedBy");
             }
@@ -81,17 +84,17 @@ fn json(value: &Value) -> Json {
     }
 }
 
-fn every_recorded_answer_of_the_reference_is_ours_too(on: On) {
-    let Some(folder) = vectors::folder("ratelimit-recorded", "recorded answers") else { return };
-    let text = std::fs::read_to_string(folder.join("cases.jsonl")).unwrap();
+fn responses_match_the_reference_recordings(kind: LedgerKind) {
+    let Some(dir) = test_vectors::dir("ratelimit-recorded", "recorded answers") else { return };
+    let text = std::fs::read_to_string(dir.join("cases.jsonl")).unwrap();
     let cases: Vec<Case> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let service = service(on, &cases);
+    let service = service(kind, &cases);
     let (mut equal, mut different) = (0, Vec::new());
     for case in &cases {
         for (index, (request, recorded)) in case.requests.iter().zip(&case.answers).enumerate() {
             let message =
                 tollgate_proto::json::parse_request(request.to_string().as_bytes()).unwrap();
-            let ours = recorded_form(&service.answer(&message, None).done().unwrap());
+            let ours = recorded_form(&service.answer(&message, None).block_on().unwrap());
             if ours == *recorded {
                 equal += 1;
             } else {
@@ -105,5 +108,5 @@ fn every_recorded_answer_of_the_reference_is_ours_too(on: On) {
 }
 
 on_both! {
-    every_recorded_answer_of_the_reference_is_ours_too,
+    responses_match_the_reference_recordings,
 }

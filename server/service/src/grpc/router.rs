@@ -1,4 +1,4 @@
-//! Which service a call is for, by the path's first segment.
+//! Routes a gRPC call to its service by the first path segment.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -12,36 +12,36 @@ use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_runtime::cores::BoxServe;
-use tollgate_runtime::drain::Draining;
-use tollgate_telemetry::statistics::{Measured, Stopwatch};
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
 use tonic::body::Body;
 use tonic::codegen::StdError;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::HealthService;
 use tower::Service;
 
-use super::arriving::Arriving;
-use super::denying::{AUTHORIZATION, or_denied};
-use super::watch::UntilDrained;
-use super::{ExtAuthz, RateLimit, ServeGrpc, deadline};
-use crate::edges;
-use crate::native::{self, Deadline, Native};
+use super::drain_body::DrainBody;
+use super::fail_closed::{AUTHORIZATION, deny_on_error};
+use super::timeout_body::TimeoutBody;
+use super::{ExtAuthz, GrpcServer, RateLimit, deadline};
+use crate::edge_control;
+use crate::native::{self, Deadline, NativeApi};
 
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
 /// The one call of Envoy's service, which is measured.
 const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
-/// Edges that stand apart.
+/// The control channel of standalone edges.
 const EDGES: &str = "/tollgate.edge.v1.Edges/";
 
-/// Bytes of what one of them reports at once: a hundred rollouts.
+/// Maximum size of an edge's report: a hundred rollouts.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 /// The native API.
 const NATIVE: &str = "/tollgate.v1.Decisions/";
 
-/// The one call of it that has no end of its own.
+/// Its only streaming call.
 const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 
 /// The services of the decide listener.
@@ -50,15 +50,15 @@ pub struct Router {
     rate_limit: RateLimitServiceServer<RateLimit>,
     authorization: AuthorizationServer<ExtAuthz>,
     native: DecisionsServer<native::Service>,
-    edges: EdgesServer<edges::Service>,
+    edges: EdgesServer<edge_control::ControlService>,
     health: HealthServer<HealthService>,
-    draining: Draining,
+    draining: DrainSignal,
     stopwatches: Stopwatches,
-    /// Whether answers of Envoy's rate limits may have to wait, and so need to know until when.
-    waits: bool,
+    /// Whether rate-limit calls may have to wait, and so need their deadline.
+    is_replicated: bool,
 }
 
-/// What measures the calls of one core.
+/// The latency timers of one core.
 #[derive(Clone)]
 pub struct Stopwatches {
     /// Those of Envoy's service.
@@ -77,9 +77,9 @@ pub struct Services {
     /// Envoy's external authorization.
     pub authorization: ExtAuthz,
     /// The native API.
-    pub native: Native,
-    /// Edges that stand apart.
-    pub edges: edges::Service,
+    pub native: NativeApi,
+    /// The control channel of standalone edges.
+    pub edges: edge_control::ControlService,
     /// Health.
     pub health: HealthServer<HealthService>,
 }
@@ -90,11 +90,11 @@ impl Router {
     pub fn new(
         services: Services,
         message_bytes_max: usize,
-        draining: Draining,
+        draining: DrainSignal,
         stopwatches: Stopwatches,
     ) -> Self {
         let Services { rate_limit, authorization, native, edges, health } = services;
-        let waits = rate_limit.waits();
+        let is_replicated = rate_limit.waits();
         let authorization =
             AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
         let rate_limit =
@@ -103,24 +103,33 @@ impl Router {
             .max_decoding_message_size(message_bytes_max);
         let edges = EdgesServer::new(edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let health = health.max_decoding_message_size(message_bytes_max);
-        Self { rate_limit, authorization, native, edges, health, draining, stopwatches, waits }
+        Self {
+            rate_limit,
+            authorization,
+            native,
+            edges,
+            health,
+            draining,
+            stopwatches,
+            is_replicated,
+        }
     }
 
-    fn call_native<B>(&mut self, mut request: Request<B>) -> Answering
+    fn call_native<B>(&mut self, mut request: Request<B>) -> RouterFuture
     where
         B: HttpBody + Send + Unpin + 'static,
         B::Error: Into<StdError> + Send,
     {
         if request.uri().path() == CHECK_STREAM {
-            return Answering { call: self.native.call(request), measured: None };
+            return RouterFuture { call: self.native.call(request), timer: None };
         }
-        let deadline = deadline::of(request.headers());
-        let measured = self.stopwatches.native.start(deadline);
-        if let Some(end) = measured.deadline() {
-            request.extensions_mut().insert(Deadline(end));
+        let deadline = deadline::from_headers(request.headers());
+        let timer = self.stopwatches.native.start(deadline);
+        if let Some(expires_at) = timer.deadline() {
+            request.extensions_mut().insert(Deadline(expires_at));
         }
-        let call = self.native.call(request.map(Arriving::new));
-        Answering { call, measured: Some(measured) }
+        let call = self.native.call(request.map(TimeoutBody::new));
+        RouterFuture { call, timer: Some(timer) }
     }
 }
 
@@ -131,7 +140,7 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answering;
+    type Future = RouterFuture;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
@@ -142,61 +151,64 @@ where
             // A watch of health lives as long as its connection, at most until the drain.
             let (call, draining) = (self.health.call(request), self.draining.clone());
             let call = async move {
-                let answer = call.await?;
-                Ok(answer.map(|body| Body::new(UntilDrained::new(body, &draining))))
+                let response = call.await?;
+                Ok(response.map(|body| Body::new(DrainBody::new(body, &draining))))
             };
-            return Answering { call: Box::pin(call), measured: None };
+            return RouterFuture { call: Box::pin(call), timer: None };
         }
         if request.uri().path().starts_with(NATIVE) {
             return self.call_native(request);
         }
         if request.uri().path().starts_with(EDGES) {
-            return Answering { call: self.edges.call(request), measured: None };
+            return RouterFuture { call: self.edges.call(request), timer: None };
         }
         if request.uri().path().starts_with(AUTHORIZATION) {
-            let measured = self.stopwatches.authorization.start(deadline::of(request.headers()));
-            // Also without a cluster: whoever guesses keys is answered late, and in time.
-            if let Some(end) = measured.deadline() {
-                request.extensions_mut().insert(Deadline(end));
+            let timer =
+                self.stopwatches.authorization.start(deadline::from_headers(request.headers()));
+            // Needed on a single node too: key guessers are delayed, but within the deadline.
+            if let Some(expires_at) = timer.deadline() {
+                request.extensions_mut().insert(Deadline(expires_at));
             }
-            let call = self.authorization.call(request.map(Arriving::new));
-            let call = async move { Ok(or_denied(call.await?)) };
-            return Answering { call: Box::pin(call), measured: Some(measured) };
+            let call = self.authorization.call(request.map(TimeoutBody::new));
+            let call = async move { Ok(deny_on_error(call.await?)) };
+            return RouterFuture { call: Box::pin(call), timer: Some(timer) };
         }
         let is_measured = request.uri().path() == SHOULD_RATE_LIMIT;
-        let measured =
-            is_measured.then(|| self.stopwatches.rls.start(deadline::of(request.headers())));
-        if let Some(end) = measured.as_ref().and_then(Measured::deadline).filter(|_| self.waits) {
-            request.extensions_mut().insert(Deadline(end));
+        let timer = is_measured
+            .then(|| self.stopwatches.rls.start(deadline::from_headers(request.headers())));
+        if let Some(expires_at) =
+            timer.as_ref().and_then(CallTimer::deadline).filter(|_| self.is_replicated)
+        {
+            request.extensions_mut().insert(Deadline(expires_at));
         }
         // A path of no service is answered UNIMPLEMENTED by the generated code.
-        let call = self.rate_limit.call(request.map(Arriving::new));
-        Answering { call, measured }
+        let call = self.rate_limit.call(request.map(TimeoutBody::new));
+        RouterFuture { call, timer }
     }
 }
 
 type Call = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// A call that is being answered.
-pub struct Answering {
+pub struct RouterFuture {
     call: Call,
-    measured: Option<Measured>,
+    timer: Option<CallTimer>,
 }
 
-impl Future for Answering {
+impl Future for RouterFuture {
     type Output = Result<Response<Body>, Infallible>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let answer = ready!(this.call.as_mut().poll(cx));
-        if let Some(measured) = &mut this.measured {
-            measured.answered();
+        let response = ready!(this.call.as_mut().poll(cx));
+        if let Some(timer) = &mut this.timer {
+            timer.finish();
         }
-        Poll::Ready(answer)
+        Poll::Ready(response)
     }
 }
 
-impl ServeGrpc<Router> {
+impl GrpcServer<Router> {
     /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
     #[inline(never)]
     pub fn boxed(self) -> BoxServe {

@@ -12,7 +12,7 @@ use prost::Message;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tollgate_api::role::{ListenerPermissions, PermissionSet};
-use tollgate_config::{Answers, Config};
+use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock};
@@ -23,16 +23,16 @@ use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{CheckRequest, NamedLimit, Subject};
 use tollgate_registry::Registry;
-use tollgate_registry::access::Access;
+use tollgate_registry::access::AccessControl;
 use tollgate_runtime::drain::Drain;
 use tonic::Code;
 
 use super::*;
-use crate::authorize::{Authorize, Sources, testing};
-use crate::decide::double::Double;
-use crate::decide::{Active, Decider, NotAnswered};
+use crate::authorize::{AuthzService, SharedAuthState, testing};
+use crate::decide::testing::FakeLedger;
+use crate::decide::{ActiveConfig, Decider, LedgerError};
 use crate::grpc::Health;
-use crate::native::Parts;
+use crate::native::Shared;
 
 const CHECK: &str = "/tollgate.v1.Decisions/Check";
 
@@ -45,15 +45,15 @@ const BOUNDS: Bounds = Bounds {
 };
 
 /// A node whose ledger is replicated, and that ledger.
-async fn node() -> (Arc<Double>, Router) {
+async fn node() -> (Arc<FakeLedger>, Router) {
     let text = "limits:\n  one: { by: [user], limit: 100, window: 365d }\n";
     let config = Config::parse("tested", text, Path::new("")).unwrap();
     let secret = KeySecret::new([9; 16]);
-    let active = Active::new(config.domains().unwrap(), Answers::default(), &secret);
+    let active = ActiveConfig::new(config.domains().unwrap(), ResponseOptions::default(), &secret);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
-    let double = Double::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
-    let decider = Arc::new(Arc::clone(&double).decider(active, secret, Arc::clone(&clock)));
-    (double, router(decider, clock).await)
+    let fake = FakeLedger::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
+    let decider = Arc::new(Arc::clone(&fake).decider(active, secret, Arc::clone(&clock)));
+    (fake, router(decider, clock).await)
 }
 
 /// What answers by `decider`.
@@ -63,12 +63,12 @@ async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
         authorization: decider.statistics().authorization.stopwatch(Arc::clone(&clock)),
         native: decider.statistics().native.stopwatch(Arc::clone(&clock)),
     };
-    let authorization = ExtAuthz::new(Authorize::new(Arc::clone(&decider), "tested"));
+    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), "tested"));
     let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, "tested");
-    let access = Arc::new(Access::open(None, Vec::new(), Arc::clone(&clock)).unwrap());
-    let listener = ListenerPermissions { listener: "tested", everybody: PermissionSet::NONE };
+    let access = Arc::new(AccessControl::open(None, Vec::new(), Arc::clone(&clock)).unwrap());
+    let listener = ListenerPermissions { listener: "tested", public: PermissionSet::NONE };
     let (health, draining) = (Health::serving().await.service(), Drain::new().watch());
-    let edges = edges::Service::new(edges::Parts {
+    let edges = edge_control::ControlService::new(edge_control::ControlState {
         registry: Registry::none(),
         attached: Arc::default(),
         access: Arc::clone(&access),
@@ -77,20 +77,20 @@ async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
         clock,
         draining: draining.clone(),
     });
-    let native = Native::new(Parts { decider, access, bounds: BOUNDS }, listener);
+    let native = NativeApi::new(Shared { decider, access, bounds: BOUNDS }, listener);
     let services = Services { rate_limit, authorization, native, edges, health };
     Router::new(services, 1_000, draining, stopwatches)
 }
 
-/// What a call is told whose answer is an error.
-async fn told<B>(router: &mut Router, path: &str, body: B) -> Code
+/// The status code of a call that fails.
+async fn error_code<B>(router: &mut Router, path: &str, body: B) -> Code
 where
     B: HttpBody + Send + Unpin + 'static,
     B::Error: Into<StdError> + Send,
 {
     let head = Request::post(path).header("content-type", "application/grpc");
-    let answer = router.call(head.header("grpc-timeout", "20S").body(body).unwrap()).await;
-    tonic::Status::from_header_map(answer.unwrap().headers()).unwrap().code()
+    let response = router.call(head.header("grpc-timeout", "20S").body(body).unwrap()).await;
+    tonic::Status::from_header_map(response.unwrap().headers()).unwrap().code()
 }
 
 fn message(message: &impl Message) -> Full<Bytes> {
@@ -99,41 +99,47 @@ fn message(message: &impl Message) -> Full<Bytes> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_whose_message_never_ends_is_answered() {
+async fn unfinished_message_times_out() {
     let (_, mut router) = node().await;
     for path in [SHOULD_RATE_LIMIT, CHECK] {
         let never = stream::pending::<Result<Frame<Bytes>, Infallible>>();
-        assert_eq!(told(&mut router, path, StreamBody::new(never)).await, Code::DeadlineExceeded);
+        assert_eq!(
+            error_code(&mut router, path, StreamBody::new(never)).await,
+            Code::DeadlineExceeded
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_may_take_longer_than_its_message() {
-    let (double, mut router) = node().await;
-    double.delay(Duration::from_secs(15));
+async fn response_may_outlast_message_timeout() {
+    let (fake, mut router) = node().await;
+    fake.delay(Duration::from_secs(15));
     let entry = |key: &str, value: &str| Entry { key: key.into(), value: value.into() };
     let entries = vec![entry("limit", "one"), entry("user", "u")];
     let descriptor = RateLimitDescriptor { entries, ..Default::default() };
-    let asked = RateLimitRequest {
+    let request = RateLimitRequest {
         domain: "tollgate".into(),
         descriptors: vec![descriptor],
         hits_addend: 1,
     };
-    double.fail(NotAnswered::NoLeader);
-    assert_eq!(told(&mut router, SHOULD_RATE_LIMIT, message(&asked)).await, Code::Unavailable);
+    fake.fail(LedgerError::NoLeader);
+    assert_eq!(
+        error_code(&mut router, SHOULD_RATE_LIMIT, message(&request)).await,
+        Code::Unavailable
+    );
     let values = [("user".to_owned(), "u".to_owned())].into();
     let kind = Some(Kind::Limit(NamedLimit { name: "one".into(), values }));
     let check = CheckRequest { subject: Some(Subject { kind }), ..CheckRequest::default() };
-    double.fail(NotAnswered::NoLeader);
-    assert_eq!(told(&mut router, CHECK, message(&check)).await, Code::Unavailable);
+    fake.fail(LedgerError::NoLeader);
+    assert_eq!(error_code(&mut router, CHECK, message(&check)).await, Code::Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "the runtime's virtual time")]
-async fn who_guesses_keys_is_answered_late_but_in_time() {
+async fn key_guesser_is_delayed_within_deadline() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
     let decider = testing::decider(Arc::clone(&clock));
-    let sources = Sources::new(Registry::in_memory(Arc::clone(&clock)), Handle::current());
+    let sources = SharedAuthState::new(Registry::in_memory(Arc::clone(&clock)), Handle::current());
     let text = "providers: {keys: {api_key: {}}}\nroutes: [{id: r, require: keys}]\n\
                 authorization: {api_keys: {wrong_keys_max: 1/d}}";
     testing::load(&decider, &sources, text);
@@ -153,10 +159,10 @@ async fn who_guesses_keys_is_answered_late_but_in_time() {
         let head = Request::post("/envoy.service.auth.v3.Authorization/Check")
             .header("content-type", "application/grpc")
             .header("grpc-timeout", timeout);
-        let began = Instant::now();
+        let started = Instant::now();
         assert!(router.call(head.body(message(&guess)).unwrap()).await.is_ok());
         // A timer ends up to a millisecond later.
-        let took = began.elapsed().as_millis();
+        let took = started.elapsed().as_millis();
         assert!((late..late + 5).contains(&took), "{timeout}: {took} ms");
     }
 }

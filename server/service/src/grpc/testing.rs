@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use tollgate_config::{Answers, Config};
+use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{ManualClock, Wall};
 
 use super::*;
-use crate::decide::Active;
-use crate::decide::double::On;
+use crate::decide::ActiveConfig;
+use crate::decide::testing::LedgerKind;
 
 /// Bounds that no test meets by accident.
 const BOUNDS: Bounds = Bounds {
@@ -22,21 +22,21 @@ const BOUNDS: Bounds = Bounds {
 
 /// Reads `files`, each with its name, as a configuration would, and serves them at `now`.
 pub(super) fn service<'a>(
-    on: On,
+    kind: LedgerKind,
     files: impl IntoIterator<Item = (&'a str, &'a str)>,
-    answers: Answers,
+    options: ResponseOptions,
     now: Wall,
 ) -> RateLimit {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (file, yaml) in files {
-        std::fs::write(folder.path().join(file), yaml).unwrap();
+        std::fs::write(dir.path().join(file), yaml).unwrap();
     }
-    let text = format!("ratelimit_files: [{:?}]", folder.path());
-    let config = Config::parse("tested", &text, folder.path()).unwrap();
+    let text = format!("ratelimit_files: [{:?}]", dir.path());
+    let config = Config::parse("tested", &text, dir.path()).unwrap();
     let secret = KeySecret::new([9; 16]);
-    let active = Active::new(config.domains().unwrap(), answers, &secret);
+    let active = ActiveConfig::new(config.domains().unwrap(), options, &secret);
     let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let clock = Arc::new(ManualClock::starting_at(now));
-    let decider = Arc::new(on.decider(active, secret, bounds, clock));
+    let decider = Arc::new(kind.decider(active, secret, bounds, clock));
     RateLimit::new(decider, BOUNDS, "tested")
 }

@@ -1,16 +1,16 @@
-//! The vectors that follow from the reference service's rules, one a test, in its own terms.
+//! Test vectors derived from the reference service's rules, one per test.
 
-use tollgate_config::Answers;
+use tollgate_config::ResponseOptions;
 use tollgate_core::decision::Modes;
 use tollgate_core::limit::HeaderStyle;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_proto::json::parse_request;
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_proto::rls::rate_limit_response::Code;
-use tollgate_testing::done::Done as _;
+use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
-use crate::decide::double::{On, on_both};
+use crate::decide::testing::{LedgerKind, on_both};
 
 const NOW: Wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
 const OK: Code = Code::Ok;
@@ -32,22 +32,22 @@ descriptors:
   - {key: shadow, shadow_mode: true, rate_limit: {unit: minute, requests_per_unit: 1}}
 ";
 
-fn service(on: On, answers: Answers) -> RateLimit {
-    testing::service(on, [("d.yaml", YAML)], answers, NOW)
+fn service(kind: LedgerKind, options: ResponseOptions) -> RateLimit {
+    testing::service(kind, [("d.yaml", YAML)], options, NOW)
 }
 
-fn plain(on: On) -> RateLimit {
-    service(on, Answers::default())
+fn plain(kind: LedgerKind) -> RateLimit {
+    service(kind, ResponseOptions::default())
 }
 
 /// Asks in domain `d`; `descriptors` as JSON.
-fn ask(service: &RateLimit, descriptors: &str) -> RateLimitResponse {
-    ask_in(service, "d", descriptors)
+fn check(service: &RateLimit, descriptors: &str) -> RateLimitResponse {
+    check_in(service, "d", descriptors)
 }
 
-fn ask_in(service: &RateLimit, domain: &str, descriptors: &str) -> RateLimitResponse {
+fn check_in(service: &RateLimit, domain: &str, descriptors: &str) -> RateLimitResponse {
     let text = format!(r#"{{"domain":"{domain}","descriptors":[{descriptors}]}}"#);
-    service.answer(&parse_request(text.as_bytes()).unwrap(), None).done().unwrap()
+    service.answer(&parse_request(text.as_bytes()).unwrap(), None).block_on().unwrap()
 }
 
 /// A descriptor of one entry, with its own number of hits if there is one.
@@ -56,151 +56,154 @@ fn one(key: &str, value: &str, hits: Option<u32>) -> String {
     format!(r#"{{"entries":[{{"key":"{key}","value":"{value}"}}]{hits}}}"#)
 }
 
-fn codes(answer: &RateLimitResponse) -> (Code, Vec<(Code, u32)>) {
+fn codes(response: &RateLimitResponse) -> (Code, Vec<(Code, u32)>) {
     let status = |status: &tollgate_proto::rls::rate_limit_response::DescriptorStatus| {
         (status.code(), status.limit_remaining)
     };
-    (answer.overall_code(), answer.statuses.iter().map(status).collect())
+    (response.overall_code(), response.statuses.iter().map(status).collect())
 }
 
-fn basic(on: On) {
-    let service = plain(on);
-    let hit = || codes(&ask(&service, &one("two", "", Some(1)))).1[0];
+fn hits_count_down_to_denial(kind: LedgerKind) {
+    let service = plain(kind);
+    let hit = || codes(&check(&service, &one("two", "", Some(1)))).1[0];
     assert_eq!([hit(), hit(), hit()], [(OK, 1), (OK, 0), (OVER, 0)]);
 }
 
-fn big_addend(on: On) {
-    let service = plain(on);
-    assert_eq!(codes(&ask(&service, &one("ten", "", Some(15)))).1, [(OVER, 0)]);
-    assert_eq!(codes(&ask(&service, &one("ten", "", Some(1)))).1, [(OVER, 0)], "it stays at 15");
+fn oversized_addend_is_still_counted(kind: LedgerKind) {
+    let service = plain(kind);
+    assert_eq!(codes(&check(&service, &one("ten", "", Some(15)))).1, [(OVER, 0)]);
+    assert_eq!(codes(&check(&service, &one("ten", "", Some(1)))).1, [(OVER, 0)], "it stays at 15");
 }
 
-fn peek(on: On) {
-    let service = plain(on);
+fn zero_hits_spend_nothing(kind: LedgerKind) {
+    let service = plain(kind);
     let hits = [(9, OK, 1), (0, OK, 1), (1, OK, 0), (0, OK, 0), (1, OVER, 0), (0, OVER, 0)];
     for (hits, code, remaining) in hits {
-        let answer = codes(&ask(&service, &one("ten", "", Some(hits))));
-        assert_eq!(answer.1, [(code, remaining)]);
+        let response = codes(&check(&service, &one("ten", "", Some(hits))));
+        assert_eq!(response.1, [(code, remaining)]);
     }
 }
 
-fn zero_limit(on: On) {
-    let service = plain(on);
-    assert_eq!(codes(&ask(&service, &one("zero", "", Some(0)))).0, OK);
-    assert_eq!(codes(&ask(&service, &one("zero", "", Some(1)))).0, OVER);
+fn zero_limit_denies_every_hit(kind: LedgerKind) {
+    let service = plain(kind);
+    assert_eq!(codes(&check(&service, &one("zero", "", Some(0)))).0, OK);
+    assert_eq!(codes(&check(&service, &one("zero", "", Some(1)))).0, OVER);
 }
 
-fn reset(on: On) {
-    let answer = ask(&plain(on), &one("two", "", None));
-    assert_eq!(answer.statuses[0].duration_until_reset.as_ref().unwrap().seconds, 37);
+fn reset_is_time_to_window_end(kind: LedgerKind) {
+    let response = check(&plain(kind), &one("two", "", None));
+    assert_eq!(response.statuses[0].duration_until_reset.as_ref().unwrap().seconds, 37);
 }
 
-fn shared_pattern(on: On) {
-    let service = plain(on);
-    let hit = |value| codes(&ask(&service, &one("k", value, None))).1[0];
+fn shared_wildcard_uses_one_bucket(kind: LedgerKind) {
+    let service = plain(kind);
+    let hit = |value| codes(&check(&service, &one("k", value, None))).1[0];
     assert_eq!([hit("files/a"), hit("files/b"), hit("files/a")], [(OK, 2), (OK, 1), (OK, 0)]);
     assert_eq!(hit("files/c"), (OVER, 0));
 }
 
-fn override_in_a_known_and_in_an_unknown_domain(on: On) {
-    let service = plain(on);
-    let brought = r#"{"entries":[{"key":"nowhere","value":"x"}],
+fn override_needs_a_known_domain(kind: LedgerKind) {
+    let service = plain(kind);
+    let with_override = r#"{"entries":[{"key":"nowhere","value":"x"}],
         "limit":{"requestsPerUnit":5,"unit":"MINUTE"}}"#;
     for remaining in [4, 3, 2, 1, 0] {
-        let answer = ask(&service, brought);
-        assert_eq!(codes(&answer), (OK, vec![(OK, remaining)]));
-        let limit = answer.statuses[0].current_limit.as_ref().unwrap();
+        let response = check(&service, with_override);
+        assert_eq!(codes(&response), (OK, vec![(OK, remaining)]));
+        let limit = response.statuses[0].current_limit.as_ref().unwrap();
         assert_eq!((limit.requests_per_unit, limit.name.as_str()), (5, ""));
     }
-    assert_eq!(codes(&ask(&service, brought)).0, OVER);
-    let unknown = ask_in(&service, "elsewhere", brought);
+    assert_eq!(codes(&check(&service, with_override)).0, OVER);
+    let unknown = check_in(&service, "elsewhere", with_override);
     assert_eq!((codes(&unknown).0, &unknown.statuses[0].current_limit), (OK, &None));
 }
 
-fn quota_descriptors(on: On) {
-    let service = plain(on);
+fn quota_descriptors_deny_only_together(kind: LedgerKind) {
+    let service = plain(kind);
     let (a, b) = (one("qa", "", None), one("qb", "", None));
-    assert_eq!(codes(&ask(&service, &a)).0, OK);
-    assert_eq!(codes(&ask(&service, &format!("{a},{b}"))).0, OK, "one is over, one is not");
-    assert_eq!(codes(&ask(&service, &format!("{a},{b}"))).0, OVER, "both are over");
+    assert_eq!(codes(&check(&service, &a)).0, OK);
+    assert_eq!(codes(&check(&service, &format!("{a},{b}"))).0, OK, "one is over, one is not");
+    assert_eq!(codes(&check(&service, &format!("{a},{b}"))).0, OVER, "both are over");
     let with_normal = format!("{a},{}", one("ten", "", None));
-    assert_eq!(codes(&ask(&service, &with_normal)).0, OVER, "all quota descriptors are over");
+    assert_eq!(codes(&check(&service, &with_normal)).0, OVER, "all quota descriptors are over");
 }
 
-fn quota_and_unmatched_under_the_global_mode(on: On) {
+fn global_quota_mode_passes_unmatched(kind: LedgerKind) {
     let both = format!("{},{}", one("qa", "", None), one("nowhere", "", None));
     for (quota, expected) in [(false, OVER), (true, OK)] {
         let modes = Modes { quota, ..Modes::default() };
-        let service = service(on, Answers { modes, ..Answers::default() });
-        assert_eq!(codes(&ask(&service, &both)).0, OK);
-        assert_eq!(codes(&ask(&service, &both)).0, expected);
+        let service = service(kind, ResponseOptions { modes, ..ResponseOptions::default() });
+        assert_eq!(codes(&check(&service, &both)).0, OK);
+        assert_eq!(codes(&check(&service, &both)).0, expected);
     }
 }
 
-fn replaces(on: On) {
-    let service = plain(on);
-    let answer = ask(&service, &format!("{},{}", one("a", "", None), one("b", "", None)));
-    assert_eq!(answer.statuses[0].current_limit, None);
-    assert_eq!(codes(&answer).1, [(OK, 0), (OK, 4)]);
-    assert_eq!(codes(&ask(&service, &one("a", "", None))).1, [(OK, 4)], "a was not counted");
+fn replaced_limit_is_not_counted(kind: LedgerKind) {
+    let service = plain(kind);
+    let response = check(&service, &format!("{},{}", one("a", "", None), one("b", "", None)));
+    assert_eq!(response.statuses[0].current_limit, None);
+    assert_eq!(codes(&response).1, [(OK, 0), (OK, 4)]);
+    assert_eq!(codes(&check(&service, &one("a", "", None))).1, [(OK, 4)], "a was not counted");
 }
 
-fn unlimited_replaces(on: On) {
-    let answer = ask(&plain(on), &format!("{},{}", one("u", "", None), one("a", "", None)));
-    assert_eq!(codes(&answer).1, [(OK, u32::MAX), (OK, 0)]);
-    assert!(answer.statuses.iter().all(|status| status.current_limit.is_none()));
+fn unlimited_rule_can_replace_limits(kind: LedgerKind) {
+    let response = check(&plain(kind), &format!("{},{}", one("u", "", None), one("a", "", None)));
+    assert_eq!(codes(&response).1, [(OK, u32::MAX), (OK, 0)]);
+    assert!(response.statuses.iter().all(|status| status.current_limit.is_none()));
 }
 
-fn shadow_rule_over(on: On) {
-    let service = plain(on);
-    ask(&service, &one("shadow", "", None));
-    let answer = ask(&service, &one("shadow", "", None));
-    assert_eq!(codes(&answer), (OK, vec![(OK, 0)]));
-    assert!(answer.statuses[0].current_limit.is_some());
+fn shadow_rule_over_limit_passes(kind: LedgerKind) {
+    let service = plain(kind);
+    check(&service, &one("shadow", "", None));
+    let response = check(&service, &one("shadow", "", None));
+    assert_eq!(codes(&response), (OK, vec![(OK, 0)]));
+    assert!(response.statuses[0].current_limit.is_some());
 }
 
-fn global_shadow_over(on: On) {
+fn global_shadow_over_limit_passes(kind: LedgerKind) {
     let modes = Modes { shadow: true, ..Modes::default() };
     let headers = HeaderStyle::RateLimit;
-    let service = service(on, Answers { modes, headers, ..Answers::default() });
-    ask(&service, &one("one", "", None));
-    let answer = ask(&service, &one("one", "", None));
-    assert_eq!(codes(&answer), (OK, vec![(OVER, 0)]));
-    assert_eq!(answer.response_headers_to_add[1].value, "0");
+    let service = service(kind, ResponseOptions { modes, headers, ..ResponseOptions::default() });
+    check(&service, &one("one", "", None));
+    let response = check(&service, &one("one", "", None));
+    assert_eq!(codes(&response), (OK, vec![(OVER, 0)]));
+    assert_eq!(response.response_headers_to_add[1].value, "0");
 }
 
-fn headers_describe_the_last_denial(on: On) {
-    let service = service(on, Answers { headers: HeaderStyle::RateLimit, ..Answers::default() });
-    ask(&service, &one("one", "x", Some(1)));
+fn headers_describe_the_last_denial(kind: LedgerKind) {
+    let service = service(
+        kind,
+        ResponseOptions { headers: HeaderStyle::RateLimit, ..ResponseOptions::default() },
+    );
+    check(&service, &one("one", "x", Some(1)));
     let all = [
         one("ten", "", Some(7)),
         one("two", "", Some(1)),
         one("zero", "", None),
         one("one", "x", None),
     ];
-    let answer = ask(&service, &all.join(","));
-    assert_eq!(answer.response_headers_to_add[0].value, "1");
+    let response = check(&service, &all.join(","));
+    assert_eq!(response.response_headers_to_add[0].value, "1");
 }
 
-fn duplicates_are_counted_one_after_the_other(on: On) {
+fn duplicates_are_counted_in_order(kind: LedgerKind) {
     let twice = format!("{},{}", one("one", "", None), one("one", "", None));
-    assert_eq!(codes(&ask(&plain(on), &twice)), (OVER, vec![(OK, 0), (OVER, 0)]));
+    assert_eq!(codes(&check(&plain(kind), &twice)), (OVER, vec![(OK, 0), (OVER, 0)]));
 }
 
 on_both! {
-    basic,
-    big_addend,
-    peek,
-    zero_limit,
-    reset,
-    shared_pattern,
-    override_in_a_known_and_in_an_unknown_domain,
-    quota_descriptors,
-    quota_and_unmatched_under_the_global_mode,
-    replaces,
-    unlimited_replaces,
-    shadow_rule_over,
-    global_shadow_over,
+    hits_count_down_to_denial,
+    oversized_addend_is_still_counted,
+    zero_hits_spend_nothing,
+    zero_limit_denies_every_hit,
+    reset_is_time_to_window_end,
+    shared_wildcard_uses_one_bucket,
+    override_needs_a_known_domain,
+    quota_descriptors_deny_only_together,
+    global_quota_mode_passes_unmatched,
+    replaced_limit_is_not_counted,
+    unlimited_rule_can_replace_limits,
+    shadow_rule_over_limit_passes,
+    global_shadow_over_limit_passes,
     headers_describe_the_last_denial,
-    duplicates_are_counted_one_after_the_other,
+    duplicates_are_counted_in_order,
 }

@@ -10,21 +10,21 @@ use hyper::body::{Bytes, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tollgate_listen::budget::{Budget, Metered, MeteredError, NoRoom};
-use tollgate_listen::drained::{Age, Ends, in_time, until_drained};
-use tollgate_listen::tls::Door;
+use tollgate_listen::budget::{BudgetError, MemoryBudget, MeteredBody, MeteredError};
+use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
+use tollgate_listen::tls::TlsAcceptor;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::Serve;
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::patience::{Patience, Patient};
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
 use tollgate_runtime::stream::{Peer, Stream};
-use tollgate_runtime::turns;
+use tollgate_runtime::time_slice;
 
-use super::Answer;
+use super::FullResponse;
 use super::http1_only::Http1Only;
 use crate::decide::Origin;
 
-/// The one path that asks where a call comes from; others do not pay for the answer.
+/// The only path that needs the caller's origin; others skip that cost.
 const RESERVE: &str = "/v1/reserve";
 
 /// What one HTTP/1.1 connection may use.
@@ -40,8 +40,8 @@ pub struct Http1Bounds {
     pub body_bytes_max: usize,
     /// Time for the body to arrive.
     pub body_timeout: Duration,
-    /// How long the peer may neither send nor take anything.
-    pub patience: Patience,
+    /// Read and write timeouts.
+    pub io_timeouts: IoTimeouts,
 }
 
 impl Default for Http1Bounds {
@@ -52,28 +52,32 @@ impl Default for Http1Bounds {
             head_timeout: Duration::from_secs(30),
             body_bytes_max: 1_024 * 1_024,
             body_timeout: Duration::from_secs(10),
-            patience: Patience { read: Duration::from_secs(60), write: Duration::from_secs(30) },
+            io_timeouts: IoTimeouts {
+                read: Duration::from_secs(60),
+                write: Duration::from_secs(30),
+            },
         }
     }
 }
 
 impl Http1Bounds {
-    /// The same for requests that have all headers of another one, as proxies ask about it, and some of their own.
-    pub const fn of_forward_auth(self) -> Self {
+    /// Larger bounds for forward-auth requests, which carry the original request's headers plus
+    /// their own.
+    pub const fn for_forward_auth(self) -> Self {
         Self { headers_max: 128, head_bytes_max: 64 * 1_024, ..self }
     }
 }
 
 /// Answers whole requests.
-pub trait Handle: Clone + 'static {
+pub trait Handler: Clone + 'static {
     /// Answers a request whose head is given and whose body can be read within bounds.
-    fn handle(&self, head: http::request::Parts, body: Body) -> impl Future<Output = Answer>;
+    fn handle(&self, head: http::request::Parts, body: Body) -> impl Future<Output = FullResponse>;
 }
 
 /// A body that has not been read yet.
 #[derive(Debug)]
 pub struct Body {
-    incoming: Metered<Incoming>,
+    incoming: MeteredBody<Incoming>,
     bounds: Http1Bounds,
 }
 
@@ -83,9 +87,9 @@ pub enum BodyError {
     /// It is longer than the bound, or ended early.
     #[error("the body is incomplete or longer than {0} bytes")]
     Unreadable(usize),
-    /// Calls in flight hold as much as they may.
+    /// The in-flight memory budget is exhausted.
     #[error(transparent)]
-    NoRoom(NoRoom),
+    OverBudget(BudgetError),
     /// It did not arrive in time.
     #[error("the body did not arrive in {} seconds", .0.as_secs())]
     TooSlow(Duration),
@@ -93,11 +97,12 @@ pub enum BodyError {
 
 impl Body {
     /// The body of a request, within `bounds`, counted against `budget`.
-    pub fn new(incoming: Incoming, budget: Budget, bounds: Http1Bounds) -> Self {
-        Self { incoming: Metered::new(incoming, budget), bounds }
+    pub fn new(incoming: Incoming, budget: MemoryBudget, bounds: Http1Bounds) -> Self {
+        Self { incoming: MeteredBody::new(incoming, budget), bounds }
     }
 
-    /// Reads it whole. Whoever gets a long one has a turn of its connection to make something of it.
+    /// Reads the whole body. After a large one it waits for a time slice, in which the caller can
+    /// process it.
     ///
     /// # Errors
     /// [`BodyError`] if it is too long, too slow or broken.
@@ -107,54 +112,55 @@ impl Body {
         match read {
             Ok(Ok(body)) => {
                 let body = body.to_bytes();
-                if body.len() >= turns::PIECE_BYTES {
-                    turns::next().await;
+                if body.len() >= time_slice::SLICE_BYTES {
+                    time_slice::next().await;
                 }
                 Ok(body)
             }
-            Ok(Err(error)) if is_no_room(&*error) => Err(BodyError::NoRoom(NoRoom)),
+            Ok(Err(error)) if is_over_budget(&*error) => Err(BodyError::OverBudget(BudgetError)),
             Ok(Err(_)) => Err(BodyError::Unreadable(self.bounds.body_bytes_max)),
             Err(_) => Err(BodyError::TooSlow(self.bounds.body_timeout)),
         }
     }
 }
 
-fn is_no_room(error: &(dyn std::error::Error + Send + Sync + 'static)) -> bool {
-    matches!(error.downcast_ref(), Some(MeteredError::<hyper::Error>::NoRoom(_)))
+fn is_over_budget(error: &(dyn std::error::Error + Send + Sync + 'static)) -> bool {
+    matches!(error.downcast_ref(), Some(MeteredError::<hyper::Error>::Exhausted(_)))
 }
 
 /// Serves HTTP/1.1 connections with one handler. It finds the `Peer` among a head's extensions, and
-/// for `/v1/reserve` also the `Origin`, unless the peer has shown a certificate.
+/// for `/v1/reserve` also the `Origin`, unless the peer has presented a certificate.
 #[derive(Clone, Debug)]
-pub struct ServeHttp<H> {
+pub struct HttpServer<H> {
     /// The handler.
     pub handler: H,
     /// The bounds of each connection.
     pub bounds: Http1Bounds,
-    /// What bodies hold of the process while they arrive.
-    pub budget: Budget,
-    /// How connections come in.
-    pub door: Door,
+    /// The process-wide memory budget for arriving bodies.
+    pub budget: MemoryBudget,
+    /// Performs the TLS handshake, if any.
+    pub acceptor: TlsAcceptor,
     /// Ends connections once their requests are answered.
-    pub draining: Draining,
+    pub draining: DrainSignal,
 }
 
-impl<H: Handle> Serve for ServeHttp<H> {
+impl<H: Handler> Serve for HttpServer<H> {
     fn connection(
         &self,
         stream: Stream,
         peer: Peer,
-        own: Connection,
+        handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let (handler, door) = (self.handler.clone(), self.door.clone());
+        let (handler, acceptor) = (self.handler.clone(), self.acceptor.clone());
         let (bounds, budget) = (self.bounds, self.budget);
-        let ends = Ends::new(own.draining(&self.draining), Age::UNBOUNDED);
+        let shutdown =
+            CloseTriggers::new(handle.draining(&self.draining), ConnectionAge::UNBOUNDED);
         async move {
-            let entered = in_time(door.enter(stream, peer), &ends.draining).await;
-            let Some(wire) = entered else { return };
-            let origin = wire.only_address(peer).map(Origin::from);
+            let accepted = unless_drained(acceptor.accept(stream, peer), &shutdown.draining).await;
+            let Some(io) = accepted else { return };
+            let origin = io.anonymous_address(peer).map(Origin::from);
             let service = service_fn(move |request: Request<Incoming>| {
-                let (handler, in_use) = (handler.clone(), own.begin());
+                let (handler, in_use) = (handler.clone(), handle.start_request());
                 async move {
                     let (mut head, incoming) = request.into_parts();
                     head.extensions.insert(peer);
@@ -162,20 +168,27 @@ impl<H: Handle> Serve for ServeHttp<H> {
                         head.extensions.insert(origin);
                     }
                     let body = Body::new(incoming, budget, bounds);
-                    let answer = handler.handle(head, body).await;
+                    let response = handler.handle(head, body).await;
                     drop(in_use);
-                    Ok::<_, Infallible>(answer)
+                    Ok::<_, Infallible>(response)
                 }
             });
-            let stream = Http1Only::new(Patient::new(wire, bounds.patience));
+            let stream = Http1Only::new(TimeoutStream::new(io, bounds.io_timeouts));
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(bounds.head_timeout)
                 .max_headers(bounds.headers_max)
                 .max_buf_size(bounds.head_bytes_max)
                 .serve_connection(TokioIo::new(stream), service);
-            until_drained(connection, |one| one.graceful_shutdown(), || false, ends, "http", peer)
-                .await;
+            until_drained(
+                connection,
+                |one| one.graceful_shutdown(),
+                || false,
+                shutdown,
+                "http",
+                peer,
+            )
+            .await;
         }
     }
 }

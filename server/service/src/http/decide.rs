@@ -1,5 +1,4 @@
-//! The `http` listener: `/json` decides about limits, `/auth/` about whole requests, `/healthcheck` says
-//! whether traffic may come.
+//! The `http` listener: `/json` for rate limits, `/auth/` for forward auth, and `/healthcheck`.
 
 use std::sync::Arc;
 
@@ -8,20 +7,20 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use ipnet::IpNet;
 use tollgate_api::openapi;
-use tollgate_auth::{Denied, Kind, is_in};
-use tollgate_listen::source;
-use tollgate_listen::state::State;
+use tollgate_auth::{Denial, DenialKind, network_contains};
+use tollgate_listen::call_peer;
+use tollgate_listen::state::HealthState;
 use tollgate_proto::json;
 use tollgate_proto::rls::rate_limit_response::Code;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::stream::Peer;
-use tollgate_telemetry::guard::guarded_future;
+use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::Stopwatch;
 
 use super::NativeHttp;
-use super::answer::{self, Answer};
-use super::connection::{Body, BodyError, Handle, ServeHttp};
-use crate::authorize::{Form, OverHttp};
+use super::connection::{Body, BodyError, Handler, HttpServer};
+use super::respond::{self, FullResponse};
+use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::error::CallError;
 use crate::grpc::RateLimit;
 
@@ -34,32 +33,34 @@ pub struct DecideHttp {
     pub stopwatch: Stopwatch,
     /// Everything below `/v1/`.
     pub native: NativeHttp,
-    /// What health checks are told.
-    pub state: State,
-    /// Judges requests for proxies.
-    pub authorize: OverHttp,
-    /// Those proxies.
+    /// The state reported to health checks.
+    pub state: HealthState,
+    /// Authorizes requests for proxies.
+    pub authorize: HttpAuthz,
+    /// The proxies allowed to use forward auth.
     pub proxies: Arc<[IpNet]>,
 }
 
-impl Handle for DecideHttp {
-    async fn handle(&self, head: Parts, body: Body) -> Answer {
+impl Handler for DecideHttp {
+    async fn handle(&self, head: Parts, body: Body) -> FullResponse {
         match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
             ("/json", _) => self.decide(body).await,
             ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
-            (openapi::PATH, &Method::GET | &Method::HEAD) => answer::openapi(),
-            ("/healthcheck" | openapi::PATH, _) => answer::method_not_allowed("GET, HEAD"),
+            (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
+            ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
             (path, _) if path.starts_with("/v1/") => {
-                let answer = self.native.handle(&head, body);
+                let response = self.native.handle(&head, body);
                 match head.extensions.get() {
-                    Some(peer) => source::answering(*peer, answer).await,
-                    None => answer.await,
+                    Some(peer) => call_peer::scope(*peer, response).await,
+                    None => response.await,
                 }
             }
             // Any method: Envoy asks with that of the request.
-            (path, _) if let Some(form) = Form::of(path) => self.authorize(form, &head).await,
-            _ => answer::not_found(
+            (path, _) if let Some(form) = ProxyKind::from_path(path) => {
+                self.authorize(form, &head).await
+            }
+            _ => respond::not_found(
                 "/json, /healthcheck, /openapi.yaml and what is below /v1/ and /auth/",
             ),
         }
@@ -67,22 +68,24 @@ impl Handle for DecideHttp {
 }
 
 impl DecideHttp {
-    async fn decide(&self, body: Body) -> Answer {
+    async fn decide(&self, body: Body) -> FullResponse {
         // HTTP has no deadline.
-        let mut measured = self.stopwatch.start(None);
-        let answer = self.decided(body).await;
-        measured.answered();
-        answer
+        let mut timer = self.stopwatch.start(None);
+        let response = self.decide_json(body).await;
+        timer.finish();
+        response
     }
 
-    async fn decided(&self, body: Body) -> Answer {
+    async fn decide_json(&self, body: Body) -> FullResponse {
         let body = match body.read().await {
             Ok(body) => body,
-            Err(BodyError::NoRoom(no_room)) => return refuse(&self.counted(no_room.into())),
-            Err(error) => return refuse(&self.counted(CallError::Unreadable(error.to_string()))),
+            Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
+            Err(error) => {
+                return refuse(&self.count_error(CallError::Malformed(error.to_string())));
+            }
         };
-        let decided = async {
-            let unreadable = |what| self.counted(CallError::Unreadable(what));
+        let result = async {
+            let unreadable = |what| self.count_error(CallError::Malformed(what));
             let message = json::parse_request(&body).map_err(unreadable)?;
             let response = self.rate_limit.answer(&message, None).await?;
             let status = match response.overall_code() {
@@ -91,65 +94,66 @@ impl DecideHttp {
                 Code::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
             };
             let body = json::write_response(&response)
-                .map_err(|error| CallError::Unreadable(error.to_string()))?;
-            Ok(answer::json(status, body))
+                .map_err(|error| CallError::Malformed(error.to_string()))?;
+            Ok(respond::json(status, body))
         };
-        let told = decided
-            .map(|decided: Result<_, CallError>| decided.unwrap_or_else(|error| refuse(&error)));
-        guarded_future(told, answer::internal).await
+        let response = result
+            .map(|result: Result<_, CallError>| result.unwrap_or_else(|error| refuse(&error)));
+        catch_panic_async(response, respond::internal).await
     }
 
-    /// Counts what is wrong with a message that the adapter has not seen.
-    fn counted(&self, error: CallError) -> CallError {
+    /// Counts an error for a message that never reached the adapter.
+    fn count_error(&self, error: CallError) -> CallError {
         self.rate_limit.count_error(&error);
         error
     }
 
-    /// Judges a request for a proxy; nobody else may say what a request was.
-    async fn authorize(&self, form: Form, head: &Parts) -> Answer {
+    /// Authorizes a request for a trusted proxy; no other peer may describe one.
+    async fn authorize(&self, form: ProxyKind, head: &Parts) -> FullResponse {
         let address = match head.extensions.get() {
             Some(Peer::Address(address)) => Some(address.ip()),
             _ => None,
         };
-        let is_proxy = |address| self.proxies.iter().any(|proxy| is_in(proxy, address));
+        let is_proxy = |address| self.proxies.iter().any(|proxy| network_contains(proxy, address));
         if !address.is_some_and(is_proxy) {
             let message = "listeners.http.forward_auth.proxies has no such proxy";
             let access = self.native.access();
-            let tell = || access.log_forbidden(None, "http", &message);
-            source::within(head.extensions.get().copied(), tell);
-            return answer::error(StatusCode::FORBIDDEN, "not_a_proxy", message);
+            let log = || access.log_forbidden(None, "http", &message);
+            call_peer::sync_scope(head.extensions.get().copied(), log);
+            return respond::error(StatusCode::FORBIDDEN, "not_a_proxy", message);
         }
-        let authorize = self.authorize.of(form);
-        let answer = async {
-            match form.asked(head) {
-                Ok(asked) => {
-                    authorize.judge(&asked, None, |answered| form.answer(&asked, &answered)).await
+        let authorize = self.authorize.for_proxy(form);
+        let response = async {
+            match form.parse_request(head) {
+                Ok(request) => {
+                    authorize.check(&request, None, |result| form.respond(&request, &result)).await
                 }
-                Err(reason) => form.refuse(&authorize.unreadable(reason)),
+                Err(reason) => form.refuse(&authorize.deny_malformed(reason)),
             }
         };
-        guarded_future(answer, || form.refuse(&Denied::new(Kind::Internal, "panic"))).await
+        catch_panic_async(response, || form.refuse(&Denial::new(DenialKind::Internal, "panic")))
+            .await
     }
 
-    fn healthcheck(&self) -> Answer {
+    fn healthcheck(&self) -> FullResponse {
         if self.state.is_draining() {
-            return answer::text(StatusCode::INTERNAL_SERVER_ERROR, "draining\n");
+            return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "draining\n");
         }
         if self.state.is_removed() {
-            return answer::text(StatusCode::INTERNAL_SERVER_ERROR, "removed\n");
+            return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "removed\n");
         }
-        if self.state.is_held_back() {
-            return answer::text(StatusCode::INTERNAL_SERVER_ERROR, "no configuration\n");
+        if self.state.is_forced_unhealthy() {
+            return respond::text(StatusCode::INTERNAL_SERVER_ERROR, "no configuration\n");
         }
-        answer::text(StatusCode::OK, "OK")
+        respond::text(StatusCode::OK, "OK")
     }
 }
 
-fn refuse(error: &CallError) -> Answer {
-    answer::error(error.http_status(), error.reason(), &error.to_string())
+fn refuse(error: &CallError) -> FullResponse {
+    respond::error(error.http_status(), error.reason(), &error.to_string())
 }
 
-impl ServeHttp<DecideHttp> {
+impl HttpServer<DecideHttp> {
     /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
     #[inline(never)]
     pub fn boxed(self) -> BoxServe {

@@ -1,5 +1,5 @@
-//! The beginning of a connection that is HTTP/1.1 alone: a peer that begins with HTTP/2 is told so,
-//! and not merely disconnected, because that looks to it like a node in trouble.
+//! Rejects HTTP/2 on an HTTP/1.1-only listener with an explicit error, because a plain disconnect
+//! looks like a failing node.
 //!
 //! The answer is HTTP/1.1, which every client of gRPC takes for an error at once. A GOAWAY with
 //! `HTTP_1_1_REQUIRED` would be HTTP/2's own way, but gRPC's C core then connects again until the
@@ -20,15 +20,15 @@ const REFUSAL: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\
     connection: close\r\n\r\n\
     {\"error\":\"http_version\",\"message\":\"HTTP/1.1 only; gRPC is answered by the decide listener\"}";
 
-/// A stream that answers HTTP/2 by itself and shows its reader the end then.
+/// A stream that rejects HTTP/2 itself and then gives its reader EOF.
 #[derive(Debug)]
 pub(super) struct Http1Only<S> {
     stream: S,
-    peer: Speaks,
+    peer: PeerProtocol,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Speaks {
+enum PeerProtocol {
     Unknown,
     Http1,
     /// So many bytes of the refusal are written.
@@ -37,7 +37,7 @@ enum Speaks {
 
 impl<S> Http1Only<S> {
     pub(super) fn new(stream: S) -> Self {
-        Self { stream, peer: Speaks::Unknown }
+        Self { stream, peer: PeerProtocol::Unknown }
     }
 }
 
@@ -50,7 +50,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Http1Only<S> {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 more => written += more,
             }
-            self.peer = Speaks::Http2(written);
+            self.peer = PeerProtocol::Http2(written);
         }
         ready!(Pin::new(&mut self.stream).poll_shutdown(cx))?;
         loop {
@@ -72,17 +72,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Http1Only<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         match this.peer {
-            Speaks::Http1 => Pin::new(&mut this.stream).poll_read(cx, buffer),
-            Speaks::Http2(written) => this.poll_refuse(written, cx),
-            Speaks::Unknown => {
+            PeerProtocol::Http1 => Pin::new(&mut this.stream).poll_read(cx, buffer),
+            PeerProtocol::Http2(written) => this.poll_refuse(written, cx),
+            PeerProtocol::Unknown => {
                 let before = buffer.filled().len();
                 ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
                 if !buffer.filled()[before..].starts_with(PRI) {
-                    this.peer = Speaks::Http1;
+                    this.peer = PeerProtocol::Http1;
                     return Poll::Ready(Ok(()));
                 }
                 buffer.set_filled(before);
-                this.peer = Speaks::Http2(0);
+                this.peer = PeerProtocol::Http2(0);
                 this.poll_refuse(0, cx)
             }
         }
@@ -98,34 +98,34 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_peer_of_http_2_is_refused() {
+    async fn http2_peer_is_refused() {
         let (ours, mut theirs) = duplex(64);
         let peer = async {
             theirs.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-            let mut answer = vec![0; REFUSAL.len()];
-            theirs.read_exact(&mut answer).await.unwrap();
+            let mut response = vec![0; REFUSAL.len()];
+            theirs.read_exact(&mut response).await.unwrap();
             drop(theirs);
-            answer
+            response
         };
-        let (mut shown, mut ours) = (Vec::new(), Http1Only::new(ours));
-        let (read, answer) = tokio::join!(ours.read_to_end(&mut shown), peer);
-        assert_eq!((read.unwrap(), answer.as_slice()), (0, REFUSAL));
+        let (mut received, mut ours) = (Vec::new(), Http1Only::new(ours));
+        let (read, response) = tokio::join!(ours.read_to_end(&mut received), peer);
+        assert_eq!((read.unwrap(), response.as_slice()), (0, REFUSAL));
     }
 
     #[test]
-    fn the_refusal_is_a_whole_answer() {
+    fn refusal_is_a_complete_response() {
         let (head, body) = str::from_utf8(REFUSAL).unwrap().split_once("\r\n\r\n").unwrap();
         assert!(head.contains(&format!("content-length: {}\r\n", body.len())), "{}", body.len());
         assert!(serde_json::from_str::<serde_json::Value>(body).unwrap()["error"].is_string());
     }
 
     #[tokio::test]
-    async fn a_peer_of_http_1_is_read() {
+    async fn http1_peer_passes_through() {
         let (ours, mut theirs) = duplex(64);
         theirs.write_all(b"POST /v1/check").await.unwrap();
         drop(theirs);
-        let mut shown = Vec::new();
-        Http1Only::new(ours).read_to_end(&mut shown).await.unwrap();
-        assert_eq!(shown, b"POST /v1/check");
+        let mut received = Vec::new();
+        Http1Only::new(ours).read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, b"POST /v1/check");
     }
 }

@@ -3,14 +3,14 @@
 //!
 //! Both run on a core of their own, so that a scrape or a slow client never delays a decision.
 
-pub mod answer;
-pub mod beginning;
 pub mod connection;
 mod decide;
+pub mod detect_timeout;
 mod http1_only;
+pub mod respond;
 pub mod v1;
 
-pub use answer::Answer;
-pub use connection::{Body, Handle, Http1Bounds, ServeHttp};
+pub use connection::{Body, Handler, Http1Bounds, HttpServer};
 pub use decide::DecideHttp;
+pub use respond::FullResponse;
 pub use v1::{Json, NativeHttp};

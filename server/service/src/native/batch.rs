@@ -1,7 +1,7 @@
-//! `CheckBatch`: each check is decided by itself, in order; those that have to wait, wait together.
+//! `CheckBatch`: checks are decided independently and in order; those that wait do so concurrently.
 //!
-//! A long batch is done in pieces, each in a turn of its connection, so that it holds up no other one.
-//! Between two pieces nothing is locked: a check is charged whole, before its piece ends.
+//! A long batch runs in pieces, one per time slice, so it does not block other connections. No lock
+//! is held between pieces: each check is charged within one.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -10,36 +10,36 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{self, CheckBatchRequest, CheckBatchResponse, CheckResult, Subject};
-use tollgate_runtime::turns::{self, PIECE_DECISIONS};
+use tollgate_runtime::time_slice::{self, SLICE_DECISIONS};
 
-use super::{Call, Failure, Native};
+use super::{CallContext, NativeApi, NativeError};
 
-impl Native {
+impl NativeApi {
     /// `CheckBatchRequest`.
     pub(crate) async fn check_batch(
         &self,
         message: &CheckBatchRequest,
-        call: Call<'_>,
-    ) -> Result<CheckBatchResponse, Failure> {
-        v1::batch(message).map_err(|malformed| self.count(malformed.into()))?;
-        let began = self.parts.decider.clock().monotonic();
+        call: CallContext<'_>,
+    ) -> Result<CheckBatchResponse, NativeError> {
+        v1::batch(message).map_err(|malformed| self.count_error(malformed.into()))?;
+        let started = self.shared.decider.clock().monotonic();
         let mut results = Vec::with_capacity(message.checks.len());
-        // Where nothing waits there is none: even an empty one takes room for a whole check.
-        let mut waiting = self.waits().then(FuturesOrdered::new);
+        // Only created if checks can wait: even an empty queue allocates for one check.
+        let mut waiting = self.is_replicated().then(FuturesOrdered::new);
         let mut decisions = 0;
         for check in &message.checks {
-            let more = decisions_of(check.subject.as_ref());
+            let more = decision_count(check.subject.as_ref());
             decisions += more;
-            if decisions > PIECE_DECISIONS {
+            if decisions > SLICE_DECISIONS {
                 if let Some(waiting) = &mut waiting {
                     take_ready(waiting, &mut results).await;
                 }
-                turns::next().await;
+                time_slice::next().await;
                 decisions = more;
             }
             match &mut waiting {
-                Some(waiting) => waiting.push_back(self.result(check, call, began)),
-                None => results.push(self.result(check, call, began).await),
+                Some(waiting) => waiting.push_back(self.check_item(check, call, started)),
+                None => results.push(self.check_item(check, call, started).await),
             }
         }
         if let Some(mut waiting) = waiting {
@@ -47,34 +47,34 @@ impl Native {
                 results.push(result);
             }
         }
-        if results.len() > PIECE_DECISIONS {
-            // To write the answer is a piece, too.
-            turns::next().await;
+        if results.len() > SLICE_DECISIONS {
+            // Encoding the response is a piece too.
+            time_slice::next().await;
         }
         Ok(CheckBatchResponse { results })
     }
 }
 
 /// How many decisions a call about this subject asks for.
-pub(super) fn decisions_of(subject: Option<&Subject>) -> usize {
+pub(super) fn decision_count(subject: Option<&Subject>) -> usize {
     match subject.and_then(|subject| subject.kind.as_ref()) {
         Some(Kind::Descriptors(descriptors)) => descriptors.descriptors.len().max(1),
         _ => 1,
     }
 }
 
-/// Has all that wait begin, and takes the results that are there.
+/// Starts all pending checks and collects the finished ones.
 async fn take_ready(
     waiting: &mut FuturesOrdered<impl Future<Output = CheckResult>>,
     results: &mut Vec<CheckResult>,
 ) {
-    let begun = poll_fn(|cx| {
+    let polled = poll_fn(|cx| {
         while let Poll::Ready(Some(result)) = waiting.poll_next_unpin(cx) {
             results.push(result);
         }
         Poll::Ready(())
     });
-    begun.await;
+    polled.await;
 }
 
 #[cfg(test)]
@@ -88,41 +88,42 @@ mod tests {
 
     use super::super::tests::{check, native};
     use super::*;
-    use crate::decide::double::{On, on_both};
+    use crate::decide::testing::{LedgerKind, on_both};
 
-    /// How many of so many checks are allowed before the first one is not, and how often others could go on.
-    fn batch(on: On, checks: usize) -> (usize, usize) {
+    /// Runs a batch; returns how many checks pass before the first denial, and how often it
+    /// yielded.
+    fn batch(on: LedgerKind, checks: usize) -> (usize, usize) {
         let (_, native) = native(on, PermissionSet::NONE);
         let message = CheckBatchRequest { checks: vec![check(1); checks] };
-        let call = Call { authorization: None, deadline: None, origin: None };
-        let (mut answer, mut pauses) = (pin!(native.check_batch(&message, call)), 0);
+        let call = CallContext { authorization: None, deadline: None, origin: None };
+        let (mut response, mut pauses) = (pin!(native.check_batch(&message, call)), 0);
         let mut cx = Context::from_waker(Waker::noop());
-        let answer = loop {
-            match answer.as_mut().poll(&mut cx) {
-                Poll::Ready(answer) => break answer.unwrap(),
+        let response = loop {
+            match response.as_mut().poll(&mut cx) {
+                Poll::Ready(response) => break response.unwrap(),
                 Poll::Pending => pauses += 1,
             }
         };
-        assert_eq!(answer.results.len(), checks);
+        assert_eq!(response.results.len(), checks);
         let is_allowed = |result: &CheckResult| match result.outcome.as_ref().unwrap() {
             Outcome::Response(response) => response.verdict() == Verdict::Allowed,
             Outcome::Error(error) => panic!("{error:?}"),
         };
-        let allowed: Vec<_> = answer.results.iter().map(is_allowed).collect();
+        let allowed: Vec<_> = response.results.iter().map(is_allowed).collect();
         assert!(allowed.is_sorted_by(|before, after| before >= after), "{allowed:?}");
         (allowed.iter().filter(|allowed| **allowed).count(), pauses)
     }
 
-    fn a_long_batch_pauses_and_is_decided_in_its_order(on: On) {
-        let (allowed, pauses) = batch(on, 10 * PIECE_DECISIONS);
+    fn long_batch_yields_and_keeps_order(on: LedgerKind) {
+        let (allowed, pauses) = batch(on, 10 * SLICE_DECISIONS);
         assert_eq!(allowed, 100);
         assert!(pauses >= 10, "{pauses} pauses");
     }
 
     #[test]
-    fn a_short_batch_is_answered_at_once() {
-        assert_eq!(batch(On::Own, PIECE_DECISIONS), (PIECE_DECISIONS, 0));
+    fn short_batch_does_not_yield() {
+        assert_eq!(batch(LedgerKind::Local, SLICE_DECISIONS), (SLICE_DECISIONS, 0));
     }
 
-    on_both! { a_long_batch_pauses_and_is_decided_in_its_order }
+    on_both! { long_batch_yields_and_keeps_order }
 }

@@ -1,4 +1,4 @@
-//! `tollgate.v1.Decisions`: the adapter as tonic wants it.
+//! The tonic service for `tollgate.v1.Decisions`.
 
 use std::future::Future;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use tollgate_proto::v1::{
     CheckResponse, CheckStreamRequest, CommitRequest, CommitResponse, PeekRequest, RefundRequest,
     ReserveRequest, ReserveResponse, ResetRequest, ResetResponse,
 };
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::turns;
-use tollgate_telemetry::guard::guarded_future;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::time_slice;
+use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::batch::decisions_of;
-use super::stream::Answers;
-use super::{Call, Deadline, Failure, Native};
+use super::batch::decision_count;
+use super::stream::ResponseStream;
+use super::{CallContext, Deadline, NativeApi, NativeError};
 use crate::decide::Origin;
 
 /// How long a stream may be silent. Longer than any steady caller's pause; what a silent stream
@@ -28,43 +28,43 @@ pub(crate) const STREAM_IDLE_MAX: Duration = Duration::from_secs(300);
 /// The service.
 #[derive(Clone)]
 pub struct Service {
-    native: Native,
-    draining: Draining,
+    native: NativeApi,
+    draining: DrainSignal,
 }
 
 impl Service {
     /// A service whose streams end with the drain.
-    pub fn new(native: Native, draining: Draining) -> Self {
+    pub fn new(native: NativeApi, draining: DrainSignal) -> Self {
         Self { native, draining }
     }
 }
 
-/// What a call brings beside its message.
-struct Brought {
+/// A call's owned metadata.
+struct CallMetadata {
     authorization: Option<HeaderValue>,
     deadline: Option<Deadline>,
     origin: Option<Origin>,
 }
 
-impl Brought {
-    fn of<M>(request: &Request<M>) -> Self {
+impl CallMetadata {
+    fn from_request<M>(request: &Request<M>) -> Self {
         let deadline = request.extensions().get::<Deadline>().copied();
         let origin = request.extensions().get::<Origin>().copied();
         Self { authorization: authorization(request), deadline, origin }
     }
 
-    fn call(&self) -> Call<'_> {
+    fn call(&self) -> CallContext<'_> {
         let authorization = self.authorization.as_ref();
-        Call { authorization, deadline: self.deadline, origin: self.origin }
+        CallContext { authorization, deadline: self.deadline, origin: self.origin }
     }
 }
 
-/// Waits for `answer`; a panic costs this call only.
-async fn answered<T>(
-    answer: impl Future<Output = Result<T, Failure>>,
+/// Awaits the response; a panic fails only this call.
+async fn respond<T>(
+    response: impl Future<Output = Result<T, NativeError>>,
 ) -> Result<Response<T>, Status> {
-    let answer = guarded_future(answer, || Err(Failure::Internal)).await;
-    Ok(Response::new(answer?))
+    let response = catch_panic_async(response, || Err(NativeError::Internal)).await;
+    Ok(Response::new(response?))
 }
 
 fn authorization<M>(request: &Request<M>) -> Option<HeaderValue> {
@@ -77,20 +77,20 @@ impl Decisions for Service {
         &self,
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let brought = Brought::of(&request);
-        turns::before(decisions_of(request.get_ref().subject.as_ref())).await;
-        answered(self.native.check(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
+        respond(self.native.check(request.get_ref(), metadata.call())).await
     }
 
     async fn check_batch(
         &self,
         request: Request<CheckBatchRequest>,
     ) -> Result<Response<CheckBatchResponse>, Status> {
-        let brought = Brought::of(&request);
-        answered(self.native.check_batch(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        respond(self.native.check_batch(request.get_ref(), metadata.call())).await
     }
 
-    type CheckStreamStream = Answers<Streaming<CheckStreamRequest>>;
+    type CheckStreamStream = ResponseStream<Streaming<CheckStreamRequest>>;
 
     async fn check_stream(
         &self,
@@ -99,56 +99,57 @@ impl Decisions for Service {
         let authorization = authorization(&request);
         let (native, draining) = (self.native.clone(), self.draining.clone());
         let checks = request.into_inner();
-        let answers = Answers::new(native, checks, authorization, draining, STREAM_IDLE_MAX);
-        Ok(Response::new(answers))
+        let responses =
+            ResponseStream::new(native, checks, authorization, draining, STREAM_IDLE_MAX);
+        Ok(Response::new(responses))
     }
 
     async fn peek(&self, request: Request<PeekRequest>) -> Result<Response<CheckResponse>, Status> {
-        let brought = Brought::of(&request);
-        turns::before(decisions_of(request.get_ref().subject.as_ref())).await;
-        answered(self.native.peek(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
+        respond(self.native.peek(request.get_ref(), metadata.call())).await
     }
 
     async fn reserve(
         &self,
         request: Request<ReserveRequest>,
     ) -> Result<Response<ReserveResponse>, Status> {
-        let brought = Brought::of(&request);
-        turns::before(decisions_of(request.get_ref().subject.as_ref())).await;
-        answered(self.native.reserve(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
+        respond(self.native.reserve(request.get_ref(), metadata.call())).await
     }
 
     async fn commit(
         &self,
         request: Request<CommitRequest>,
     ) -> Result<Response<CommitResponse>, Status> {
-        let brought = Brought::of(&request);
-        answered(self.native.commit(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        respond(self.native.commit(request.get_ref(), metadata.call())).await
     }
 
     async fn cancel(
         &self,
         request: Request<CancelRequest>,
     ) -> Result<Response<CancelResponse>, Status> {
-        let brought = Brought::of(&request);
-        answered(self.native.cancel(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        respond(self.native.cancel(request.get_ref(), metadata.call())).await
     }
 
     async fn refund(
         &self,
         request: Request<RefundRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let brought = Brought::of(&request);
-        turns::before(decisions_of(request.get_ref().subject.as_ref())).await;
-        answered(self.native.refund(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
+        respond(self.native.refund(request.get_ref(), metadata.call())).await
     }
 
     async fn reset(
         &self,
         request: Request<ResetRequest>,
     ) -> Result<Response<ResetResponse>, Status> {
-        let brought = Brought::of(&request);
-        turns::before(decisions_of(request.get_ref().subject.as_ref())).await;
-        answered(self.native.reset(request.get_ref(), brought.call())).await
+        let metadata = CallMetadata::from_request(&request);
+        time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
+        respond(self.native.reset(request.get_ref(), metadata.call())).await
     }
 }

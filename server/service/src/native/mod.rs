@@ -1,13 +1,13 @@
 //! The native API (`proto/tollgate/v1`): one adapter that decides for gRPC and for JSON.
 //!
-//! A message is read within bounds, judged (who may, in time, sent before?), decided by the
-//! [`Decider`], and written. Only what needs a permission looks at credentials.
+//! A message is read within bounds, checked (permission, deadline, idempotency key), decided by the
+//! [`Decider`] and encoded. Only operations that need a permission read credentials.
 
 mod batch;
-mod failure;
+mod error;
 mod grpc;
+mod idempotency;
 mod operations;
-mod recent;
 mod stream;
 
 use std::sync::Arc;
@@ -21,71 +21,71 @@ use tollgate_core::time::Monotonic;
 use tollgate_proto::Bounds;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
-    self, Asked, CheckRequest, CheckResponse, CheckResult, PeekRequest, Subject, Verdict,
+    self, CheckRequest, CheckResponse, CheckResult, ParsedSubject, PeekRequest, Subject, Verdict,
 };
-use tollgate_registry::access::{Access, Caller};
-use tollgate_telemetry::guard::guarded_future;
-use tollgate_telemetry::metrics::Decisions;
+use tollgate_registry::access::{AccessControl, Caller};
+use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::metrics::DecisionMetrics;
 
-pub use self::failure::Failure;
+pub use self::error::NativeError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
-use self::recent::Recents;
-use crate::decide::{Active, Decider, Origin, Terms, Unavailable};
+use self::idempotency::ShardedCache;
+use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider, Origin};
 use crate::error::CallError;
 
 /// When a caller stops waiting for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Deadline(pub(crate) Monotonic);
 
-/// What is known of a call beside its message.
+/// A call's metadata.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Call<'a> {
+pub(crate) struct CallContext<'a> {
     /// The header of that name.
     pub(crate) authorization: Option<&'a HeaderValue>,
-    /// As the transport tells it.
+    /// The transport's deadline.
     pub(crate) deadline: Option<Deadline>,
-    /// Where it comes from, if its connection shows nothing else.
+    /// The peer's address, if its connection has no other credentials.
     pub(crate) origin: Option<Origin>,
 }
 
-impl Call<'_> {
-    /// How long the ledger may take.
-    fn terms(&self) -> Terms {
-        Terms { deadline: self.deadline.map(|Deadline(end)| end), once: None }
+impl CallContext<'_> {
+    /// The options for the ledger call.
+    fn options(&self) -> CallOptions {
+        CallOptions { deadline: self.deadline.map(|Deadline(end)| end), idempotency_key: None }
     }
 }
 
 /// What the adapters of all listeners share.
 #[derive(Clone)]
-pub struct Parts {
+pub struct Shared {
     /// Decides.
     pub decider: Arc<Decider>,
-    /// Knows who may do more than ask.
-    pub access: Arc<Access>,
+    /// Access control for privileged operations.
+    pub access: Arc<AccessControl>,
     /// The most that one request may hold.
     pub bounds: Bounds,
 }
 
 /// Answers the messages of the native API.
 #[derive(Clone)]
-pub struct Native {
-    parts: Parts,
-    recent: Arc<Recents>,
-    decisions: Decisions,
+pub struct NativeApi {
+    shared: Shared,
+    idempotency: Arc<ShardedCache>,
+    decisions: DecisionMetrics,
     listener: ListenerPermissions,
 }
 
-impl Native {
+impl NativeApi {
     /// An adapter of one listener.
-    pub fn new(parts: Parts, listener: ListenerPermissions) -> Self {
-        let recent = Arc::new(Recents::default());
-        Self { parts, recent, decisions: Decisions::of("native"), listener }
+    pub fn new(shared: Shared, listener: ListenerPermissions) -> Self {
+        let idempotency = Arc::new(ShardedCache::default());
+        Self { shared, idempotency, decisions: DecisionMetrics::new("native"), listener }
     }
 
-    /// The same for another listener, which remembers the same answers.
+    /// An adapter for another listener that shares the idempotency cache.
     #[must_use]
-    pub fn at(&self, listener: ListenerPermissions) -> Self {
+    pub fn for_listener(&self, listener: ListenerPermissions) -> Self {
         Self { listener, ..self.clone() }
     }
 
@@ -93,78 +93,80 @@ impl Native {
     pub(crate) async fn check(
         &self,
         message: &CheckRequest,
-        call: Call<'_>,
-    ) -> Result<CheckResponse, Failure> {
-        self.counted(self.checked(message, call).await, CheckResponse::verdict)
+        call: CallContext<'_>,
+    ) -> Result<CheckResponse, NativeError> {
+        self.record(self.try_check(message, call).await, CheckResponse::verdict)
     }
 
     /// Whether an answer may have to wait for other nodes.
-    fn waits(&self) -> bool {
-        self.parts.decider.ledger().is_replicated()
+    fn is_replicated(&self) -> bool {
+        self.shared.decider.ledger().is_replicated()
     }
 
-    /// One check among several, whose own timeout runs from `began`.
-    async fn result(
+    /// One check of a batch or stream, whose own timeout runs from the given time.
+    async fn check_item(
         &self,
         message: &CheckRequest,
-        call: Call<'_>,
-        began: Monotonic,
+        call: CallContext<'_>,
+        started: Monotonic,
     ) -> CheckResult {
         let timeout = v1::timeout(message.timeout.as_ref());
-        let answered = async {
-            let own = timeout.map_err(|malformed| self.count(malformed.into()))?;
-            let own = own.map(|timeout| Deadline(began.plus(timeout)));
+        let decision = async {
+            let own = timeout.map_err(|malformed| self.count_error(malformed.into()))?;
+            let own = own.map(|timeout| Deadline(started.plus(timeout)));
             let deadline = [call.deadline, own].into_iter().flatten().min();
-            let answer = self.decided(message, Call { deadline, ..call }).await;
-            self.counted(answer, CheckResponse::verdict)
+            let result = self.check_idempotent(message, CallContext { deadline, ..call }).await;
+            self.record(result, CheckResponse::verdict)
         };
-        match guarded_future(answered, || Err(Failure::Internal)).await {
+        match catch_panic_async(decision, || Err(NativeError::Internal)).await {
             Ok(response) => {
                 CheckResult { outcome: Some(v1::check_result::Outcome::Response(response)) }
             }
-            Err(failure) => v1::batch_error(failure.of_several()),
+            Err(failure) => v1::batch_error(failure.to_check_error()),
         }
     }
 
-    async fn checked(
+    async fn try_check(
         &self,
         message: &CheckRequest,
-        call: Call<'_>,
-    ) -> Result<CheckResponse, Failure> {
+        call: CallContext<'_>,
+    ) -> Result<CheckResponse, NativeError> {
         let own = v1::timeout(message.timeout.as_ref())?;
-        let own = own.map(|timeout| self.after(timeout));
+        let own = own.map(|timeout| self.deadline_after(timeout));
         let deadline = [call.deadline, own].into_iter().flatten().min();
-        self.decided(message, Call { deadline, ..call }).await
+        self.check_idempotent(message, CallContext { deadline, ..call }).await
     }
 
-    async fn decided(
+    async fn check_idempotent(
         &self,
         message: &CheckRequest,
-        call: Call<'_>,
-    ) -> Result<CheckResponse, Failure> {
+        call: CallContext<'_>,
+    ) -> Result<CheckResponse, NativeError> {
         let subject = message.subject.as_ref();
-        self.expect_inline(subject, call)?;
-        // A second try waits less long, and is the same request.
-        let same = || CheckRequest { timeout: None, ..message.clone() };
-        let execute = |terms| self.charged(message, call, terms);
-        self.once(&message.idempotency_key, "check", call, same, execute).await
+        self.authorize_inline(subject, call)?;
+        // A retry has a shorter timeout but is the same request.
+        let canonical = || CheckRequest { timeout: None, ..message.clone() };
+        let execute = |options| self.charge(message, call, options);
+        self.idempotent(&message.idempotency_key, "check", call, canonical, execute).await
     }
 
-    async fn charged(
+    async fn charge(
         &self,
         message: &CheckRequest,
-        call: Call<'_>,
-        terms: Terms,
-    ) -> Result<CheckResponse, Failure> {
+        call: CallContext<'_>,
+        options: CallOptions,
+    ) -> Result<CheckResponse, NativeError> {
         let subject = message.subject.as_ref();
-        self.about(subject, message.hits, call, async |active, request| {
-            let checked = self.parts.decider.check(active, request, terms).await;
+        self.with_request(subject, message.hits, call, async |active, request| {
+            let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| {
-                // Where each limit counts by itself, some may have been charged already.
+                // In a non-atomic domain, some limits may have been charged already.
                 let domain = active.limits.domain(request.domain);
-                let by_itself = domain.is_some_and(|domain| !domain.options.atomic);
+                let is_non_atomic = domain.is_some_and(|domain| !domain.options.atomic);
                 match error {
-                    Unavailable::LedgerFull => Failure::Unavailable { error, executed: by_itself },
+                    DecideError::LedgerFull => {
+                        NativeError::Unavailable { error, executed: is_non_atomic }
+                    }
                     error => error.into(),
                 }
             })?;
@@ -177,27 +179,27 @@ impl Native {
     pub(crate) async fn peek(
         &self,
         message: &PeekRequest,
-        call: Call<'_>,
-    ) -> Result<CheckResponse, Failure> {
-        self.looked(message, call).await.map_err(|failure| self.count(failure))
+        call: CallContext<'_>,
+    ) -> Result<CheckResponse, NativeError> {
+        self.try_peek(message, call).await.map_err(|failure| self.count_error(failure))
     }
 
-    async fn looked(
+    async fn try_peek(
         &self,
         message: &PeekRequest,
-        call: Call<'_>,
-    ) -> Result<CheckResponse, Failure> {
+        call: CallContext<'_>,
+    ) -> Result<CheckResponse, NativeError> {
         let subject = message.subject.as_ref();
-        self.expect_inline(subject, call)?;
-        self.about(subject, message.hits, call, async |active, request| {
-            if !active.decides(request.domain) {
-                return Err(Unavailable::NotLoaded.into());
+        self.authorize_inline(subject, call)?;
+        self.with_request(subject, message.hits, call, async |active, request| {
+            if !active.can_decide(request.domain) {
+                return Err(DecideError::NotLoaded.into());
             }
-            let previewed = self.parts.decider.preview(active, request, call.terms()).await;
+            let previewed = self.shared.decider.preview(active, request, call.options()).await;
             let previewed = previewed.map_err(|error| match error.into() {
-                // Looking changes nothing.
-                Failure::Unavailable { error, .. } => {
-                    Failure::Unavailable { error, executed: false }
+                // A peek changes nothing.
+                NativeError::Unavailable { error, .. } => {
+                    NativeError::Unavailable { error, executed: false }
                 }
                 failure => failure,
             })?;
@@ -206,88 +208,96 @@ impl Native {
         .await
     }
 
-    /// Has `answer` tell what becomes of the request that a message makes, if its caller still waits.
-    async fn about<T>(
+    /// Converts a subject to a request and runs the handler on it, unless the deadline has passed.
+    async fn with_request<T>(
         &self,
         subject: Option<&Subject>,
         hits: Option<u64>,
-        call: Call<'_>,
-        answer: impl AsyncFnOnce(&Active, &Request<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        call: CallContext<'_>,
+        handle: impl AsyncFnOnce(&ActiveConfig, &Request<'_>) -> Result<T, NativeError>,
+    ) -> Result<T, NativeError> {
         let active = self.active()?;
-        let asked = Asked::read(subject, hits, &self.parts.bounds, &active.limits)?;
-        let descriptors = asked.descriptors();
-        self.in_time(call)?;
-        answer(&active, &asked.request(&descriptors)).await
+        let parsed = ParsedSubject::parse(subject, hits, &self.shared.bounds, &active.limits)?;
+        let descriptors = parsed.descriptors();
+        self.check_deadline(call)?;
+        handle(&active, &parsed.request(&descriptors)).await
     }
 
-    /// What decides now, once there is something: of what is not known yet nobody is told that it
-    /// does not exist.
-    fn active(&self) -> Result<Guard<Arc<Active>>, Failure> {
-        let active = self.parts.decider.active();
-        if active.is_loaded() { Ok(active) } else { Err(Unavailable::NotLoaded.into()) }
+    /// The active configuration, or an error before the first load, so that no limit is wrongly
+    /// reported as unknown.
+    fn active(&self) -> Result<Guard<Arc<ActiveConfig>>, NativeError> {
+        let active = self.shared.decider.active();
+        if active.is_loaded() { Ok(active) } else { Err(DecideError::NotLoaded.into()) }
     }
 
-    fn expect_inline(&self, subject: Option<&Subject>, call: Call<'_>) -> Result<(), Failure> {
+    fn authorize_inline(
+        &self,
+        subject: Option<&Subject>,
+        call: CallContext<'_>,
+    ) -> Result<(), NativeError> {
         match subject.and_then(|subject| subject.kind.as_ref()) {
-            Some(Kind::Inline(_)) => self.expect(Permission::InlineLimits, call).map(drop),
+            Some(Kind::Inline(_)) => self.authorize(Permission::InlineLimits, call).map(drop),
             _ => Ok(()),
         }
     }
 
-    fn expect(&self, permission: Permission, call: Call<'_>) -> Result<Caller, Failure> {
-        Ok(self.parts.access.permitted(permission, call.authorization, self.listener)?)
+    fn authorize(
+        &self,
+        permission: Permission,
+        call: CallContext<'_>,
+    ) -> Result<Caller, NativeError> {
+        Ok(self.shared.access.authorize(permission, call.authorization, self.listener)?)
     }
 
-    /// Knows who may do more than ask.
-    pub(crate) fn access(&self) -> &Access {
-        &self.parts.access
+    /// Access control for privileged operations.
+    pub(crate) fn access(&self) -> &AccessControl {
+        &self.shared.access
     }
 
-    fn after(&self, timeout: Duration) -> Deadline {
-        Deadline(self.parts.decider.clock().monotonic().plus(timeout))
+    fn deadline_after(&self, timeout: Duration) -> Deadline {
+        Deadline(self.shared.decider.clock().monotonic().plus(timeout))
     }
 
-    /// Refuses a call whose caller does not wait any more.
-    fn in_time(&self, call: Call<'_>) -> Result<(), Failure> {
+    /// Refuses a call whose deadline has passed.
+    fn check_deadline(&self, call: CallContext<'_>) -> Result<(), NativeError> {
         match call.deadline {
-            Some(Deadline(end)) if self.parts.decider.clock().monotonic() >= end => {
-                Err(Failure::DeadlineExceeded)
+            Some(Deadline(end)) if self.shared.decider.clock().monotonic() >= end => {
+                Err(NativeError::DeadlineExceeded)
             }
             _ => Ok(()),
         }
     }
 
     /// Counts a decision by its verdict, or why there is none.
-    fn counted<T>(
+    fn record<T>(
         &self,
-        answer: Result<T, Failure>,
+        result: Result<T, NativeError>,
         verdict: impl FnOnce(&T) -> Verdict,
-    ) -> Result<T, Failure> {
-        match &answer {
+    ) -> Result<T, NativeError> {
+        match &result {
             Ok(response) => self.decisions.count_verdict(verdict(response) == Verdict::Allowed),
-            Err(failure) => self.noted(failure),
+            Err(failure) => self.record_error(failure),
         }
-        answer
+        result
     }
 
-    /// Counts a call without an answer.
-    pub(crate) fn count(&self, failure: Failure) -> Failure {
-        self.noted(&failure);
+    /// Counts a failed call.
+    pub(crate) fn count_error(&self, failure: NativeError) -> NativeError {
+        self.record_error(&failure);
         failure
     }
 
-    fn noted(&self, failure: &Failure) {
-        self.decisions.count_failure(failure.word());
-        if let Failure::Unavailable { error, .. } = failure {
-            CallError::Unavailable(*error).count_by_origin(self.parts.decider.statistics());
+    fn record_error(&self, failure: &NativeError) {
+        self.decisions.count_failure(failure.reason());
+        if let NativeError::Unavailable { error, .. } = failure {
+            CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
     }
 }
 
 #[cfg(test)]
-#[path = "both_tests.rs"]
-mod both_tests;
+#[path = "equivalence_tests.rs"]
+mod equivalence_tests;
 
 #[cfg(test)]
 #[path = "denial_tests.rs"]

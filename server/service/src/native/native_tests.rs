@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use tollgate_api::role::{PermissionSet, Role};
-use tollgate_config::{Answers, Config, ratelimit};
-use tollgate_core::command::NotDone;
+use tollgate_config::{Config, ResponseOptions, ratelimit};
+use tollgate_core::command::CommandError;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, Wall};
@@ -13,13 +13,13 @@ use tollgate_proto::v1::{
     CancelRequest, CheckBatchRequest, CommitRequest, InlineLimit, NamedLimit, RefundRequest,
     ReserveRequest, ResetRequest,
 };
-use tollgate_registry::access::Wanted;
-use tollgate_testing::done::Done as _;
+use tollgate_registry::access::TokenSpec;
+use tollgate_testing::block_on::BlockOn as _;
 use tonic::Code;
 
 use super::*;
-use crate::decide::NotAnswered;
-use crate::decide::double::{Double, On, on_both};
+use crate::decide::LedgerError;
+use crate::decide::testing::{FakeLedger, LedgerKind, on_both};
 
 const BOUNDS: Bounds = Bounds {
     descriptors_max: 100,
@@ -29,21 +29,22 @@ const BOUNDS: Bounds = Bounds {
     value_bytes_max: 100,
 };
 
-pub(super) const CALL: Call<'_> = Call { authorization: None, deadline: None, origin: None };
+pub(super) const CALL: CallContext<'_> =
+    CallContext { authorization: None, deadline: None, origin: None };
 
 /// One limit, `hundred` a year, by `user`.
-pub(super) fn native(on: On, everybody: PermissionSet) -> (Arc<ManualClock>, Native) {
-    native_of(everybody, &[], |active, secret, bounds, clock| {
-        on.decider(active, secret, bounds, clock)
+pub(super) fn native(kind: LedgerKind, everybody: PermissionSet) -> (Arc<ManualClock>, NativeApi) {
+    native_with(everybody, &[], |active, secret, bounds, clock| {
+        kind.decider(active, secret, bounds, clock)
     })
 }
 
 /// The same with these rate-limit files, on a decider of one's own.
-pub(super) fn native_of(
+pub(super) fn native_with(
     everybody: PermissionSet,
     files: &[&str],
-    decider: impl FnOnce(Active, KeySecret, store::Bounds, Arc<dyn Clock>) -> Decider,
-) -> (Arc<ManualClock>, Native) {
+    decider: impl FnOnce(ActiveConfig, KeySecret, store::Bounds, Arc<dyn Clock>) -> Decider,
+) -> (Arc<ManualClock>, NativeApi) {
     let text = "limits:\n  hundred: { by: [user], limit: 100, window: 365d }\n";
     let config = Config::parse("tested", text, Path::new("")).unwrap();
     let secret = KeySecret::new([5; 16]);
@@ -52,14 +53,14 @@ pub(super) fn native_of(
         let options = ratelimit::Options { merge_domains: false };
         domains.extend(ratelimit::parse("f", file, options, &config.limits).unwrap().domains);
     }
-    let active = Active::new(domains, Answers::default(), &secret);
+    let active = ActiveConfig::new(domains, ResponseOptions::default(), &secret);
     let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000_000_000_000)));
     let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let shared: Arc<dyn Clock> = Arc::clone(&clock) as _;
     let decider = Arc::new(decider(active, secret, bounds, Arc::clone(&shared)));
-    let access = Arc::new(Access::open(None, Vec::new(), shared).unwrap());
-    let parts = Parts { decider, access, bounds: BOUNDS };
-    (clock, Native::new(parts, ListenerPermissions { listener: "tested", everybody }))
+    let access = Arc::new(AccessControl::open(None, Vec::new(), shared).unwrap());
+    let parts = Shared { decider, access, bounds: BOUNDS };
+    (clock, NativeApi::new(parts, ListenerPermissions { listener: "tested", public: everybody }))
 }
 
 pub(super) fn subject(user: &str) -> Option<Subject> {
@@ -71,171 +72,180 @@ pub(super) fn check(hits: u64) -> CheckRequest {
     CheckRequest { subject: subject("u"), hits: Some(hits), ..CheckRequest::default() }
 }
 
-fn remaining(native: &Native) -> u32 {
+fn remaining(native: &NativeApi) -> u32 {
     let peek = PeekRequest { subject: subject("u"), hits: Some(0) };
-    native.peek(&peek, CALL).done().unwrap().statuses[0].remaining
+    native.peek(&peek, CALL).block_on().unwrap().statuses[0].remaining
 }
 
-pub(super) fn reserve(native: &Native, hits: u64) -> v1::ReserveResponse {
+pub(super) fn reserve(native: &NativeApi, hits: u64) -> v1::ReserveResponse {
     let message = ReserveRequest { subject: subject("u"), hits: Some(hits), ..Default::default() };
-    native.reserve(&message, CALL).done().unwrap()
+    native.reserve(&message, CALL).block_on().unwrap()
 }
 
-fn a_limit_is_spent_to_the_last_hit_and_looking_spends_nothing(on: On) {
-    let (_, native) = native(on, PermissionSet::NONE);
+fn check_spends_and_peek_does_not(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::NONE);
     let peek = PeekRequest { subject: subject("u"), hits: Some(101) };
-    assert_eq!(native.peek(&peek, CALL).done().unwrap().verdict(), Verdict::Denied);
-    assert_eq!(native.check(&check(100), CALL).done().unwrap().verdict(), Verdict::Allowed);
-    let denied = native.check(&check(1), CALL).done().unwrap();
+    assert_eq!(native.peek(&peek, CALL).block_on().unwrap().verdict(), Verdict::Denied);
+    assert_eq!(native.check(&check(100), CALL).block_on().unwrap().verdict(), Verdict::Allowed);
+    let denied = native.check(&check(1), CALL).block_on().unwrap();
     assert_eq!(denied.verdict(), Verdict::Denied);
     assert!(denied.retry_after.is_some());
     assert_eq!(denied.statuses[0].limit.as_ref().unwrap().name, "hundred");
 }
 
-fn a_key_counts_once_and_is_answered_the_same_until_ten_seconds_later(on: On) {
-    let (clock, native) = native(on, PermissionSet::NONE);
+fn idempotency_key_replays_for_ten_seconds(kind: LedgerKind) {
+    let (clock, native) = native(kind, PermissionSet::NONE);
     let keyed = CheckRequest { idempotency_key: "k".into(), ..check(10) };
-    let first = native.check(&keyed, CALL).done().unwrap();
+    let first = native.check(&keyed, CALL).block_on().unwrap();
     // It waits less long the second time.
     let timeout = Some(v1::to_duration(Duration::from_millis(5)));
     let again = CheckRequest { timeout, ..keyed.clone() };
-    assert_eq!(native.check(&again, CALL).done().unwrap(), first);
+    assert_eq!(native.check(&again, CALL).block_on().unwrap(), first);
     let batch = CheckBatchRequest { checks: vec![keyed.clone()] };
-    let result = native.check_batch(&batch, CALL).done().unwrap().results.remove(0);
+    let result = native.check_batch(&batch, CALL).block_on().unwrap().results.remove(0);
     assert_eq!(result.outcome, Some(Outcome::Response(first)));
     assert_eq!(remaining(&native), 90);
     let other = CheckRequest { hits: Some(11), ..keyed.clone() };
-    assert_eq!(native.check(&other, CALL).done(), Err(Failure::IdempotencyConflict));
+    assert_eq!(native.check(&other, CALL).block_on(), Err(NativeError::IdempotencyConflict));
     let of_another_verb = ReserveRequest {
         subject: subject("u"),
         hits: Some(10),
         idempotency_key: "k".into(),
         ..Default::default()
     };
-    assert_eq!(native.reserve(&of_another_verb, CALL).done(), Err(Failure::IdempotencyConflict));
+    assert_eq!(
+        native.reserve(&of_another_verb, CALL).block_on(),
+        Err(NativeError::IdempotencyConflict)
+    );
     clock.advance(Duration::from_secs(11));
-    native.check(&keyed, CALL).done().unwrap();
+    native.check(&keyed, CALL).block_on().unwrap();
     assert_eq!(remaining(&native), 80);
 }
 
-fn what_failed_is_not_remembered(on: On) {
-    let (_, native) = native(on, PermissionSet::NONE);
-    let late = Call { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
+fn failures_are_not_cached(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::NONE);
+    let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
     let keyed = CheckRequest { idempotency_key: "k".into(), ..check(10) };
-    assert_eq!(native.check(&keyed, late).done(), Err(Failure::DeadlineExceeded));
+    assert_eq!(native.check(&keyed, late).block_on(), Err(NativeError::DeadlineExceeded));
     assert_eq!(remaining(&native), 100);
-    assert_eq!(native.check(&keyed, CALL).done().unwrap().verdict(), Verdict::Allowed);
+    assert_eq!(native.check(&keyed, CALL).block_on().unwrap().verdict(), Verdict::Allowed);
 }
 
-fn nothing_is_changed_for_whoever_waits_no_more(on: On) {
-    let (_, native) = native(on, PermissionSet::ALL);
-    let late = Call { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
+fn expired_deadline_changes_nothing(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::ALL);
+    let late = CallContext { deadline: Some(Deadline(Monotonic::from_nanos(0))), ..CALL };
     let held = reserve(&native, 40).reservation;
-    let deadline = Failure::DeadlineExceeded;
-    assert_eq!(native.check(&check(1), late).done(), Err(deadline.clone()));
+    let deadline = NativeError::DeadlineExceeded;
+    assert_eq!(native.check(&check(1), late).block_on(), Err(deadline.clone()));
     let now = CheckRequest { timeout: Some(Default::default()), ..check(1) };
-    assert_eq!(native.check(&now, CALL).done(), Err(deadline.clone()));
+    assert_eq!(native.check(&now, CALL).block_on(), Err(deadline.clone()));
     let commit = CommitRequest { reservation: held.clone(), hits: 1, ..Default::default() };
-    assert_eq!(native.commit(&commit, late).done(), Err(deadline.clone()));
+    assert_eq!(native.commit(&commit, late).block_on(), Err(deadline.clone()));
     let cancel = CancelRequest { reservation: held, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, late).done(), Err(deadline.clone()));
+    assert_eq!(native.cancel(&cancel, late).block_on(), Err(deadline.clone()));
     let refund = RefundRequest { subject: subject("u"), ..Default::default() };
-    assert_eq!(native.refund(&refund, late).done(), Err(deadline.clone()));
-    assert_eq!(native.reset(&ResetRequest { subject: subject("u") }, late).done(), Err(deadline));
+    assert_eq!(native.refund(&refund, late).block_on(), Err(deadline.clone()));
+    assert_eq!(
+        native.reset(&ResetRequest { subject: subject("u") }, late).block_on(),
+        Err(deadline)
+    );
     assert_eq!(remaining(&native), 60);
 }
 
-fn a_reservation_is_committed_cancelled_or_ends(on: On) {
-    let (clock, native) = native(on, PermissionSet::NONE);
+fn reservation_commits_cancels_or_expires(kind: LedgerKind) {
+    let (clock, native) = native(kind, PermissionSet::NONE);
     let first = reserve(&native, 100);
     assert_eq!(remaining(&native), 0);
     let commit = CommitRequest { reservation: first.reservation, hits: 37, ..Default::default() };
-    let committed = native.commit(&commit, CALL).done().unwrap();
+    let committed = native.commit(&commit, CALL).block_on().unwrap();
     assert_eq!((committed.charged, committed.uncharged, remaining(&native)), (37, 0, 63));
-    assert_eq!(native.commit(&commit, CALL).done(), Err(Failure::UnknownReservation));
+    assert_eq!(native.commit(&commit, CALL).block_on(), Err(NativeError::UnknownReservation));
     let second = reserve(&native, 63);
     let denied = reserve(&native, 1);
     assert_eq!(denied.decision.unwrap().verdict(), Verdict::Denied);
     assert_eq!((&*denied.reservation, denied.ends_after), ("", None));
     let cancel = CancelRequest { reservation: second.reservation, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, CALL).done().unwrap().statuses[0].remaining, 63);
+    assert_eq!(native.cancel(&cancel, CALL).block_on().unwrap().statuses[0].remaining, 63);
     let third = reserve(&native, 63);
     clock.advance(Duration::from_secs(61));
     assert_eq!(remaining(&native), 63);
     let cancel = CancelRequest { reservation: third.reservation, ..Default::default() };
-    assert_eq!(native.cancel(&cancel, CALL).done(), Err(Failure::UnknownReservation));
+    assert_eq!(native.cancel(&cancel, CALL).block_on(), Err(NativeError::UnknownReservation));
 }
 
-/// The header of somebody who is known, and may nothing here.
-fn viewer(native: &Native) -> HeaderValue {
+/// The header of an authenticated caller without permissions.
+fn viewer(native: &NativeApi) -> HeaderValue {
     let life = Some(Duration::from_secs(60));
     let (role, permissions) = (Some(Role::Viewer), PermissionSet::NONE);
-    let wanted = Wanted { name: "t".into(), role, permissions, life };
-    let (token, _) = native.parts.access.create_token(&wanted).unwrap();
+    let spec = TokenSpec { name: "t".into(), role, permissions, ttl: life };
+    let (token, _) = native.shared.access.create_token(&spec).unwrap();
     format!("Bearer {}", token.reveal()).parse().unwrap()
 }
 
-fn more_than_ordinary_takes_a_permission(on: On) {
-    let (_, nobody) = native(on, PermissionSet::NONE);
+fn privileged_operations_need_a_permission(kind: LedgerKind) {
+    let (_, nobody) = native(kind, PermissionSet::NONE);
     let refund = RefundRequest { subject: subject("u"), hits: Some(5), ..Default::default() };
     let reset = ResetRequest { subject: subject("u") };
     let window = Some(v1::to_duration(Duration::from_secs(60)));
     let limit = InlineLimit { name: "mine".into(), limit: 1, window, ..Default::default() };
     let inline = Some(Subject { kind: Some(Kind::Inline(limit)) });
-    let brought = CheckRequest { subject: inline, ..Default::default() };
-    let words = [
-        nobody.refund(&refund, CALL).done().unwrap_err().word(),
-        nobody.reset(&reset, CALL).done().unwrap_err().word(),
-        nobody.check(&brought, CALL).done().unwrap_err().word(),
+    let inline_check = CheckRequest { subject: inline, ..Default::default() };
+    let reasons = [
+        nobody.refund(&refund, CALL).block_on().unwrap_err().reason(),
+        nobody.reset(&reset, CALL).block_on().unwrap_err().reason(),
+        nobody.check(&inline_check, CALL).block_on().unwrap_err().reason(),
     ];
-    // Who shows nothing is asked for credentials; who is known and may not is told so.
-    assert_eq!(words, ["unauthenticated"; 3]);
+    // No credentials is unauthenticated; valid ones without the permission are denied.
+    assert_eq!(reasons, ["unauthenticated"; 3]);
     let viewer = viewer(&nobody);
-    let known = Call { authorization: Some(&viewer), ..CALL };
-    let words = [
-        nobody.refund(&refund, known).done().unwrap_err().word(),
-        nobody.reset(&reset, known).done().unwrap_err().word(),
-        nobody.check(&brought, known).done().unwrap_err().word(),
+    let with_token = CallContext { authorization: Some(&viewer), ..CALL };
+    let reasons = [
+        nobody.refund(&refund, with_token).block_on().unwrap_err().reason(),
+        nobody.reset(&reset, with_token).block_on().unwrap_err().reason(),
+        nobody.check(&inline_check, with_token).block_on().unwrap_err().reason(),
     ];
-    assert_eq!(words, ["permission_denied"; 3]);
+    assert_eq!(reasons, ["permission_denied"; 3]);
     let wrong = HeaderValue::from_static("Bearer nobody");
-    let known = Call { authorization: Some(&wrong), ..CALL };
-    assert_eq!(nobody.refund(&refund, known).done().unwrap_err().word(), "unauthenticated");
-    // What is ordinary does not look at it.
-    assert!(nobody.check(&check(1), known).done().is_ok());
+    let with_token = CallContext { authorization: Some(&wrong), ..CALL };
+    assert_eq!(
+        nobody.refund(&refund, with_token).block_on().unwrap_err().reason(),
+        "unauthenticated"
+    );
+    // An ordinary check ignores the header.
+    assert!(nobody.check(&check(1), with_token).block_on().is_ok());
 
-    let (_, all) = native(on, PermissionSet::ALL);
-    all.check(&check(20), CALL).done().unwrap();
-    assert_eq!(all.refund(&refund, CALL).done().unwrap().statuses[0].remaining, 85);
-    assert_eq!(all.reset(&reset, CALL).done().unwrap().counters, 1);
+    let (_, all) = native(kind, PermissionSet::ALL);
+    all.check(&check(20), CALL).block_on().unwrap();
+    assert_eq!(all.refund(&refund, CALL).block_on().unwrap().statuses[0].remaining, 85);
+    assert_eq!(all.reset(&reset, CALL).block_on().unwrap().counters, 1);
     assert_eq!(remaining(&all), 100);
-    let first = all.check(&brought, CALL).done().unwrap();
+    let first = all.check(&inline_check, CALL).block_on().unwrap();
     assert_eq!(first.statuses[0].limit.as_ref().unwrap().name, "mine");
-    let verdicts = [first.verdict(), all.check(&brought, CALL).done().unwrap().verdict()];
+    let verdicts = [first.verdict(), all.check(&inline_check, CALL).block_on().unwrap().verdict()];
     assert_eq!(verdicts, [Verdict::Allowed, Verdict::Denied]);
 }
 
-fn refunds_and_resets_are_audit_events(on: On) {
-    let (_, native) = native(on, PermissionSet::ALL);
-    native.check(&check(20), CALL).done().unwrap();
+fn refunds_and_resets_are_audit_events(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::ALL);
+    native.check(&check(20), CALL).block_on().unwrap();
     let refund = RefundRequest { subject: subject("u"), hits: Some(5), ..Default::default() };
-    let ((), lines) = tollgate_testing::logs::logged(|| {
-        native.refund(&refund, CALL).done().unwrap();
-        native.reset(&ResetRequest { subject: subject("u") }, CALL).done().unwrap();
+    let ((), lines) = tollgate_testing::logs::capture_logs(|| {
+        native.refund(&refund, CALL).block_on().unwrap();
+        native.reset(&ResetRequest { subject: subject("u") }, CALL).block_on().unwrap();
     });
-    let told: Vec<_> = lines
+    let results: Vec<_> = lines
         .iter()
         .map(|line| ["action", "label", "before", "after"].map(|name| line[name].as_str().unwrap()))
         .collect();
     let label = "tollgate limit=hundred user=u";
-    assert_eq!(told, [["refund", label, "20", "15"], ["counter_reset", label, "15", "0"]]);
+    assert_eq!(results, [["refund", label, "20", "15"], ["counter_reset", label, "15", "0"]]);
 }
 
-fn what_is_told_again_is_neither_counted_nor_audited_again(on: On) {
-    let (_, native) = native(on, PermissionSet::ALL);
-    let figures = || {
-        let all = native.parts.decider.statistics().limits.all();
-        all.iter().map(|limit| limit.figures.read()).collect::<Vec<_>>()
+fn replay_is_not_counted_or_audited(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::ALL);
+    let stats = || {
+        let all = native.shared.decider.statistics().limits.all();
+        all.iter().map(|limit| limit.counters.read()).collect::<Vec<_>>()
     };
     let keyed = |key: &str, hits| CheckRequest { idempotency_key: key.into(), ..check(hits) };
     let reserve = ReserveRequest {
@@ -246,38 +256,38 @@ fn what_is_told_again_is_neither_counted_nor_audited_again(on: On) {
     };
     let refund =
         RefundRequest { subject: subject("u"), hits: Some(5), idempotency_key: "refund".into() };
-    let mut told = Vec::new();
+    let mut results = Vec::new();
     for _ in 0..3 {
-        let ((), lines) = tollgate_testing::logs::logged(|| {
-            native.check(&keyed("check", 20), CALL).done().unwrap();
-            native.check(&keyed("denied", 90), CALL).done().unwrap();
-            let reservation = native.reserve(&reserve, CALL).done().unwrap().reservation;
+        let ((), lines) = tollgate_testing::logs::capture_logs(|| {
+            native.check(&keyed("check", 20), CALL).block_on().unwrap();
+            native.check(&keyed("denied", 90), CALL).block_on().unwrap();
+            let reservation = native.reserve(&reserve, CALL).block_on().unwrap().reservation;
             let idempotency_key = "commit".into();
             let commit = CommitRequest { reservation, hits: 7, idempotency_key };
-            native.commit(&commit, CALL).done().unwrap();
-            native.refund(&refund, CALL).done().unwrap();
+            native.commit(&commit, CALL).block_on().unwrap();
+            native.refund(&refund, CALL).block_on().unwrap();
         });
-        told.push((lines.len(), figures()));
+        results.push((lines.len(), stats()));
     }
-    assert_eq!(told[0].0, 1);
-    assert_eq!(told[0].1[0].total, 20 + 90 + 7);
-    assert_eq!(told[0].1[0].refunded, 5);
-    for (again, figures) in &told[1..] {
-        assert_eq!((*again, figures), (0, &told[0].1));
+    assert_eq!(results[0].0, 1);
+    assert_eq!(results[0].1[0].total, 20 + 90 + 7);
+    assert_eq!(results[0].1[0].refunded, 5);
+    for (again, stats) in &results[1..] {
+        assert_eq!((*again, stats), (0, &results[0].1));
     }
 }
 
 #[test]
-fn a_refund_or_reset_that_may_have_been_made_is_an_audit_event() {
+fn uncertain_refund_or_reset_is_audited() {
     let refund = RefundRequest { subject: subject("u"), ..Default::default() };
     let reset = ResetRequest { subject: subject("u") };
-    for (failure, expected) in [(NotAnswered::TimedOut, vec!["?"]), (NotAnswered::NoLeader, vec![])]
+    for (failure, expected) in [(LedgerError::TimedOut, vec!["?"]), (LedgerError::NoLeader, vec![])]
     {
-        let ((), refunded) = tollgate_testing::logs::logged(|| {
-            failing(failure).refund(&refund, CALL).done().unwrap_err();
+        let ((), refunded) = tollgate_testing::logs::capture_logs(|| {
+            failing(failure).refund(&refund, CALL).block_on().unwrap_err();
         });
-        let ((), reset) = tollgate_testing::logs::logged(|| {
-            failing(failure).reset(&reset, CALL).done().unwrap_err();
+        let ((), reset) = tollgate_testing::logs::capture_logs(|| {
+            failing(failure).reset(&reset, CALL).block_on().unwrap_err();
         });
         for (action, lines) in [("refund", refunded), ("counter_reset", reset)] {
             let audited = lines.iter().filter(|line| line["event"] == "audit");
@@ -293,82 +303,84 @@ fn a_refund_or_reset_that_may_have_been_made_is_an_audit_event() {
     }
 }
 
-fn a_batch_is_decided_one_by_one(on: On) {
-    let (_, native) = native(on, PermissionSet::NONE);
+fn batch_checks_are_decided_independently(kind: LedgerKind) {
+    let (_, native) = native(kind, PermissionSet::NONE);
     let wrong = CheckRequest::default();
     let checks = vec![check(60), wrong, check(60), check(40)];
-    let results = native.check_batch(&CheckBatchRequest { checks }, CALL).done().unwrap().results;
-    let told: Vec<_> = results
+    let results =
+        native.check_batch(&CheckBatchRequest { checks }, CALL).block_on().unwrap().results;
+    let results: Vec<_> = results
         .iter()
         .map(|result| match result.outcome.as_ref().unwrap() {
             Outcome::Response(response) => response.verdict().as_str_name().to_owned(),
             Outcome::Error(error) => error.reason.clone(),
         })
         .collect();
-    assert_eq!(told, ["VERDICT_ALLOWED", "BAD_REQUEST", "VERDICT_DENIED", "VERDICT_ALLOWED"]);
-    let none = native.check_batch(&CheckBatchRequest::default(), CALL).done().unwrap_err();
-    assert_eq!((none.word(), none.field()), ("bad_request", Some("checks")));
+    assert_eq!(results, ["VERDICT_ALLOWED", "BAD_REQUEST", "VERDICT_DENIED", "VERDICT_ALLOWED"]);
+    let none = native.check_batch(&CheckBatchRequest::default(), CALL).block_on().unwrap_err();
+    assert_eq!((none.reason(), none.field()), ("bad_request", Some("checks")));
 }
 
-/// A node whose ledger answers so next.
-fn failing(failure: NotAnswered) -> Native {
-    let (_, native) = native_of(PermissionSet::ALL, &[], |active, secret, bounds, clock| {
-        let double = Double::new(bounds, 1, &clock);
-        double.fail(failure);
-        double.decider(active, secret, clock)
+/// A node whose next ledger call fails with `failure`.
+fn failing(failure: LedgerError) -> NativeApi {
+    let (_, native) = native_with(PermissionSet::ALL, &[], |active, secret, bounds, clock| {
+        let fake = FakeLedger::new(bounds, 1, &clock);
+        fake.fail(failure);
+        fake.decider(active, secret, clock)
     });
     native
 }
 
 #[test]
-fn a_replicated_ledger_that_does_not_answer_has_words_for_it() {
-    for (failure, word, code, may_be_executed) in [
-        (NotAnswered::Overloaded, "overloaded", Code::Unavailable, false),
-        (NotAnswered::NoLeader, "no_leader", Code::Unavailable, false),
-        (NotAnswered::NotSent, "deadline_exceeded", Code::DeadlineExceeded, false),
-        (NotAnswered::Removed, "removed", Code::Unavailable, false),
-        (NotAnswered::TimedOut, "timed_out", Code::Unavailable, true),
-        (NotDone::Full.into(), "ledger_full", Code::Unavailable, false),
-        (NotDone::Conflict.into(), "idempotency_conflict", Code::AlreadyExists, false),
-        (NotDone::OnceFull.into(), "idempotency_full", Code::ResourceExhausted, false),
-        (NotDone::Unbounded.into(), "no_leader", Code::Unavailable, false),
-        (NotDone::AnswerForgotten.into(), "timed_out", Code::Unavailable, true),
-        (NotDone::AnswersFull.into(), "overloaded", Code::Unavailable, false),
-        (NotDone::Malformed.into(), "internal", Code::Internal, true),
+fn ledger_failures_map_to_reasons() {
+    for (failure, reason, code, may_be_executed) in [
+        (LedgerError::Overloaded, "overloaded", Code::Unavailable, false),
+        (LedgerError::NoLeader, "no_leader", Code::Unavailable, false),
+        (LedgerError::NotSent, "deadline_exceeded", Code::DeadlineExceeded, false),
+        (LedgerError::Removed, "removed", Code::Unavailable, false),
+        (LedgerError::TimedOut, "timed_out", Code::Unavailable, true),
+        (CommandError::Full.into(), "ledger_full", Code::Unavailable, false),
+        (CommandError::Conflict.into(), "idempotency_conflict", Code::AlreadyExists, false),
+        (CommandError::IdempotencyFull.into(), "idempotency_full", Code::ResourceExhausted, false),
+        (CommandError::NotReady.into(), "no_leader", Code::Unavailable, false),
+        (CommandError::ReplyExpired.into(), "timed_out", Code::Unavailable, true),
+        (CommandError::RepliesFull.into(), "overloaded", Code::Unavailable, false),
+        (CommandError::Malformed.into(), "internal", Code::Internal, true),
     ] {
-        let told = |failed: Failure| (failed.word(), failed.code(), failed.may_be_executed());
-        let failed = failing(failure).check(&check(1), CALL).done().unwrap_err();
-        assert_eq!(told(failed), (word, code, may_be_executed), "{failure:?}");
+        let summary =
+            |failed: NativeError| (failed.reason(), failed.code(), failed.may_be_executed());
+        let failed = failing(failure).check(&check(1), CALL).block_on().unwrap_err();
+        assert_eq!(summary(failed), (reason, code, may_be_executed), "{failure:?}");
         let refund = RefundRequest { subject: subject("u"), ..Default::default() };
-        let failed = failing(failure).refund(&refund, CALL).done().unwrap_err();
-        assert_eq!((failed.word(), failed.code()), (word, code), "{failure:?}");
-        // Whoever looks changes nothing, but a defect is one.
+        let failed = failing(failure).refund(&refund, CALL).block_on().unwrap_err();
+        assert_eq!((failed.reason(), failed.code()), (reason, code), "{failure:?}");
+        // A peek is never reported as executed, except on an internal error.
         let peek = PeekRequest { subject: subject("u"), hits: Some(0) };
-        let failed = failing(failure).peek(&peek, CALL).done().unwrap_err();
-        assert_eq!(told(failed), (word, code, word == "internal"), "{failure:?}");
+        let failed = failing(failure).peek(&peek, CALL).block_on().unwrap_err();
+        assert_eq!(summary(failed), (reason, code, reason == "internal"), "{failure:?}");
     }
     let reserve = ReserveRequest { subject: subject("u"), ..Default::default() };
-    let full = failing(NotDone::ReservationsFull.into()).reserve(&reserve, CALL).done();
-    assert_eq!(full, Err(Failure::ReservationsFull));
+    let full = failing(CommandError::ReservationsFull.into()).reserve(&reserve, CALL).block_on();
+    assert_eq!(full, Err(NativeError::ReservationsFull));
     let reservation = "0".repeat(32);
     let commit = CommitRequest { reservation: reservation.clone(), ..Default::default() };
-    // It was only looked at, and nobody said until when to wait.
-    let unseen = failing(NotAnswered::TimedOut).commit(&commit, CALL).done();
-    let error = Unavailable::NoLeader;
-    assert_eq!(unseen, Err(Failure::Unavailable { error, executed: false }));
+    // Only the read-only call timed out, and the caller set no deadline.
+    let unseen = failing(LedgerError::TimedOut).commit(&commit, CALL).block_on();
+    let error = DecideError::NoLeader;
+    assert_eq!(unseen, Err(NativeError::Unavailable { error, executed: false }));
     let cancel = CancelRequest { reservation, ..Default::default() };
-    let unknown = failing(NotDone::UnknownReservation.into()).cancel(&cancel, CALL).done();
-    assert_eq!(unknown, Err(Failure::UnknownReservation));
+    let unknown = failing(CommandError::UnknownReservation.into()).cancel(&cancel, CALL).block_on();
+    assert_eq!(unknown, Err(NativeError::UnknownReservation));
 }
 
 on_both! {
-    a_limit_is_spent_to_the_last_hit_and_looking_spends_nothing,
-    a_key_counts_once_and_is_answered_the_same_until_ten_seconds_later,
-    what_failed_is_not_remembered,
-    nothing_is_changed_for_whoever_waits_no_more,
-    a_reservation_is_committed_cancelled_or_ends,
-    more_than_ordinary_takes_a_permission,
+    check_spends_and_peek_does_not,
+    idempotency_key_replays_for_ten_seconds,
+    failures_are_not_cached,
+    expired_deadline_changes_nothing,
+    reservation_commits_cancels_or_expires,
+    privileged_operations_need_a_permission,
     refunds_and_resets_are_audit_events,
-    what_is_told_again_is_neither_counted_nor_audited_again,
-    a_batch_is_decided_one_by_one,
+    replay_is_not_counted_or_audited,
+    batch_checks_are_decided_independently,
 }

@@ -1,10 +1,10 @@
 //! `CheckStream`: checks are decided as they come, and answered in their order.
 //!
-//! On a ledger of this node's own it keeps one check at a time: the next is taken once the transport
-//! has taken the last answer. On a replicated one checks wait together, within bounds. Either way a
-//! caller that does not read is not read from. It ends when its caller does, when nothing was asked
-//! for a while, and when the node drains. An end says that what has no answer was not executed, so
-//! what is in flight is answered first.
+//! On a local ledger one check runs at a time: the next is read once the transport has taken the
+//! last response. On a replicated one checks wait concurrently, within bounds. Either way a caller
+//! that does not read gets backpressure. The stream ends with its caller, on idle timeout or on
+//! drain. Its end means that unanswered checks were not executed, so those in flight are answered
+//! first.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -19,70 +19,68 @@ use http::HeaderValue;
 use prost::Message as _;
 use tokio::time::Sleep;
 use tollgate_proto::v1::{self, CheckStreamRequest, CheckStreamResponse};
-use tollgate_runtime::drain::Draining;
-use tollgate_runtime::turns;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::time_slice;
 use tonic::Status;
 
-use super::batch::decisions_of;
-use super::{Call, Failure, Native};
+use super::batch::decision_count;
+use super::{CallContext, NativeApi, NativeError};
 
-/// Decisions in one turn; then the core's other connections have theirs.
-const TURN: usize = turns::PIECE_DECISIONS;
+/// Decisions per time slice, before yielding to the core's other connections.
+const SLICE_DECISIONS: usize = time_slice::SLICE_DECISIONS;
 
 /// Checks that are still answered once the drain has started: those that were on their way.
-const LAST_CHECKS: u32 = 1_000;
+const DRAIN_CHECKS: u32 = 1_000;
 
-/// Checks in flight at once: a caller that keeps so many open is bound by the round trip to the
-/// ledger no more.
+/// Maximum checks in flight: enough that the ledger's round trip does not limit a caller.
 const IN_FLIGHT_MAX: usize = 256;
 
-/// Bytes of the messages in flight from which no more is taken, so that a stream of the greatest
-/// messages holds few of them.
+/// Stop reading at this many bytes in flight, so that a stream holds few large messages.
 const IN_FLIGHT_BYTES_MAX: usize = 1_024 * 1_024;
 
 /// A check in flight, and the bytes of its message.
 type Pending = BoxFuture<'static, (usize, CheckStreamResponse)>;
 
 /// The answers of one stream.
-pub struct Answers<S> {
-    native: Arc<Native>,
+pub struct ResponseStream<S> {
+    native: Arc<NativeApi>,
     checks: S,
     /// In the order of the checks; empty where none has to wait.
     pending: FuturesOrdered<Pending>,
     pending_bytes: usize,
     authorization: Option<HeaderValue>,
     idle_max: Duration,
-    /// Made when there is nothing to do.
+    /// The idle timer, created when there is nothing to do.
     idle: Option<Pin<Box<Sleep>>>,
-    draining: Draining,
+    draining: DrainSignal,
     drained: Pin<Box<dyn Future<Output = ()> + Send>>,
-    /// Checks that are answered yet.
-    last: u32,
-    /// Decisions of this turn.
-    turn: usize,
-    /// Waits for the next one, when this one is over.
-    next_turn: Option<BoxFuture<'static, ()>>,
+    /// Checks still accepted during the drain.
+    drain_budget: u32,
+    /// Decisions made in this time slice.
+    slice_used: usize,
+    /// Waits for the next time slice.
+    next_slice: Option<BoxFuture<'static, ()>>,
     /// How it ends once everything in flight is answered.
-    ending: Option<Ending>,
-    ended: bool,
+    close: Option<CloseReason>,
+    is_closed: bool,
 }
 
 /// How a stream ends.
-enum Ending {
-    /// The caller has nothing more to ask.
+enum CloseReason {
+    /// The caller closed its side.
     Finished,
     /// The caller's messages broke off.
     Broken(Status),
-    /// The node wants it.
-    Told,
+    /// The node closed it, on drain or idle timeout.
+    Shutdown,
 }
 
-impl<S> Answers<S> {
+impl<S> ResponseStream<S> {
     pub(super) fn new(
-        native: Native,
+        native: NativeApi,
         checks: S,
         authorization: Option<HeaderValue>,
-        draining: Draining,
+        draining: DrainSignal,
         idle_max: Duration,
     ) -> Self {
         let drained = Box::pin(draining.started());
@@ -96,104 +94,104 @@ impl<S> Answers<S> {
             idle: None,
             draining,
             drained,
-            last: LAST_CHECKS,
-            turn: 0,
-            next_turn: None,
-            ending: None,
-            ended: false,
+            drain_budget: DRAIN_CHECKS,
+            slice_used: 0,
+            next_slice: None,
+            close: None,
+            is_closed: false,
         }
     }
 
-    /// The answer to a check, if it need not be waited for.
-    fn ask(&mut self, request: CheckStreamRequest) -> Option<CheckStreamResponse> {
-        if !self.native.waits() {
+    /// Starts a check and returns its response if that is ready immediately.
+    fn start_check(&mut self, request: CheckStreamRequest) -> Option<CheckStreamResponse> {
+        if !self.native.is_replicated() {
             let id = request.id;
-            let answered = answer(&self.native, self.authorization.as_ref(), request);
-            return Some(answered.now_or_never().unwrap_or_else(|| {
-                let failure = v1::batch_error(Failure::Internal.of_several());
+            let reply = run_check(&self.native, self.authorization.as_ref(), request);
+            return Some(reply.now_or_never().unwrap_or_else(|| {
+                let failure = v1::batch_error(NativeError::Internal.to_check_error());
                 CheckStreamResponse { id, result: Some(failure) }
             }));
         }
         let bytes = request.encoded_len();
         let (native, authorization) = (Arc::clone(&self.native), self.authorization.clone());
-        let answered =
-            async move { (bytes, answer(&native, authorization.as_ref(), request).await) };
+        let reply =
+            async move { (bytes, run_check(&native, authorization.as_ref(), request).await) };
         self.pending_bytes += bytes;
-        self.pending.push_back(answered.boxed());
+        self.pending.push_back(reply.boxed());
         None
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.pending.len() < IN_FLIGHT_MAX && self.pending_bytes < IN_FLIGHT_BYTES_MAX
     }
 
     /// The next answer of those in flight.
     fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<Option<CheckStreamResponse>> {
-        let answered = ready!(self.pending.poll_next_unpin(cx));
-        Poll::Ready(answered.map(|(bytes, answer)| {
+        let reply = ready!(self.pending.poll_next_unpin(cx));
+        Poll::Ready(reply.map(|(bytes, response)| {
             self.pending_bytes = self.pending_bytes.saturating_sub(bytes);
-            answer
+            response
         }))
     }
 
-    fn end(&mut self) -> Option<Result<CheckStreamResponse, Status>> {
-        self.ended = true;
-        match self.ending.take()? {
-            Ending::Finished => None,
-            Ending::Broken(status) => Some(Err(status)),
-            Ending::Told => Some(Err(Failure::StreamEnded.into())),
+    fn finish(&mut self) -> Option<Result<CheckStreamResponse, Status>> {
+        self.is_closed = true;
+        match self.close.take()? {
+            CloseReason::Finished => None,
+            CloseReason::Broken(status) => Some(Err(status)),
+            CloseReason::Shutdown => Some(Err(NativeError::StreamEnded.into())),
         }
     }
 }
 
-async fn answer(
-    native: &Native,
+async fn run_check(
+    native: &NativeApi,
     authorization: Option<&HeaderValue>,
     request: CheckStreamRequest,
 ) -> CheckStreamResponse {
     let CheckStreamRequest { id, check } = request;
-    let call = Call { authorization, ..Call::default() };
-    let began = native.parts.decider.clock().monotonic();
+    let call = CallContext { authorization, ..CallContext::default() };
+    let started = native.shared.decider.clock().monotonic();
     let result = match &check {
-        Some(check) => native.result(check, call, began).await,
+        Some(check) => native.check_item(check, call, started).await,
         None => {
-            let missing = v1::Fault::Missing.at("check");
-            v1::batch_error(native.count(missing.into()).of_several())
+            let missing = v1::FieldErrorKind::Missing.at("check");
+            v1::batch_error(native.count_error(missing.into()).to_check_error())
         }
     };
     CheckStreamResponse { id, result: Some(result) }
 }
 
-impl<S> Answers<S>
+impl<S> ResponseStream<S>
 where
     S: Stream<Item = Result<CheckStreamRequest, Status>> + Unpin,
 {
-    /// Takes checks until one is answered, there is no room for more, none is there, or others are to
-    /// have their turn. Notes how the stream ends, if it does.
-    fn take(&mut self, cx: &mut Context<'_>) -> Option<CheckStreamResponse> {
-        while self.ending.is_none() && self.has_room() && self.turn < TURN {
+    /// Reads checks until one has a response, capacity or the time slice runs out, or none is
+    /// ready. Records why the stream ends, if it does.
+    fn read_checks(&mut self, cx: &mut Context<'_>) -> Option<CheckStreamResponse> {
+        while self.close.is_none() && self.has_capacity() && self.slice_used < SLICE_DECISIONS {
             if self.draining.has_started() {
-                if self.last == 0 {
-                    self.ending = Some(Ending::Told);
+                if self.drain_budget == 0 {
+                    self.close = Some(CloseReason::Shutdown);
                     break;
                 }
-                self.last -= 1;
+                self.drain_budget -= 1;
             }
             match Pin::new(&mut self.checks).poll_next(cx) {
                 Poll::Ready(Some(Ok(check))) => {
                     let subject = check.check.as_ref().and_then(|check| check.subject.as_ref());
-                    self.turn += decisions_of(subject);
+                    self.slice_used += decision_count(subject);
                     self.idle = None;
-                    if let Some(answer) = self.ask(check) {
-                        return Some(answer);
+                    if let Some(response) = self.start_check(check) {
+                        return Some(response);
                     }
                 }
-                Poll::Ready(Some(Err(status))) => self.ending = Some(Ending::Broken(status)),
-                Poll::Ready(None) => self.ending = Some(Ending::Finished),
+                Poll::Ready(Some(Err(status))) => self.close = Some(CloseReason::Broken(status)),
+                Poll::Ready(None) => self.close = Some(CloseReason::Finished),
                 Poll::Pending => {
-                    self.turn = 0;
+                    self.slice_used = 0;
                     if self.draining.has_started() || self.drained.as_mut().poll(cx).is_ready() {
-                        self.ending = Some(Ending::Told);
+                        self.close = Some(CloseReason::Shutdown);
                     }
                     break;
                 }
@@ -203,7 +201,7 @@ where
     }
 }
 
-impl<S> Stream for Answers<S>
+impl<S> Stream for ResponseStream<S>
 where
     S: Stream<Item = Result<CheckStreamRequest, Status>> + Unpin,
 {
@@ -211,37 +209,37 @@ where
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
-        if this.ended {
+        if this.is_closed {
             return Poll::Ready(None);
         }
-        if this.turn >= TURN {
-            let next = this.next_turn.get_or_insert_with(|| turns::next().boxed());
+        if this.slice_used >= SLICE_DECISIONS {
+            let next = this.next_slice.get_or_insert_with(|| time_slice::next().boxed());
             ready!(next.as_mut().poll(cx));
-            (this.turn, this.next_turn) = (0, None);
+            (this.slice_used, this.next_slice) = (0, None);
         }
-        if let Some(answer) = this.take(cx) {
-            return Poll::Ready(Some(Ok(answer)));
+        if let Some(response) = this.read_checks(cx) {
+            return Poll::Ready(Some(Ok(response)));
         }
         match this.poll_pending(cx) {
-            Poll::Ready(Some(answer)) => return Poll::Ready(Some(Ok(answer))),
+            Poll::Ready(Some(response)) => return Poll::Ready(Some(Ok(response))),
             Poll::Ready(None) => {}
             Poll::Pending => {
-                if this.turn >= TURN {
+                if this.slice_used >= SLICE_DECISIONS {
                     // There may be more to take.
                     cx.waker().wake_by_ref();
                 } else {
-                    this.turn = 0;
+                    this.slice_used = 0;
                 }
                 return Poll::Pending;
             }
         }
-        if this.ending.is_none() {
+        if this.close.is_none() {
             let idle_max = this.idle_max;
             let idle = this.idle.get_or_insert_with(|| Box::pin(tokio::time::sleep(idle_max)));
             ready!(idle.as_mut().poll(cx));
-            this.ending = Some(Ending::Told);
+            this.close = Some(CloseReason::Shutdown);
         }
-        Poll::Ready(this.end())
+        Poll::Ready(this.finish())
     }
 }
 

@@ -12,18 +12,23 @@ use tollgate_runtime::drain::Drain;
 
 use super::super::tests::{check, native};
 use super::*;
-use crate::decide::double::{On, on_both};
+use crate::decide::testing::{LedgerKind, on_both};
 
 const SHORT: Duration = Duration::from_millis(10);
 
 type Checks = BoxStream<'static, Result<CheckStreamRequest, Status>>;
 
-fn answers(on: On, checks: Checks, drain: &Drain, idle_max: Duration) -> Answers<Checks> {
-    let (_, native) = native(on, PermissionSet::NONE);
-    Answers::new(native, checks, None, drain.watch(), idle_max)
+fn responses(
+    kind: LedgerKind,
+    checks: Checks,
+    drain: &Drain,
+    idle_max: Duration,
+) -> ResponseStream<Checks> {
+    let (_, native) = native(kind, PermissionSet::NONE);
+    ResponseStream::new(native, checks, None, drain.watch(), idle_max)
 }
 
-fn asks(id: u64) -> Result<CheckStreamRequest, Status> {
+fn request(id: u64) -> Result<CheckStreamRequest, Status> {
     Ok(CheckStreamRequest { id, check: Some(check(60)) })
 }
 
@@ -39,29 +44,31 @@ fn verdict(response: &CheckStreamResponse) -> Verdict {
     }
 }
 
-fn answers_come_in_the_order_of_the_checks_and_the_stream_ends_with_them(on: On) {
-    let checks = stream::iter([asks(7), asks(3)]).boxed();
-    let told: Vec<_> = run(answers(on, checks, &Drain::new(), SHORT).collect());
-    let told: Vec<_> = told.into_iter().map(Result::unwrap).collect();
-    let told: Vec<_> = told.iter().map(|one| (one.id, verdict(one))).collect();
-    assert_eq!(told, [(7, Verdict::Allowed), (3, Verdict::Denied)]);
+fn responses_follow_request_order(kind: LedgerKind) {
+    let checks = stream::iter([request(7), request(3)]).boxed();
+    let results: Vec<_> = run(responses(kind, checks, &Drain::new(), SHORT).collect());
+    let results: Vec<_> = results.into_iter().map(Result::unwrap).collect();
+    let results: Vec<_> = results.iter().map(|one| (one.id, verdict(one))).collect();
+    assert_eq!(results, [(7, Verdict::Allowed), (3, Verdict::Denied)]);
 }
 
-fn a_check_that_is_missing_is_an_error_of_its_own(on: On) {
+fn missing_check_fails_only_itself(kind: LedgerKind) {
     let nothing = Ok(CheckStreamRequest { id: 1, check: None });
-    let told: Vec<_> =
-        run(answers(on, stream::iter([nothing, asks(2)]).boxed(), &Drain::new(), SHORT).collect());
-    let outcome = told[0].as_ref().unwrap().result.as_ref().unwrap().outcome.clone().unwrap();
+    let results: Vec<_> =
+        run(responses(kind, stream::iter([nothing, request(2)]).boxed(), &Drain::new(), SHORT)
+            .collect());
+    let outcome = results[0].as_ref().unwrap().result.as_ref().unwrap().outcome.clone().unwrap();
     let Outcome::Error(error) = outcome else { panic!() };
     assert_eq!((&*error.reason, error.executed), ("BAD_REQUEST", false));
-    assert_eq!(verdict(told[1].as_ref().unwrap()), Verdict::Allowed);
+    assert_eq!(verdict(results[1].as_ref().unwrap()), Verdict::Allowed);
 }
 
-fn a_silent_stream_and_a_drained_one_end_as_unavailable(on: On) {
-    let idle: Vec<_> = run(answers(on, stream::pending().boxed(), &Drain::new(), SHORT).collect());
+fn idle_or_drained_stream_ends_unavailable(kind: LedgerKind) {
+    let idle: Vec<_> =
+        run(responses(kind, stream::pending().boxed(), &Drain::new(), SHORT).collect());
     let drain = Drain::new();
-    let checks = stream::iter([asks(1)]).chain(stream::pending()).boxed();
-    let mut open = answers(on, checks, &drain, Duration::from_secs(3_600));
+    let checks = stream::iter([request(1)]).chain(stream::pending()).boxed();
+    let mut open = responses(kind, checks, &drain, Duration::from_secs(3_600));
     let drained = run(async {
         let first = open.next().await.unwrap();
         assert_eq!(verdict(&first.unwrap()), Verdict::Allowed);
@@ -76,82 +83,85 @@ fn a_silent_stream_and_a_drained_one_end_as_unavailable(on: On) {
 }
 
 #[test]
-fn a_stream_that_never_pauses_ends_with_the_drain_and_lets_others_have_their_turn() {
-    let on = On::Own;
+fn busy_stream_yields_and_drains() {
+    let kind = LedgerKind::Local;
     let drain = Drain::new();
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&asked);
-    let checks = stream::repeat_with(move || asks(counter.fetch_add(1, Ordering::Relaxed) as u64));
-    let mut open = answers(on, checks.boxed(), &drain, SHORT);
+    let read = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&read);
+    let checks =
+        stream::repeat_with(move || request(counter.fetch_add(1, Ordering::Relaxed) as u64));
+    let mut open = responses(kind, checks.boxed(), &drain, SHORT);
     let mut cx = Context::from_waker(std::task::Waker::noop());
     let mut turn = 0;
     while Pin::new(&mut open).poll_next(&mut cx).is_ready() {
         turn += 1;
     }
     // One check is read for each answer that is taken.
-    assert_eq!((turn, asked.load(Ordering::Relaxed)), (TURN, TURN));
+    assert_eq!((turn, read.load(Ordering::Relaxed)), (SLICE_DECISIONS, SLICE_DECISIONS));
     drain.start();
     let rest = run(open.count());
-    assert_eq!(rest, LAST_CHECKS as usize + 1);
+    assert_eq!(rest, DRAIN_CHECKS as usize + 1);
 }
 
 #[test]
-fn checks_that_wait_wait_together_within_bounds_and_are_answered_in_their_order() {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&asked);
-    let checks = stream::repeat_with(move || asks(counter.fetch_add(1, Ordering::Relaxed) as u64));
-    let mut open = answers(On::Replicated, checks.take(2_000).boxed(), &Drain::new(), SHORT);
+fn pending_checks_are_bounded_and_ordered() {
+    let read = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&read);
+    let checks =
+        stream::repeat_with(move || request(counter.fetch_add(1, Ordering::Relaxed) as u64));
+    let mut open =
+        responses(LedgerKind::Replicated, checks.take(2_000).boxed(), &Drain::new(), SHORT);
     let mut cx = Context::from_waker(std::task::Waker::noop());
-    // Nothing is answered at the first look, and others have their turn.
+    // Nothing is ready on the first poll, and the stream yields.
     assert!(Pin::new(&mut open).poll_next(&mut cx).is_pending());
-    assert_eq!(asked.load(Ordering::Relaxed), TURN);
-    let mut most = 0;
-    let told: Vec<_> = run(async {
-        let mut told = Vec::new();
-        while let Some(answer) = open.next().await {
-            most = most.max(open.pending.len());
-            told.push(answer.unwrap().id);
+    assert_eq!(read.load(Ordering::Relaxed), SLICE_DECISIONS);
+    let mut max = 0;
+    let results: Vec<_> = run(async {
+        let mut results = Vec::new();
+        while let Some(response) = open.next().await {
+            max = max.max(open.pending.len());
+            results.push(response.unwrap().id);
         }
-        told
+        results
     });
-    assert_eq!(told, (0..2_000).collect::<Vec<_>>());
-    assert!((TURN..=IN_FLIGHT_MAX).contains(&most), "{most} in flight");
+    assert_eq!(results, (0..2_000).collect::<Vec<_>>());
+    assert!((SLICE_DECISIONS..=IN_FLIGHT_MAX).contains(&max), "{max} in flight");
     assert_eq!(open.pending_bytes, 0);
 }
 
 #[test]
-fn great_checks_are_few_in_flight() {
-    let great = || {
-        let mut great = check(1);
-        great.idempotency_key = "k".repeat(IN_FLIGHT_BYTES_MAX / 4);
-        Ok(CheckStreamRequest { id: 1, check: Some(great) })
+fn bytes_in_flight_are_bounded() {
+    let large = || {
+        let mut large = check(1);
+        large.idempotency_key = "k".repeat(IN_FLIGHT_BYTES_MAX / 4);
+        Ok(CheckStreamRequest { id: 1, check: Some(large) })
     };
-    let checks = stream::repeat_with(great).take(10).boxed();
-    let mut open = answers(On::Replicated, checks, &Drain::new(), SHORT);
+    let checks = stream::repeat_with(large).take(10).boxed();
+    let mut open = responses(LedgerKind::Replicated, checks, &Drain::new(), SHORT);
     let mut cx = Context::from_waker(std::task::Waker::noop());
-    // Its key is too long: that it is told at once.
+    // Its key is too long, so it fails immediately.
     assert!(Pin::new(&mut open).poll_next(&mut cx).is_ready());
     assert!(open.pending.len() < 4, "{} in flight", open.pending.len());
     assert_eq!(run(open.count()), 9);
 }
 
 #[test]
-fn what_is_in_flight_is_answered_before_a_drained_stream_ends() {
+fn drain_finishes_checks_in_flight() {
     let drain = Drain::new();
-    let checks = stream::iter((0..50).map(asks)).chain(stream::pending()).boxed();
-    let mut open = answers(On::Replicated, checks, &drain, Duration::from_secs(3_600));
+    let checks = stream::iter((0..50).map(request)).chain(stream::pending()).boxed();
+    let mut open = responses(LedgerKind::Replicated, checks, &drain, Duration::from_secs(3_600));
     let mut cx = Context::from_waker(std::task::Waker::noop());
     assert!(Pin::new(&mut open).poll_next(&mut cx).is_pending());
     drain.start();
-    let told: Vec<_> = run(open.collect());
-    let ids: Vec<_> = told[..50].iter().map(|told| told.as_ref().unwrap().id).collect();
+    let results: Vec<_> = run(open.collect());
+    let ids: Vec<_> = results[..50].iter().map(|results| results.as_ref().unwrap().id).collect();
     assert_eq!(ids, (0..50).collect::<Vec<_>>());
-    let [end] = &told[50..] else { panic!("{}", told.len()) };
+    let [end] = &results[50..] else { panic!("{}", results.len()) };
     assert_eq!(end.as_ref().unwrap_err().code(), tonic::Code::Unavailable);
 }
 
 on_both! {
-    answers_come_in_the_order_of_the_checks_and_the_stream_ends_with_them,
-    a_check_that_is_missing_is_an_error_of_its_own,
-    a_silent_stream_and_a_drained_one_end_as_unavailable,
+    responses_follow_request_order,
+    missing_check_fails_only_itself,
+    idle_or_drained_stream_ends_unavailable,
 }

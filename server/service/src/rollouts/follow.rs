@@ -1,38 +1,41 @@
-//! Has the edge of this process go by the cluster's records.
+//! Applies the cluster's rollout records to this process's edge.
 
 use std::sync::Arc;
 
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{Phase, Weight};
-use tollgate_edge::{EdgeRollout, Order, Table};
-use tollgate_registry::{Recorded, Seen};
+use tollgate_edge::{Directive, EdgeRollout, RouteTable};
+use tollgate_registry::{EdgeReport, RolloutRecord};
 
 /// The record of a rollout, if that is about the same services.
-fn record_of<'a>(rollout: &EdgeRollout, records: &'a [Recorded]) -> Option<&'a Recorded> {
-    records.iter().find(|record| is_of(rollout, record))
+fn find_record<'a>(
+    rollout: &EdgeRollout,
+    records: &'a [RolloutRecord],
+) -> Option<&'a RolloutRecord> {
+    records.iter().find(|record| matches_record(rollout, record))
 }
 
-fn is_of(rollout: &EdgeRollout, record: &Recorded) -> bool {
+fn matches_record(rollout: &EdgeRollout, record: &RolloutRecord) -> bool {
     (&record.name, &record.from, &record.to) == (&rollout.name, &rollout.from, &rollout.to)
 }
 
-/// Has an edge go by the records.
+/// Applies rollout records to an edge.
 #[derive(Debug, Default)]
-pub(crate) struct Follower {
-    /// Rollouts that are under way, and that this edge does not have.
+pub(crate) struct RolloutFollower {
+    /// Running rollouts missing from this edge's configuration.
     pub(super) missing: Vec<Arc<str>>,
 }
 
-impl Follower {
-    /// Divides requests as the records want it. `records` are all that there are: a cluster that has lost them has no
-    /// rollout that could go on.
-    pub(crate) fn follow(&mut self, table: &Table, records: &[Recorded]) {
+impl RolloutFollower {
+    /// Sets traffic weights from `records`, the complete set: if the cluster has lost them, no
+    /// rollout continues.
+    pub(crate) fn follow(&mut self, table: &RouteTable, records: &[RolloutRecord]) {
         follow(table, records);
-        let is_missing = |record: &&Recorded| {
-            !record.is_over() && !table.rollouts.iter().any(|one| is_of(one, record))
+        let is_missing = |record: &&RolloutRecord| {
+            !record.is_finished() && !table.rollouts.iter().any(|one| matches_record(one, record))
         };
         let missing: Vec<_> = records.iter().filter(is_missing).collect();
-        for Recorded { name, from, to, .. } in &missing {
+        for RolloutRecord { name, from, to, .. } in &missing {
             if !self.missing.contains(name) {
                 tracing::warn!(
                     event = "rollout_missing",
@@ -47,35 +50,35 @@ impl Follower {
     }
 }
 
-fn follow(table: &Table, records: &[Recorded]) {
+fn follow(table: &RouteTable, records: &[RolloutRecord]) {
     for rollout in &table.rollouts {
-        let Some(Recorded { state, .. }) = record_of(rollout, records) else {
-            rollout.forget();
+        let Some(RolloutRecord { state, .. }) = find_record(rollout, records) else {
+            rollout.reset();
             continue;
         };
-        let is_back = state.phase == Phase::RolledBack;
-        rollout.follow(Order {
+        let is_rolled_back = state.phase == Phase::RolledBack;
+        rollout.apply(Directive {
             epoch: state.epoch,
-            weight: if is_back { Weight::NONE } else { state.weight },
-            admits_first: !is_back,
+            weight: if is_rolled_back { Weight::NONE } else { state.weight },
+            admits_first: !is_rolled_back,
         });
     }
 }
 
-/// What this edge saw of rollouts that are under way. Meant to be called once a second.
-pub(crate) fn seen(
+/// This edge's reports on running rollouts. Call once a second.
+pub(crate) fn collect_reports(
     edge: &Arc<str>,
-    table: &Table,
-    records: &[Recorded],
+    table: &RouteTable,
+    records: &[RolloutRecord],
     now: Monotonic,
-) -> Vec<Seen> {
-    let known = table.rollouts.iter().filter_map(|one| Some((one, record_of(one, records)?)));
-    let under_way = known.filter(|(_, record)| !record.is_over());
-    let seen = |(rollout, record): (&EdgeRollout, &Recorded)| {
+) -> Vec<EdgeReport> {
+    let recorded = table.rollouts.iter().filter_map(|one| Some((one, find_record(one, records)?)));
+    let running = recorded.filter(|(_, record)| !record.is_finished());
+    let report = |(rollout, record): (&EdgeRollout, &RolloutRecord)| {
         let is_braked = !record.plan.is_dry_run && rollout.is_braked(now);
         let (epoch, stats) = rollout.stats();
         let (edge, rollout) = (Arc::clone(edge), Arc::clone(&rollout.name));
-        Seen { edge, rollout, epoch, stats, is_braked }
+        EdgeReport { edge, rollout, epoch, stats, is_braked }
     };
-    under_way.map(seen).collect()
+    running.map(report).collect()
 }

@@ -1,4 +1,4 @@
-//! Rollouts of new versions, as this process takes part in them.
+//! This process's part in canary rollouts.
 //!
 //! ```text
 //! edges ─ what they saw ─▶ nodes ─▶ a report a second ┐
@@ -6,16 +6,16 @@
 //! edges ◀─ newer epochs ── nodes ◀── one record ──────┘                        to write changes the record
 //! ```
 //!
-//! Nobody leads: whichever node writes the next state first has decided, and the others see that theirs is of the
-//! past. So a rollout goes on as long as a majority of the cluster is there. What is decided is for
+//! There is no coordinator: the first node to write the next state wins, and the others find theirs
+//! stale. So a rollout continues while a majority is up. The decision logic is in
 //! `tollgate_core::traffic::rollout`.
 
-mod change;
+mod command;
+mod controller;
 mod follow;
-mod judge;
 #[cfg(test)]
 mod tests;
 
-pub use self::change::{ChangeError, Wanted, phase};
-pub(crate) use self::follow::{Follower, seen};
-pub use self::judge::{Judge, tell};
+pub use self::command::{ChangeError, RolloutCommand, phase};
+pub use self::controller::{RolloutController, audit_change};
+pub(crate) use self::follow::{RolloutFollower, collect_reports};

@@ -1,9 +1,9 @@
-//! Figures of what is authorized.
+//! Authorization metrics.
 
 use std::time::Duration;
 
 use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
-use tollgate_auth::{Judgement, Kind, Verdict};
+use tollgate_auth::{DenialKind, PolicyResult, Verdict};
 
 const AUTHORIZATIONS: &str = "tollgate_authorizations_total";
 const API_KEYS: &str = "tollgate_api_keys";
@@ -11,7 +11,7 @@ const REVOCATIONS: &str = "tollgate_revocations";
 const RECORDS_AGE: &str = "tollgate_records_age_seconds";
 const WRONG_KEYS_SLOWED: &str = "tollgate_wrong_keys_slowed_total";
 const SHADOW_DENIALS: &str = "tollgate_authorization_shadow_denials_total";
-// Of keys that are fetched: counted where that is done.
+// Fetched signing keys; recorded where they are fetched.
 const KEYS_FETCHES: &str = "tollgate_auth_keys_fetches_total";
 const KEYS_SUCCESS: &str = "tollgate_auth_keys_last_fetch_success";
 const KEYS_USABLE: &str = "tollgate_auth_keys_usable";
@@ -20,20 +20,21 @@ const KEYS_LACKED: &str = "tollgate_auth_keys_lacked_total";
 
 /// The counters of one API, looked up once.
 #[derive(Clone, Debug)]
-pub struct Authorizations {
+pub struct AuthCounters {
     allowed: Counter,
-    denied: [Counter; Kind::ALL.len()],
+    denied: [Counter; DenialKind::ALL.len()],
     shadow: Counter,
     slowed: Counter,
 }
 
-impl Authorizations {
+impl AuthCounters {
     /// The counters of `api`.
-    pub fn of(api: &'static str) -> Self {
-        let denied = |kind: Kind| counter!(AUTHORIZATIONS, "api" => api, "result" => kind.word());
+    pub fn new(api: &'static str) -> Self {
+        let denied =
+            |kind: DenialKind| counter!(AUTHORIZATIONS, "api" => api, "result" => kind.code());
         Self {
             allowed: counter!(AUTHORIZATIONS, "api" => api, "result" => "allowed"),
-            denied: Kind::ALL.map(denied),
+            denied: DenialKind::ALL.map(denied),
             shadow: counter!(SHADOW_DENIALS, "api" => api),
             slowed: counter!(WRONG_KEYS_SLOWED, "api" => api),
         }
@@ -45,29 +46,29 @@ impl Authorizations {
             Ok(_) => self.allowed.increment(1),
             Err(denied) => self.count_denied(denied.kind),
         }
-        if verdict.shadow.is_some_and(|judgement: Judgement| !judgement.is_allowed()) {
+        if verdict.shadow.is_some_and(|judgement: PolicyResult| !judgement.is_allowed()) {
             self.shadow.increment(1);
         }
     }
 
-    /// Counts a wrong API key from an address that has shown too many.
+    /// Counts a wrong API key from an address that has presented too many.
     pub fn count_slowed(&self) {
         self.slowed.increment(1);
     }
 
-    /// Counts a denial that no rule is behind.
-    pub fn count_denied(&self, kind: Kind) {
-        let denied = Kind::ALL.iter().zip(&self.denied).find(|(one, _)| **one == kind);
+    /// Counts a denial that no rule caused.
+    pub fn count_denied(&self, kind: DenialKind) {
+        let denied = DenialKind::ALL.iter().zip(&self.denied).find(|(one, _)| **one == kind);
         denied.into_iter().for_each(|(_, counter)| counter.increment(1));
     }
 }
 
-/// Counts a denial of a call of Envoy's that nobody could judge.
-pub fn count_unjudged(kind: Kind) {
-    counter!(AUTHORIZATIONS, "api" => "ext_authz", "result" => kind.word()).increment(1);
+/// Counts an ext_authz call that was denied before evaluation.
+pub fn count_unevaluated(kind: DenialKind) {
+    counter!(AUTHORIZATIONS, "api" => "ext_authz", "result" => kind.code()).increment(1);
 }
 
-/// Brings the figures of API keys and revocations up to date; `age` is that of what is known of them.
+/// Updates the API key and revocation gauges; `age` is the records' staleness.
 pub fn set_registry(keys: usize, revocations: usize, age: Option<Duration>) {
     gauge!(API_KEYS).set(keys as f64);
     gauge!(REVOCATIONS).set(revocations as f64);
@@ -76,7 +77,7 @@ pub fn set_registry(keys: usize, revocations: usize, age: Option<Duration>) {
     }
 }
 
-/// Says what they are.
+/// Registers the metrics' descriptions.
 pub(super) fn describe() {
     describe_counter!(AUTHORIZATIONS, "Requests authorized or denied, by API and result.");
     describe_counter!(

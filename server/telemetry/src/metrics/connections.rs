@@ -1,4 +1,4 @@
-//! Figures of connections, by listener.
+//! Connection metrics, by listener.
 
 use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
 
@@ -12,16 +12,16 @@ pub fn set_connections(listener: &'static str, open: usize) {
 }
 
 /// How many connections a listener may have open.
-pub fn set_connections_max(listener: &'static str, most: usize) {
-    gauge!(CONNECTIONS_MAX, "listener" => listener).set(most as f64);
+pub fn set_connections_max(listener: &'static str, max: usize) {
+    gauge!(CONNECTIONS_MAX, "listener" => listener).set(max as f64);
 }
 
-/// The counter of connections from networks that a listener takes none of.
+/// Counts connections refused by a listener's `allow_from`.
 pub fn refused_peers(listener: &'static str) -> Counter {
     counter!(NOT_ALLOWED, "listener" => listener)
 }
 
-/// Says what they are.
+/// Registers the metrics' descriptions.
 pub(super) fn describe() {
     describe_gauge!(CONNECTIONS, "Open connections, by listener.");
     describe_gauge!(CONNECTIONS_MAX, "Connections that may be open, by listener.");

@@ -1,4 +1,4 @@
-//! Figures of the edge.
+//! Edge proxy metrics.
 
 use metrics::{Counter, counter, describe_counter};
 
@@ -8,12 +8,12 @@ const RETRIES: &str = "tollgate_edge_retries_total";
 const UNDECIDED: &str = "tollgate_edge_undecided_total";
 const LOST_LINES: &str = "tollgate_access_log_lost_lines_total";
 
-/// Requests of a route that were answered so.
+/// A route's requests with this status.
 pub fn edge_requests(route: &str, status: u16) -> Counter {
     counter!(REQUESTS, "route" => route.to_owned(), "status" => status.to_string())
 }
 
-/// Requests of a leg whose service has answered so; 0, if it has not.
+/// A leg's requests with this upstream status; 0 for no response.
 pub fn edge_leg_requests(route: &str, leg: &str, status: u16) -> Counter {
     let (route, leg) = (route.to_owned(), leg.to_owned());
     counter!(LEGS, "route" => route, "leg" => leg, "status" => status.to_string())
@@ -24,17 +24,17 @@ pub fn count_retries(service: &str, count: u32) {
     counter!(RETRIES, "service" => service.to_owned()).increment(u64::from(count));
 }
 
-/// Counts lines of the access log that are nowhere.
+/// Counts dropped access log lines.
 pub fn count_lost_lines(count: u64) {
     counter!(LOST_LINES).increment(count);
 }
 
-/// Counts a request about which no node could be asked.
+/// Counts a request for which no node could be reached.
 pub fn count_undecided() {
     counter!(UNDECIDED).increment(1);
 }
 
-/// Says what they are.
+/// Registers the metrics' descriptions.
 pub(super) fn describe() {
     describe_counter!(REQUESTS, "Requests at the edge, by route and status.");
     describe_counter!(LEGS, "Requests of legs of composed routes, by route, leg and status.");

@@ -8,13 +8,13 @@ const RESIDENT: &str = "process_resident_memory_bytes";
 /// Bytes of address space.
 const VIRTUAL: &str = "process_virtual_memory_bytes";
 
-/// Where Linux tells it, in kibibytes.
+/// Where Linux reports it, in kibibytes.
 const STATUS: &str = "/proc/self/status";
 
 /// Bytes that are read of it; it has less than two thousand.
 const STATUS_BYTES_MAX: u64 = 16 * 1_024;
 
-/// Both as text; empty where the system does not tell.
+/// Both gauges in Prometheus text format; empty if the system does not provide them.
 pub fn process() -> String {
     let mut status = String::new();
     let read = fs::File::open(STATUS)

@@ -1,6 +1,6 @@
-//! The names under which the reference service tells Prometheus of its work.
+//! The reference service's Prometheus metric names.
 
-/// The counters of a limit, in the order of its figures.
+/// The counters of a limit, in the order of its stats.
 pub(crate) const LIMIT_COUNTERS: [&str; 5] = [
     "ratelimit_service_rate_limit_total_hits",
     "ratelimit_service_rate_limit_within_limit",
@@ -14,9 +14,9 @@ pub(crate) const DOMAIN_NOT_FOUND: &str = "ratelimit_service_rate_limit_domain_n
 pub(crate) const ERRORS: &str = "ratelimit_service_should_rate_limit_error";
 /// Calls.
 pub(crate) const TOTAL_REQUESTS: &str = "ratelimit_service_total_requests";
-/// Times of answers.
+/// Response times.
 pub const RESPONSE_TIME: &str = "ratelimit_service_response_time_seconds";
-/// Configurations taken over.
+/// Configurations loaded.
 pub(crate) const CONFIG_LOAD_SUCCESS: &str = "ratelimit_service_config_load_success";
 /// Configurations refused.
 pub(crate) const CONFIG_LOAD_ERROR: &str = "ratelimit_service_config_load_error";

@@ -1,4 +1,4 @@
-//! Figures of breakers and rollouts.
+//! Circuit breaker and rollout metrics.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -6,7 +6,7 @@ use std::hash::Hash;
 use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
-use tollgate_edge::{RouteBreaker, Table};
+use tollgate_edge::{RouteBreaker, RouteTable};
 
 const SERVERS: &str = "tollgate_edge_servers";
 const BREAKER: &str = "tollgate_edge_breaker_state";
@@ -16,7 +16,7 @@ const REQUESTS: &str = "tollgate_rollout_requests_total";
 const ATTACHED: &str = "tollgate_edge_attached";
 
 /// The number of a state: greater is worse.
-const fn number(state: State) -> u8 {
+const fn severity(state: State) -> u8 {
     match state {
         State::Closed => 0,
         State::HalfOpen => 1,
@@ -24,18 +24,18 @@ const fn number(state: State) -> u8 {
     }
 }
 
-/// What had a gauge at the last look: one that nobody sets any more keeps its value, and its alert.
+/// The labels of the last update. A gauge that is no longer set would keep its value and its alert.
 #[derive(Debug)]
-struct Shown<K>(HashSet<K>);
+struct LiveLabels<K>(HashSet<K>);
 
-impl<K> Default for Shown<K> {
+impl<K> Default for LiveLabels<K> {
     fn default() -> Self {
         Self(HashSet::new())
     }
 }
 
-impl<K: Eq + Hash + Clone> Shown<K> {
-    /// Those that are gone.
+impl<K: Eq + Hash + Clone> LiveLabels<K> {
+    /// Replaces the labels and returns those that disappeared.
     fn replace(&mut self, now: impl Iterator<Item = K>) -> Vec<K> {
         let now = now.collect();
         let gone = self.0.difference(&now).cloned().collect();
@@ -46,36 +46,36 @@ impl<K: Eq + Hash + Clone> Shown<K> {
 
 /// Gauges of the services that a configuration has.
 #[derive(Debug, Default)]
-pub struct ServerGauges {
-    services: Shown<String>,
+pub struct EndpointGauges {
+    services: LiveLabels<String>,
     /// By route and service.
-    breakers: Shown<(String, String)>,
+    breakers: LiveLabels<(String, String)>,
 }
 
 const STATES: [&str; 4] = ["closed", "half_open", "open", "down"];
 
-impl ServerGauges {
-    /// Shows how many servers of each service get requests: their addresses come and go, and are no labels.
-    pub fn set(&mut self, table: &Table, now: Monotonic) {
-        set_servers(table, now);
+impl EndpointGauges {
+    /// Sets each service's endpoint count by state. Addresses change, so they are not labels.
+    pub fn set(&mut self, table: &RouteTable, now: Monotonic) {
+        set_endpoints(table, now);
         let services = table.services.iter().map(|service| service.name.to_string());
         for service in self.services.replace(services) {
             for state in STATES {
                 gauge!(SERVERS, "service" => service.clone(), "state" => state).set(0.0);
             }
         }
-        let way = |breaker: &RouteBreaker| (breaker.route().into(), breaker.service().into());
-        for (route, service) in self.breakers.replace(table.breakers().map(way)) {
+        let labels = |breaker: &RouteBreaker| (breaker.route().into(), breaker.service().into());
+        for (route, service) in self.breakers.replace(table.breakers().map(labels)) {
             gauge!(BREAKER, "route" => route, "service" => service).set(0.0);
         }
     }
 }
 
-fn set_servers(table: &Table, now: Monotonic) {
+fn set_endpoints(table: &RouteTable, now: Monotonic) {
     for service in &table.services {
         let mut counts = [0_u32; STATES.len()];
-        for server in service.servers(now) {
-            let state = if server.is_down { 3 } else { number(server.breaker) as usize };
+        for server in service.endpoint_statuses(now) {
+            let state = if server.is_down { 3 } else { severity(server.breaker) as usize };
             counts[state] += 1;
         }
         for (state, count) in STATES.into_iter().zip(counts) {
@@ -86,13 +86,13 @@ fn set_servers(table: &Table, now: Monotonic) {
     for breaker in table.breakers() {
         let labels =
             [("route", breaker.route().to_owned()), ("service", breaker.service().to_owned())];
-        gauge!(BREAKER, &labels).set(f64::from(number(breaker.state(now).0)));
+        gauge!(BREAKER, &labels).set(f64::from(severity(breaker.state(now).0)));
     }
 }
 
 /// Gauges of rollouts.
 #[derive(Debug, Default)]
-pub struct RolloutGauges(Shown<String>);
+pub struct RolloutGauges(LiveLabels<String>);
 
 impl RolloutGauges {
     /// Sets each rollout's weight, given in basis points, and zeroes rollouts that are gone.
@@ -111,19 +111,19 @@ pub fn count_verdict(rollout: &str, verdict: &'static str) {
     counter!(VERDICTS, "rollout" => rollout.to_owned(), "verdict" => verdict).increment(1);
 }
 
-/// Requests of a version that were answered so.
+/// A version's requests with this status.
 pub fn rollout_requests(rollout: &str, is_canary: bool, status: u16) -> Counter {
     let version = if is_canary { "canary" } else { "stable" };
     let status = status.to_string();
     counter!(REQUESTS, "rollout" => rollout.to_owned(), "version" => version, "status" => status)
 }
 
-/// Shows whether this edge hears of a node how rollouts stand.
+/// Sets whether this edge receives rollout state from a node.
 pub fn set_attached(is_attached: bool) {
     gauge!(ATTACHED).set(f64::from(u8::from(is_attached)));
 }
 
-/// Says what they are.
+/// Registers the metrics' descriptions.
 pub(super) fn describe() {
     describe_gauge!(
         SERVERS,

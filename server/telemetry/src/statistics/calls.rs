@@ -1,6 +1,6 @@
-//! The calls of one API: how long their answers took, and which came too late.
+//! Per-API call stats: latency and missed deadlines.
 //!
-//! Every core counts for itself; whoever reads adds up.
+//! Each core counts separately; readers sum.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,52 +10,52 @@ use crossbeam_utils::CachePadded;
 use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 
-use super::histogram::{Histogram, Times};
+use super::histogram::{Histogram, HistogramSnapshot};
 
 /// The calls of one API, over all cores.
 #[derive(Debug, Default)]
-pub struct Calls {
-    cores: Mutex<Vec<Arc<CachePadded<Core>>>>,
+pub struct CallStats {
+    cores: Mutex<Vec<Arc<CachePadded<CoreStats>>>>,
 }
 
 #[derive(Debug, Default)]
-struct Core {
-    times: Histogram,
+struct CoreStats {
+    latency: Histogram,
     late: AtomicU64,
     abandoned: AtomicU64,
 }
 
-/// What was counted, over all cores, at one moment.
+/// A snapshot summed over all cores.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CallTotals {
-    /// How long answers took.
-    pub(crate) times: Times,
-    /// Answers after the caller's deadline.
+    /// Response latency.
+    pub(crate) latency: HistogramSnapshot,
+    /// Responses after the caller's deadline.
     pub(crate) late: u64,
-    /// Calls that the caller ended before their answer.
+    /// Calls cancelled before their response.
     pub(crate) abandoned: u64,
 }
 
-impl Calls {
-    /// What measures the calls of one more core. To be made once a core, not once a call.
+impl CallStats {
+    /// Registers a core's stopwatch. Call once per core, not per call.
     pub fn stopwatch(&self, clock: Arc<dyn Clock>) -> Stopwatch {
-        let core = Arc::new(CachePadded::new(Core::default()));
+        let core = Arc::new(CachePadded::new(CoreStats::default()));
         self.cores.lock().push(Arc::clone(&core));
         Stopwatch(Arc::new(Inner { core, clock }))
     }
 
-    /// What counts, for one more core, times that are measured elsewhere.
-    pub fn timed(&self) -> Timed {
-        let core = Arc::new(CachePadded::new(Core::default()));
+    /// Registers a core's recorder for latencies measured elsewhere.
+    pub fn recorder(&self) -> LatencyRecorder {
+        let core = Arc::new(CachePadded::new(CoreStats::default()));
         self.cores.lock().push(Arc::clone(&core));
-        Timed(core)
+        LatencyRecorder(core)
     }
 
     /// What was counted so far.
     pub(crate) fn totals(&self) -> CallTotals {
         let mut totals = CallTotals::default();
         for core in self.cores.lock().iter() {
-            core.times.add_to(&mut totals.times);
+            core.latency.add_to(&mut totals.latency);
             totals.late += core.late.load(Ordering::Relaxed);
             totals.abandoned += core.abandoned.load(Ordering::Relaxed);
         }
@@ -63,13 +63,13 @@ impl Calls {
     }
 }
 
-/// Counts times of one core.
-pub struct Timed(Arc<CachePadded<Core>>);
+/// Records one core's latencies.
+pub struct LatencyRecorder(Arc<CachePadded<CoreStats>>);
 
-impl Timed {
-    /// Counts the time of one answer.
-    pub fn count(&self, took: Duration) {
-        self.0.times.count(took);
+impl LatencyRecorder {
+    /// Records one latency.
+    pub fn record(&self, elapsed: Duration) {
+        self.0.latency.record(elapsed);
     }
 }
 
@@ -78,43 +78,43 @@ impl Timed {
 pub struct Stopwatch(Arc<Inner>);
 
 struct Inner {
-    core: Arc<CachePadded<Core>>,
+    core: Arc<CachePadded<CoreStats>>,
     clock: Arc<dyn Clock>,
 }
 
 impl Stopwatch {
-    /// A call's head is there. Its caller waits for `deadline`, if it says so.
-    pub fn start(&self, deadline: Option<Duration>) -> Measured {
-        Measured { began: self.0.clock.monotonic(), deadline, open: Some(self.clone()) }
+    /// Starts timing a call whose headers have arrived, with the caller's `deadline`, if any.
+    pub fn start(&self, deadline: Option<Duration>) -> CallTimer {
+        CallTimer { started_at: self.0.clock.monotonic(), deadline, open: Some(self.clone()) }
     }
 }
 
-/// A call that is being answered. Dropped before [`Measured::answered`], it was abandoned.
-pub struct Measured {
-    began: Monotonic,
+/// Times a call in flight. If dropped before [`CallTimer::finish`], it counts as abandoned.
+pub struct CallTimer {
+    started_at: Monotonic,
     deadline: Option<Duration>,
     /// None once it is answered.
     open: Option<Stopwatch>,
 }
 
-impl Measured {
-    /// When the caller stops waiting, if it says so.
+impl CallTimer {
+    /// The caller's deadline, if any.
     pub fn deadline(&self) -> Option<Monotonic> {
-        self.deadline.map(|deadline| self.began.plus(deadline))
+        self.deadline.map(|deadline| self.started_at.plus(deadline))
     }
 
-    /// The answer is ready.
-    pub fn answered(&mut self) {
+    /// Records that the response is ready.
+    pub fn finish(&mut self) {
         let Some(Stopwatch(inner)) = self.open.take() else { return };
-        let took = inner.clock.monotonic().since(self.began);
-        inner.core.times.count(took);
-        if self.deadline.is_some_and(|deadline| took > deadline) {
+        let elapsed = inner.clock.monotonic().since(self.started_at);
+        inner.core.latency.record(elapsed);
+        if self.deadline.is_some_and(|deadline| elapsed > deadline) {
             inner.core.late.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-impl Drop for Measured {
+impl Drop for CallTimer {
     fn drop(&mut self) {
         if let Some(Stopwatch(inner)) = self.open.take() {
             inner.core.abandoned.fetch_add(1, Ordering::Relaxed);
@@ -129,20 +129,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_measured_and_late_ones_and_abandoned_ones_counted() {
+    fn counts_latency_late_and_abandoned_calls() {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-        let calls = Calls::default();
+        let calls = CallStats::default();
         let watches = [0, 1].map(|_| calls.stopwatch(Arc::clone(&clock) as _));
         let second = Duration::from_secs(1);
         for (watch, deadline) in [(0, Some(second)), (1, Some(second * 2)), (1, None)] {
             let mut call = watches[watch].start(deadline);
             clock.advance(second * 2);
-            call.answered();
-            call.answered();
+            call.finish();
+            call.finish();
         }
         drop(watches[0].start(None));
         let totals = calls.totals();
-        assert_eq!((totals.times.count(), totals.late, totals.abandoned), (3, 1, 1));
-        assert_eq!(totals.times.sum_seconds(), 6.0);
+        assert_eq!((totals.latency.count(), totals.late, totals.abandoned), (3, 1, 1));
+        assert_eq!(totals.latency.sum_seconds(), 6.0);
     }
 }

@@ -22,7 +22,7 @@ impl Page {
             self.0.push(if index == 0 { '{' } else { ',' });
             self.0.push_str(label);
             self.0.push_str("=\"");
-            self.escaped(value);
+            self.push_escaped(value);
             self.0.push('"');
         }
         if !labels.is_empty() {
@@ -38,8 +38,9 @@ impl Page {
 
     /// The format's three escapes; everything else may stand in a label as it is.
     ///
-    /// The exporter's own escaping writes one backslash and two alike, which would merge two series.
-    fn escaped(&mut self, value: &str) {
+    /// The exporter's own escaping writes one backslash and two alike, which would merge two
+    /// series.
+    fn push_escaped(&mut self, value: &str) {
         for c in value.chars() {
             match c {
                 '\\' => self.0.push_str("\\\\"),
@@ -62,7 +63,7 @@ pub(crate) mod tests {
     /// One sample as a reader of the format sees it.
     pub(crate) type Sample = (String, BTreeMap<String, String>, String);
 
-    /// Reads a page by the letter of the format; none if any line is broken.
+    /// Parses a page strictly; `None` if any line is malformed.
     pub(crate) fn read(page: &str) -> Option<Vec<Sample>> {
         let lines = page.split_terminator('\n').filter(|line| !line.starts_with('#'));
         lines.map(read_sample).collect()
@@ -76,12 +77,12 @@ pub(crate) mod tests {
         if let Some(inner) = rest.strip_prefix('{') {
             rest = inner;
             loop {
-                let (label, behind) = rest.split_once("=\"")?;
-                let (value, behind) = read_value(behind)?;
+                let (label, tail) = rest.split_once("=\"")?;
+                let (value, tail) = read_value(tail)?;
                 if !label.chars().all(is_name) || labels.insert(label.to_owned(), value).is_some() {
                     return None;
                 }
-                rest = behind;
+                rest = tail;
                 match rest.strip_prefix(',') {
                     Some(more) => rest = more,
                     None => break,
@@ -113,7 +114,7 @@ pub(crate) mod tests {
 
     proptest! {
         #[test]
-        fn any_value_comes_back_as_it_was(values in prop::collection::vec("(?s).{0,24}", 0..4)) {
+        fn any_label_value_round_trips(values in prop::collection::vec("(?s).{0,24}", 0..4)) {
             let labels = ["a", "b", "c", "d"];
             let pairs: Vec<_> =
                 labels.iter().copied().zip(values.iter().map(String::as_str)).collect();
@@ -130,7 +131,7 @@ pub(crate) mod tests {
         }
 
         #[test]
-        fn hostile_values_come_back_too(value in "[\\\\\"\n\r{},= a]{0,12}") {
+        fn hostile_label_values_round_trip(value in "[\\\\\"\n\r{},= a]{0,12}") {
             let mut page = Page::default();
             page.sample("x", &[("l", &value)], 1);
             prop_assert_eq!(&read(&page.into_text()).unwrap()[0].1["l"], &value);

@@ -1,4 +1,4 @@
-//! How long answers took: counts in fixed buckets, without locks.
+//! A lock-free latency histogram with fixed buckets.
 
 use std::array;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,17 +47,17 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Counts one answer.
-    pub(crate) fn count(&self, took: Duration) {
-        let bucket = BOUNDS.partition_point(|bound| *bound < took);
+    /// Records one sample.
+    pub(crate) fn record(&self, elapsed: Duration) {
+        let bucket = BOUNDS.partition_point(|bound| *bound < elapsed);
         if let Some(bucket) = self.buckets.get(bucket) {
             bucket.fetch_add(1, Ordering::Relaxed);
         }
-        self.sum_nanos.fetch_add(saturating_nanos(took), Ordering::Relaxed);
+        self.sum_nanos.fetch_add(saturating_nanos(elapsed), Ordering::Relaxed);
     }
 
     /// Adds these counts to `sum`.
-    pub(crate) fn add_to(&self, sum: &mut Times) {
+    pub(crate) fn add_to(&self, sum: &mut HistogramSnapshot) {
         for (sum, bucket) in sum.buckets.iter_mut().zip(&self.buckets) {
             *sum = sum.saturating_add(bucket.load(Ordering::Relaxed));
         }
@@ -65,27 +65,27 @@ impl Histogram {
     }
 }
 
-/// How long answers took, over all cores, at one moment.
+/// A latency snapshot summed over all cores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Times {
-    /// Answers in each bucket; the last has no bound.
+pub(crate) struct HistogramSnapshot {
+    /// Samples in each bucket; the last has no bound.
     pub(crate) buckets: [u64; BUCKETS],
     nanos: u64,
 }
 
-impl Times {
-    /// All answers.
+impl HistogramSnapshot {
+    /// Total samples.
     pub(crate) fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// Answers that took at most `bound`, which is one of [`BOUNDS`].
+    /// Samples of at most `bound`, which is one of [`BOUNDS`].
     pub(crate) fn within(&self, bound: Duration) -> u64 {
         let below = BOUNDS.partition_point(|one| *one <= bound);
         self.buckets.iter().take(below).sum()
     }
 
-    /// The time of all answers together, in seconds.
+    /// The sum of all samples, in seconds.
     pub(crate) fn sum_seconds(&self) -> f64 {
         Duration::from_nanos(self.nanos).as_secs_f64()
     }
@@ -96,22 +96,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_counts_in_the_first_bucket_that_holds_it() {
+    fn sample_lands_in_first_fitting_bucket() {
         assert!(BOUNDS.is_sorted());
         let histogram = Histogram::default();
-        for took in [0, 5_000, 5_001, 10_000, 1_000_000_000, 10_000_000_000, 10_000_000_001] {
-            histogram.count(Duration::from_nanos(took));
+        for elapsed in [0, 5_000, 5_001, 10_000, 1_000_000_000, 10_000_000_000, 10_000_000_001] {
+            histogram.record(Duration::from_nanos(elapsed));
         }
-        let mut times = Times::default();
-        histogram.add_to(&mut times);
-        histogram.add_to(&mut times);
-        assert_eq!(times.count(), 14);
-        assert_eq!(times.within(Duration::from_micros(5)), 4);
-        assert_eq!(times.within(Duration::from_micros(10)), 8);
-        assert_eq!(times.within(Duration::from_millis(500)), 8);
-        assert_eq!(times.within(Duration::from_secs(1)), 10);
-        assert_eq!(times.within(Duration::from_secs(10)), 12);
-        assert_eq!(times.buckets[20], 2);
-        assert!((times.sum_seconds() - 42.000_040_004).abs() < 1e-6);
+        let mut snapshot = HistogramSnapshot::default();
+        histogram.add_to(&mut snapshot);
+        histogram.add_to(&mut snapshot);
+        assert_eq!(snapshot.count(), 14);
+        assert_eq!(snapshot.within(Duration::from_micros(5)), 4);
+        assert_eq!(snapshot.within(Duration::from_micros(10)), 8);
+        assert_eq!(snapshot.within(Duration::from_millis(500)), 8);
+        assert_eq!(snapshot.within(Duration::from_secs(1)), 10);
+        assert_eq!(snapshot.within(Duration::from_secs(10)), 12);
+        assert_eq!(snapshot.buckets[20], 2);
+        assert!((snapshot.sum_seconds() - 42.000_040_004).abs() < 1e-6);
     }
 }

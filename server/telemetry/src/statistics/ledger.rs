@@ -4,7 +4,7 @@ use std::ops::AddAssign;
 use tollgate_core::replica;
 use tollgate_core::store::Stats;
 
-/// What a ledger holds, and how buckets left it since it was made.
+/// A ledger's size, and its bucket removal counts since creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Keys.
@@ -15,8 +15,8 @@ pub struct Totals {
     pub stats: Stats,
     /// Open reservations.
     pub reservations: usize,
-    /// Reservations that ended without commit or cancellation.
-    pub reservations_ended: u64,
+    /// Reservations that expired without commit or cancellation.
+    pub reservations_expired: u64,
 }
 
 /// Of one group more.
@@ -26,6 +26,6 @@ impl AddAssign<replica::Totals> for Totals {
         self.bytes += group.bytes;
         self.stats += group.stats;
         self.reservations += group.reservations;
-        self.reservations_ended += group.reservations_ended;
+        self.reservations_expired += group.reservations_expired;
     }
 }

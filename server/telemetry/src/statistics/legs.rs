@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{CallTotals, Calls, Timed};
+use super::{CallStats, CallTotals, LatencyRecorder};
 
-/// Legs that are told apart; later ones share the name `_other`. Reloads can bring ever new ones.
+/// Distinct legs tracked; later ones share the name `_other`. Reloads can keep adding legs.
 const LEGS_MAX: usize = 10_000;
 
 /// A leg, by its route and its name.
 pub type LegName = (Arc<str>, Arc<str>);
 
-/// All legs that were asked since the process began.
+/// Stats of all legs called since startup.
 #[derive(Debug, Default)]
-pub struct Legs(Mutex<BTreeMap<LegName, Calls>>);
+pub struct LegStats(Mutex<BTreeMap<LegName, CallStats>>);
 
-impl Legs {
-    /// What counts times of a leg on one more core.
-    pub fn timed(&self, name: &LegName) -> Timed {
+impl LegStats {
+    /// Registers a core's recorder for a leg.
+    pub fn recorder(&self, name: &LegName) -> LatencyRecorder {
         let mut legs = self.0.lock();
         let is_full = legs.len() >= LEGS_MAX && !legs.contains_key(name);
         let name = if is_full { ("_other".into(), "_other".into()) } else { name.clone() };
-        legs.entry(name).or_default().timed()
+        legs.entry(name).or_default().recorder()
     }
 
     /// What was counted so far.

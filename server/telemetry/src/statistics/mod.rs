@@ -1,17 +1,17 @@
-//! What the node counts of its work, once, and the forms in which it tells: `/metrics`, the
-//! reference service's Prometheus names, statsd, `/stats`.
+//! The node's stats and their export formats: `/metrics`, the reference service's Prometheus names,
+//! statsd, `/stats`.
 //!
-//! Counting allocates nothing and takes no lock, except for names that requests choose. Figures
-//! live as long as the process and never go back, whatever a reload changes. Nothing here decides.
+//! Counting allocates nothing and takes no lock, except for names that requests choose. Counters
+//! live as long as the process and never decrease, whatever a reload changes. Nothing here decides.
 
 mod calls;
 mod exposition;
-mod figures;
 mod histogram;
 mod ledger;
 mod legs;
-mod names;
-mod own;
+mod limit_registry;
+mod limit_stats;
+mod prometheus;
 mod ratelimit_prometheus;
 mod reference_names;
 mod route_mismatches;
@@ -20,16 +20,16 @@ mod unknown_domains;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) use self::calls::{CallTotals, Calls};
-pub use self::calls::{Measured, Stopwatch, Timed};
+pub(crate) use self::calls::{CallStats, CallTotals};
+pub use self::calls::{CallTimer, LatencyRecorder, Stopwatch};
 use self::exposition::Page;
-pub use self::figures::LimitFigures;
 pub use self::ledger::Totals;
 pub use self::legs::LegName;
-use self::legs::Legs;
-pub use self::names::{Names, Origin};
+use self::legs::LegStats;
+pub use self::limit_registry::{LimitRegistry, Origin};
+pub use self::limit_stats::LimitStats;
 pub use self::ratelimit_prometheus::TimeUnit;
-pub use self::reference_names::Loads;
+pub use self::reference_names::LoadCounts;
 pub use self::route_mismatches::RouteMismatch;
 use self::route_mismatches::RouteMismatches;
 use self::unknown_domains::UnknownDomains;
@@ -38,52 +38,52 @@ use self::unknown_domains::UnknownDomains;
 #[derive(Debug, Default)]
 pub struct Statistics {
     /// Hits, by limit.
-    pub limits: Names,
+    pub limits: LimitRegistry,
     /// Descriptors in domains that are not configured.
     pub unknown_domains: UnknownDomains,
-    /// Requests on routes of which an edge apart has a version that is not known here.
+    /// Requests from standalone edges with a route version unknown here.
     pub route_mismatches: RouteMismatches,
     /// Calls of Envoy's rate limits, over gRPC.
-    pub rls: Calls,
+    pub rls: CallStats,
     /// Calls over HTTP.
-    pub json: Calls,
+    pub json: CallStats,
     /// Calls of Envoy's external authorization, over gRPC.
-    pub authorization: Calls,
+    pub authorization: CallStats,
     /// Calls of the native API, over gRPC and HTTP.
-    pub native: Calls,
-    /// Requests of the edge, until their answers began.
-    pub edge: Calls,
+    pub native: CallStats,
+    /// Edge requests, timed until the response starts.
+    pub edge: CallStats,
     /// Their legs.
-    pub legs: Legs,
+    pub legs: LegStats,
     shadowed: AtomicU64,
     service_errors: AtomicU64,
     store_errors: AtomicU64,
 }
 
 impl Statistics {
-    /// What `/metrics` says beside what the process's recorder renders.
+    /// The part of `/metrics` that the process's recorder does not render.
     pub(crate) fn metrics(&self) -> String {
         let mut page = Page::default();
-        own::write(&mut page, self);
+        prometheus::write(&mut page, self);
         page.into_text()
     }
 
     /// The reference service's Prometheus names.
-    pub fn ratelimit_metrics(&self, loads: Loads, unit: TimeUnit) -> String {
+    pub fn ratelimit_metrics(&self, loads: LoadCounts, unit: TimeUnit) -> String {
         let mut page = Page::default();
         ratelimit_prometheus::write(&mut page, self, loads, unit);
         page.into_text()
     }
 
     /// The reference service's counters, as lines `name: value`.
-    pub fn lines(&self, loads: Loads) -> String {
+    pub fn lines(&self, loads: LoadCounts) -> String {
         let mut text = String::new();
-        for (name, count) in reference_names::others(self, loads) {
+        for (name, count) in reference_names::global_counters(self, loads) {
             text.push_str(&format!("{name}: {count}\n"));
         }
         for limit in self.limits.all() {
-            let prefix = reference_names::prefix_of(&limit);
-            for (last, count) in reference_names::counters_of(&limit) {
+            let prefix = reference_names::limit_prefix(&limit);
+            for (last, count) in reference_names::limit_counters(&limit) {
                 text.push_str(&format!("{prefix}.{last}: {count}\n"));
             }
         }
@@ -110,14 +110,13 @@ impl Statistics {
         self.store_errors.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Calls without a decision because of what was asked, or for want of a configuration or of
-    /// memory for what was sent.
+    /// Calls that failed for an invalid request, or for lack of a configuration or of memory.
     pub(crate) fn service_errors(&self) -> u64 {
         self.service_errors.load(Ordering::Relaxed)
     }
 
-    /// Calls without a decision because the ledger was full or out of reach: the reference's errors of
-    /// its backend.
+    /// Calls without a decision because the ledger was full or unavailable: the reference's errors
+    /// of its backend.
     pub(crate) fn store_errors(&self) -> u64 {
         self.store_errors.load(Ordering::Relaxed)
     }

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use super::Statistics;
 use super::exposition::Page;
-use super::histogram::{BOUNDS, Times};
-use super::reference_names::{Loads, METHOD, counters_of, sanitized, unknown_domains};
+use super::histogram::{BOUNDS, HistogramSnapshot};
+use super::reference_names::{LoadCounts, METHOD, limit_counters, sanitize, unknown_domains};
 use crate::metrics::ratelimit::{
     CONFIG_LOAD_ERROR, CONFIG_LOAD_SUCCESS, DOMAIN_NOT_FOUND, ERRORS, GLOBAL_SHADOW_MODE,
     LIMIT_COUNTERS, RESPONSE_TIME, TOTAL_REQUESTS,
 };
 
-/// How the times of answers are told.
+/// The unit of exported response times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimeUnit {
     /// Seconds, as the name says.
@@ -25,7 +25,7 @@ pub enum TimeUnit {
     Milliseconds,
 }
 
-/// Bounds of the reference's buckets, in the unit that is told, as text and in thousandths.
+/// Bounds of the reference's buckets, in the exported unit, as text and in thousandths.
 const REFERENCE_BOUNDS: [(&str, u64); 11] = [
     ("0.005", 5),
     ("0.01", 10),
@@ -45,7 +45,7 @@ const REFERENCE_BOUNDS: [(&str, u64); 11] = [
 type Labels = (String, String, Option<String>);
 
 /// Writes all of it.
-pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: Loads, unit: TimeUnit) {
+pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: LoadCounts, unit: TimeUnit) {
     limits(page, statistics);
     page.family(DOMAIN_NOT_FOUND, "counter", "Descriptors in domains that are not configured.");
     for (domain, count) in unknown_domains(statistics) {
@@ -59,7 +59,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: Loads, unit
     for (kind, count) in errors {
         page.sample(ERRORS, &[("err_type", kind)], count);
     }
-    let times = statistics.rls.totals().times;
+    let times = statistics.rls.totals().latency;
     page.family(TOTAL_REQUESTS, "counter", "Calls that were answered.");
     page.sample(TOTAL_REQUESTS, &[("grpc_method", METHOD)], times.count());
     response_time(page, &times, unit);
@@ -76,12 +76,12 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: Loads, unit
 fn limits(page: &mut Page, statistics: &Statistics) {
     let mut sums: BTreeMap<Labels, [u64; LIMIT_COUNTERS.len()]> = BTreeMap::new();
     for limit in statistics.limits.all() {
-        let mut levels = limit.levels.iter().map(|level| sanitized(level));
+        let mut levels = limit.levels.iter().map(|level| sanitize(level));
         let first = levels.next().unwrap_or_default();
-        let labels = (sanitized(&limit.domain), first, levels.next());
+        let labels = (sanitize(&limit.domain), first, levels.next());
         let sum = sums.entry(labels).or_default();
-        // What was given back is shown in `/metrics` only: the reference's mapping has no name for it.
-        for (sum, (_, count)) in sum.iter_mut().zip(counters_of(&limit)) {
+        // Refunds appear in `/metrics` only: the reference's mapping has no name for it.
+        for (sum, (_, count)) in sum.iter_mut().zip(limit_counters(&limit)) {
             *sum = sum.saturating_add(count);
         }
     }
@@ -95,7 +95,7 @@ fn limits(page: &mut Page, statistics: &Statistics) {
     }
 }
 
-fn response_time(page: &mut Page, times: &Times, unit: TimeUnit) {
+fn response_time(page: &mut Page, times: &HistogramSnapshot, unit: TimeUnit) {
     page.family(RESPONSE_TIME, "histogram", "Time from a call's headers to its response.");
     let (thousandth, scale) = match unit {
         TimeUnit::Seconds => (Duration::from_millis(1), 1.0),

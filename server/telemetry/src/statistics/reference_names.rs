@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{LimitFigures, Statistics};
+use super::{LimitStats, Statistics};
 
 const SERVICE: &str = "ratelimit.service";
 const SERVER: &str = "ratelimit_server";
@@ -13,18 +13,18 @@ const SERVER: &str = "ratelimit_server";
 /// The one method of the service, as the reference names it.
 pub(crate) const METHOD: &str = "ShouldRateLimit";
 
-/// Contents of the configuration, by what became of them.
+/// Configuration loads by outcome.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Loads {
-    /// Taken over.
+pub struct LoadCounts {
+    /// Applied.
     pub ok: u64,
     /// Refused.
     pub failed: u64,
 }
 
 /// The counters of a limit: the last part of each name, and what it counts.
-pub(crate) fn counters_of(limit: &LimitFigures) -> [(&'static str, u64); 6] {
-    let hits = limit.figures.read();
+pub(crate) fn limit_counters(limit: &LimitStats) -> [(&'static str, u64); 6] {
+    let hits = limit.counters.read();
     [
         ("total_hits", hits.total),
         ("within_limit", hits.within),
@@ -36,14 +36,14 @@ pub(crate) fn counters_of(limit: &LimitFigures) -> [(&'static str, u64); 6] {
 }
 
 /// The name of a limit's counters but for the last part.
-pub(crate) fn prefix_of(limit: &LimitFigures) -> String {
-    format!("{SERVICE}.rate_limit.{}", sanitized(&limit.name))
+pub(crate) fn limit_prefix(limit: &LimitStats) -> String {
+    format!("{SERVICE}.rate_limit.{}", sanitize(&limit.name))
 }
 
 /// The counters that belong to no limit. The order is always the same, domains last; they are only
 /// ever added to.
-pub(crate) fn others(statistics: &Statistics, loads: Loads) -> Vec<(String, u64)> {
-    let calls = statistics.rls.totals().times.count();
+pub(crate) fn global_counters(statistics: &Statistics, loads: LoadCounts) -> Vec<(String, u64)> {
+    let calls = statistics.rls.totals().latency.count();
     let mut all = vec![
         (format!("{SERVICE}.config_load_success"), loads.ok),
         (format!("{SERVICE}.config_load_error"), loads.failed),
@@ -58,18 +58,18 @@ pub(crate) fn others(statistics: &Statistics, loads: Loads) -> Vec<(String, u64)
     all
 }
 
-/// Domains that are not configured, as they are spelled here. Callers choose them, so several may
-/// be spelled alike: those are one counter.
+/// Unconfigured domains by sanitized name. Callers choose them, so names may collide; those share a
+/// counter.
 pub(crate) fn unknown_domains(statistics: &Statistics) -> BTreeMap<String, u64> {
     let mut sums = BTreeMap::<_, u64>::new();
     for (domain, count) in statistics.unknown_domains.all() {
-        let sum = sums.entry(sanitized(&domain)).or_default();
+        let sum = sums.entry(sanitize(&domain)).or_default();
         *sum = sum.saturating_add(count);
     }
     sums
 }
 
-/// The timer of answers.
+/// The name of the response timer.
 pub(crate) fn response_time() -> String {
     format!("{SERVER}.{METHOD}.response_time")
 }
@@ -77,7 +77,7 @@ pub(crate) fn response_time() -> String {
 /// A name without the characters that statsd divides by, and with addresses in one piece: `:` and
 /// `|` become `_`, and so do the dots of an IPv4 address. Control characters, which the reference
 /// leaves to break its lines, become `_`, too.
-pub(crate) fn sanitized(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     let mut name = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_sanitized_as_the_reference_does() {
+    fn sanitizes_names_like_the_reference() {
         for (text, name) in [
             ("d.k_v", "d.k_v"),
             ("d.path_/a:b|c", "d.path_/a_b_c"),
@@ -131,7 +131,7 @@ mod tests {
             ("a\nb\rc\td\u{0}", "a_b_c_d_"),
             ("", ""),
         ] {
-            assert_eq!(sanitized(text), name, "{text:?}");
+            assert_eq!(sanitize(text), name, "{text:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Domains that were asked for and are not configured: mostly a spelling that an operator wants to
-//! see, so they are shown by name, but only so many of them.
+//! Bounded counts of requested domains that are not configured. They are mostly typos, so they are
+//! reported by name.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use dashmap::{DashMap, Entry};
 use tollgate_core::descriptor::INLINE_DOMAIN;
 
-use super::names::OTHER;
+use super::limit_registry::OTHER;
 
 /// Domains with a count of their own; whatever comes later shares one.
 const DOMAINS_MAX: usize = 100;
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hundred_domains_are_told_apart() {
+    fn unknown_domains_are_capped() {
         let domains = UnknownDomains::default();
         for number in 0..150_u64 {
             domains.count(&format!("d{number}"), 2);
@@ -75,9 +75,9 @@ mod tests {
         domains.count("d0", 1);
         let all = domains.all();
         assert_eq!(all.len(), DOMAINS_MAX + 1);
-        let of = |name: &str| all.iter().find(|(found, _)| &**found == name).map(|(_, n)| *n);
+        let count_of = |name: &str| all.iter().find(|(found, _)| &**found == name).map(|(_, n)| *n);
         assert_eq!(
-            (of("d0"), of("d99"), of("d100"), of(OTHER)),
+            (count_of("d0"), count_of("d99"), count_of("d100"), count_of(OTHER)),
             (Some(3), Some(2), None, Some(100))
         );
     }

@@ -1,36 +1,36 @@
-//! Providers that know clients by their certificates.
+//! Validates client certificate providers.
 
-use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, Part, Voucher};
+use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, NamePart, TrustedProxy};
 
 use super::Validator;
-use crate::authorization::KnownBy;
-use crate::document::Trail;
-use crate::raw::{LISTED, RawCertificate, RawCertificateSource, RawPart};
+use crate::authorization::ProviderSettings;
+use crate::document::KeyPath;
+use crate::raw::{LIST_LEN, RawCertificate, RawCertificateSource, RawNamePart};
 use crate::report::excerpt;
 
 impl Validator<'_> {
     pub(super) fn certificate(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
         raw: &RawCertificate,
-    ) -> Option<KnownBy> {
-        let most = usize::try_from(LISTED.max).unwrap_or(usize::MAX);
-        self.is_listed(&trail.key("trust"), raw.trust.len(), most);
-        let vouchers = self.vouchers(&trail.key("proxies"), &raw.proxies);
+    ) -> Option<ProviderSettings> {
+        let max = usize::try_from(LIST_LEN.max).unwrap_or(usize::MAX);
+        self.check_len(&key_path.key("trust"), raw.trust.len(), max);
+        let trusted_proxies = self.trusted_proxies(&key_path.key("proxies"), &raw.proxies);
         let is_in_header = raw.from != RawCertificateSource::Connection;
-        let is_from_told = self.document.is_told(&trail.key("from"));
-        if is_in_header == raw.proxies.is_empty() && !is_from_told {
+        let is_from_invalid = self.document.is_reported(&key_path.key("from"));
+        if is_in_header == raw.proxies.is_empty() && !is_from_invalid {
             let message = if is_in_header {
                 "is empty: any client can write that header; which proxies may?"
             } else {
                 "goes with `from: xfcc` and `from: client_cert`"
             };
-            self.refuse_whole(&trail.key("proxies"), message);
+            self.report_section(&key_path.key("proxies"), message);
         }
-        if raw.forward && !is_in_header && !is_from_told {
+        if raw.forward && !is_in_header && !is_from_invalid {
             let message = "goes with `from: xfcc` and `from: client_cert`";
-            self.issues.push(self.document.issue(&trail.key("forward"), message));
+            self.issues.push(self.document.issue(&key_path.key("forward"), message));
         }
         let settings = CertificateSettings {
             provider: name.into(),
@@ -46,35 +46,37 @@ impl Validator<'_> {
             is_forwarded: raw.forward,
         };
         match Certificates::new(settings) {
-            Ok(certificates) => Some(KnownBy::Certificate { certificates, vouchers }),
-            Err(wrong) => {
-                self.refuse_whole(&trail.key("trust"), wrong.to_string());
+            Ok(certificates) => {
+                Some(ProviderSettings::Certificate { certificates, proxies: trusted_proxies })
+            }
+            Err(error) => {
+                self.report_section(&key_path.key("trust"), error.to_string());
                 None
             }
         }
     }
 
-    fn vouchers(&mut self, trail: &Trail<'_>, raw: &[String]) -> Vec<Voucher> {
-        let mut vouchers = Vec::new();
+    fn trusted_proxies(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<TrustedProxy> {
+        let mut trusted_proxies = Vec::new();
         for (index, text) in raw.iter().enumerate() {
-            let Some(voucher) = Voucher::parse(text) else {
+            let Some(proxy) = TrustedProxy::parse(text) else {
                 let message = format!(
                     "expected an address, a network or the name of a certificate, found \"{}\"",
                     excerpt(text)
                 );
-                self.issues.push(self.document.issue(&trail.index(index), message));
+                self.issues.push(self.document.issue(&key_path.index(index), message));
                 continue;
             };
-            vouchers.push(voucher);
+            trusted_proxies.push(proxy);
         }
-        vouchers
+        trusted_proxies
     }
 }
 
-const fn part(raw: RawPart) -> Part {
+const fn part(raw: RawNamePart) -> NamePart {
     match raw {
-        RawPart::Nothing => Part::Nothing,
-        RawPart::Whole => Part::Whole,
-        RawPart::Rest => Part::Rest,
+        RawNamePart::Nothing => NamePart::Nothing,
+        RawNamePart::Whole => NamePart::Whole,
+        RawNamePart::Rest => NamePart::Rest,
     }
 }

@@ -1,29 +1,29 @@
-//! Providers, and what they want of tokens.
+//! Validates providers and their JWT settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::jwt::{Mapping, Settings};
-use tollgate_auth::{Algorithm, ApiKeySettings, Issuer, Place};
+use tollgate_auth::jwt::{ClaimMapping, Settings};
+use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer};
 
-use super::keys::Whose;
-use super::{TAKEN, Validator};
-use crate::authorization::{KeySource, KnownBy, Provider};
-use crate::document::Trail;
-use crate::raw::{self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawJwt, RawPlace};
+use super::jwks::KeyOwner;
+use super::{RESERVED_NAMES, Validator};
+use crate::authorization::{KeySource, Provider, ProviderSettings};
+use crate::document::KeyPath;
+use crate::raw::{self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawCredentialSource, RawJwt};
 use crate::report::excerpt;
 use crate::validate::is_header_name;
 
-/// Names, algorithms, places and claims that one list has.
-const LISTED_MAX: usize = 64;
+/// Maximum names, algorithms, sources or claims in one list.
+const LIST_LEN_MAX: usize = 64;
 
 /// Tenants of one issuer: all are compared with a token's.
 const TENANTS_MAX: usize = 1_000;
 
 /// Claims that a token must have unless the file says others.
-const REQUIRED: [&str; 4] = ["exp", "iss", "aud", "sub"];
+const REQUIRED_CLAIMS: [&str; 4] = ["exp", "iss", "aud", "sub"];
 
 impl Validator<'_> {
     pub(super) fn providers(
@@ -32,60 +32,61 @@ impl Validator<'_> {
         api_keys: &ApiKeySettings,
         base_dir: &Path,
     ) -> Vec<Provider> {
-        let section = Trail::Root.key("providers");
+        let section = KeyPath::Root.key("providers");
         let mut providers = Vec::new();
-        if !self.is_listed(&section, raw.len(), PROVIDERS_MAX) {
+        if !self.check_len(&section, raw.len(), PROVIDERS_MAX) {
             return providers;
         }
         for (name, one) in raw {
-            let trail = section.key(name);
-            if TAKEN.contains(&name.as_str()) {
+            let key_path = section.key(name);
+            if RESERVED_NAMES.contains(&name.as_str()) {
                 let message = format!("`{name}` means something else where a route requires it");
-                self.issues.push(self.document.issue(&trail, message));
+                self.issues.push(self.document.issue(&key_path, message));
             }
-            self.is_a_name(&trail, name);
+            self.check_name(&key_path, name);
             let by = match (&one.jwt, &one.api_key, &one.certificate) {
-                (Some(jwt), None, None) => self.jwt(&trail.key("jwt"), name, jwt, base_dir),
-                (None, Some(raw), None) => Some(KnownBy::ApiKey {
-                    places: self.places(&trail.key("api_key").key("from"), &raw.from),
+                (Some(jwt), None, None) => self.jwt(&key_path.key("jwt"), name, jwt, base_dir),
+                (None, Some(raw), None) => Some(ProviderSettings::ApiKey {
+                    locations: self
+                        .credential_sources(&key_path.key("api_key").key("from"), &raw.from),
                     is_forwarded: raw.forward,
                     settings: ApiKeySettings { provider: name.as_str().into(), ..api_keys.clone() },
                 }),
                 (None, None, Some(certificate)) => {
-                    self.certificate(&trail.key("certificate"), name, certificate)
+                    self.certificate(&key_path.key("certificate"), name, certificate)
                 }
                 _ => {
                     let message = "expected one of `jwt`, `api_key` and `certificate`";
-                    self.refuse_whole(&trail, message);
+                    self.report_section(&key_path, message);
                     None
                 }
             };
-            providers.extend(by.map(|by| Provider { name: name.as_str().into(), by }));
+            providers.extend(by.map(|by| Provider { name: name.as_str().into(), kind: by }));
         }
         providers
     }
 
     fn jwt(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
         raw: &RawJwt,
         base_dir: &Path,
-    ) -> Option<KnownBy> {
+    ) -> Option<ProviderSettings> {
         for (key, list) in [("audiences", &raw.audiences), ("types", &raw.types)] {
-            self.is_listed(&trail.key(key), list.len(), LISTED_MAX);
+            self.check_len(&key_path.key(key), list.len(), LIST_LEN_MAX);
         }
-        let issuer = self.issuer(&trail.key("issuer"), &raw.issuer);
-        let clients = self.token_names(&trail.key("clients"), &raw.clients, LISTED_MAX);
-        let tenants = self.token_names(&trail.key("tenants"), &raw.tenants, TENANTS_MAX);
-        let required = self.required(trail, raw);
-        let algorithms = self.algorithms(&trail.key("algorithms"), &raw.algorithms);
-        let places = self.places(&trail.key("from"), &raw.from);
-        let leeway = self.length(&trail.key("leeway"), raw.leeway, LEEWAY_MAX);
-        let lifetime = self.length(&trail.key("max_lifetime"), raw.max_lifetime, LIFETIME_MAX);
-        let whose = Whose { provider: name, issuer: issuer.as_ref() };
-        let keys = self.keys(&trail.key("keys"), &raw.keys, whose, base_dir)?;
-        self.refuse_shared_secrets(&trail.key("algorithms"), &algorithms, raw, &keys);
+        let issuer = self.issuer(&key_path.key("issuer"), &raw.issuer);
+        let clients = self.token_names(&key_path.key("clients"), &raw.clients, LIST_LEN_MAX);
+        let tenants = self.token_names(&key_path.key("tenants"), &raw.tenants, TENANTS_MAX);
+        let required = self.required_claims(key_path, raw);
+        let algorithms = self.algorithms(&key_path.key("algorithms"), &raw.algorithms);
+        let sources = self.credential_sources(&key_path.key("from"), &raw.from);
+        let leeway = self.duration(&key_path.key("leeway"), raw.leeway, LEEWAY_MAX);
+        let lifetime = self.duration(&key_path.key("max_lifetime"), raw.max_lifetime, LIFETIME_MAX);
+        let owner = KeyOwner { provider: name, issuer: issuer.as_ref() };
+        let keys = self.keys(&key_path.key("keys"), &raw.keys, owner, base_dir)?;
+        self.refuse_shared_secrets(&key_path.key("algorithms"), &algorithms, raw, &keys);
         let texts = |list: &[String]| list.iter().map(|text| text.as_str().into()).collect();
         let settings = Settings {
             name: Arc::from(name),
@@ -101,7 +102,7 @@ impl Validator<'_> {
             max_lifetime: (lifetime > Duration::ZERO).then_some(lifetime),
             required,
             is_revocation_strict: raw.strict_revocation,
-            mapping: Mapping {
+            mapping: ClaimMapping {
                 user: texts(&raw.claims.user),
                 email: texts(&raw.claims.email),
                 client: texts(&raw.claims.client),
@@ -110,13 +111,18 @@ impl Validator<'_> {
                 scopes: texts(&raw.claims.scopes),
             },
         };
-        Some(KnownBy::Token { places, is_forwarded: raw.forward, settings, keys })
+        Some(ProviderSettings::Token {
+            locations: sources,
+            is_forwarded: raw.forward,
+            settings,
+            keys,
+        })
     }
 
-    /// Nothing, if it is wrong.
-    fn issuer(&mut self, trail: &Trail<'_>, text: &str) -> Option<Issuer> {
+    /// Returns `None` if the issuer is invalid.
+    fn issuer(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<Issuer> {
         let issuer = Issuer::new(text);
-        // Whoever has another host has other keys, too.
+        // A different host would have different keys.
         let host = text.split_once("://").map_or("", |(_, rest)| rest).split('/').next();
         let message = if text.is_empty() {
             "is empty: name the issuer of the tokens"
@@ -129,16 +135,16 @@ impl Validator<'_> {
         } else {
             return Some(issuer);
         };
-        self.issues.push(self.document.issue(trail, message));
+        self.issues.push(self.document.issue(key_path, message));
         None
     }
 
-    /// Names that tokens have, none of them empty. GUIDs count in any case, and are kept in one.
-    fn token_names(&mut self, trail: &Trail<'_>, raw: &[String], most: usize) -> Vec<Box<str>> {
-        self.is_listed(trail, raw.len(), most);
+    /// Non-empty names to match in tokens. GUIDs are case-insensitive and stored in lower case.
+    fn token_names(&mut self, key_path: &KeyPath<'_>, raw: &[String], max: usize) -> Vec<Box<str>> {
+        self.check_len(key_path, raw.len(), max);
         if let Some(index) = raw.iter().position(String::is_empty) {
             let message = "is empty: no token would match";
-            self.issues.push(self.document.issue(&trail.index(index), message));
+            self.issues.push(self.document.issue(&key_path.index(index), message));
         }
         let name = |text: &String| match is_guid(text) {
             true => text.to_ascii_lowercase().into(),
@@ -147,56 +153,57 @@ impl Validator<'_> {
         raw.iter().map(name).collect()
     }
 
-    /// Claims that a token must have. One that must say for whom it is, must be for somebody.
-    fn required(&mut self, trail: &Trail<'_>, raw: &RawJwt) -> Vec<Arc<str>> {
+    /// The claims that a token must have. Requiring `aud` needs audiences to match it against.
+    fn required_claims(&mut self, key_path: &KeyPath<'_>, raw: &RawJwt) -> Vec<Arc<str>> {
         let is_by_client = raw.audiences.is_empty() && !raw.clients.is_empty();
-        let usual = REQUIRED.iter().filter(|claim| !is_by_client || **claim != "aud");
+        let defaults = REQUIRED_CLAIMS.iter().filter(|claim| !is_by_client || **claim != "aud");
         let required: Vec<Arc<str>> = match &raw.require {
             Some(claims) => claims.iter().map(|claim| claim.as_str().into()).collect(),
-            None => usual.map(|claim| (*claim).into()).collect(),
+            None => defaults.map(|claim| (*claim).into()).collect(),
         };
         if raw.audiences.is_empty()
             && !is_by_client
             && required.iter().any(|claim| **claim == *"aud")
             && !["audiences", "clients", "require"]
                 .iter()
-                .any(|key| self.document.is_told(&trail.key(key)))
+                .any(|key| self.document.is_reported(&key_path.key(key)))
         {
             let message = "is empty: which `aud` is your API's?";
-            let issue = self.document.issue(&trail.key("audiences"), message);
+            let issue = self.document.issue(&key_path.key("audiences"), message);
             let help = "if the issuer's tokens have no `aud`, list in `clients` whose tokens count";
             self.issues.push(issue.with_help(help));
         }
         required
     }
 
-    fn algorithms(&mut self, trail: &Trail<'_>, raw: &[String]) -> Vec<Algorithm> {
+    fn algorithms(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<Algorithm> {
         if raw.is_empty() {
-            self.refuse_whole(trail, "is empty: no token would be accepted");
+            self.report_section(key_path, "is empty: no token would be accepted");
         }
         let mut algorithms = Vec::new();
-        for (index, name) in raw.iter().enumerate().take(LISTED_MAX) {
-            match Algorithm::of_name(name) {
+        for (index, name) in raw.iter().enumerate().take(LIST_LEN_MAX) {
+            match Algorithm::from_name(name) {
                 Some(algorithm) => algorithms.push(algorithm),
                 None => {
-                    let known = Algorithm::ALL.map(Algorithm::name);
+                    let supported = Algorithm::ALL.map(Algorithm::name);
                     let message = format!(
                         "expected one of {}, found \"{}\"",
-                        known.join(", "),
+                        supported.join(", "),
                         excerpt(name)
                     );
-                    let issue = self.document.issue(&trail.index(index), message);
-                    self.issues.push(issue.with_nearest(name, known));
+                    let issue = self.document.issue(&key_path.index(index), message);
+                    self.issues.push(issue.with_suggestion(name, supported));
                 }
             }
         }
         algorithms
     }
 
-    /// Whoever can check an HMAC can also make one: a set that others can read must never be used so.
+    /// Anyone who can verify an HMAC can also forge one, so a public key set must never be used for
+    /// it.
     fn refuse_shared_secrets(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         algorithms: &[Algorithm],
         raw: &RawJwt,
         keys: &KeySource,
@@ -204,60 +211,65 @@ impl Validator<'_> {
         let shared = algorithms.iter().filter(|algorithm| algorithm.is_symmetric()).count();
         let message = if shared > 0 && shared < algorithms.len() {
             "HS256 and its like go with no other algorithm"
-        } else if shared > 0 && matches!(keys, KeySource::Fetched(_)) {
+        } else if shared > 0 && matches!(keys, KeySource::Remote(_)) {
             "HS256 and its like need a secret that is configured here: `keys: {secret: …}`"
         } else if shared == 0 && !raw.keys.secret.is_empty() {
             "`keys.secret` is for HS256, HS384 and HS512"
         } else {
             return;
         };
-        self.refuse_whole(trail, message);
+        self.report_section(key_path, message);
     }
 
-    fn places(&mut self, trail: &Trail<'_>, raw: &[RawPlace]) -> Vec<Place> {
+    fn credential_sources(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &[RawCredentialSource],
+    ) -> Vec<CredentialSource> {
         if raw.is_empty() {
-            self.refuse_whole(trail, "is empty: no credential could be presented");
+            self.report_section(key_path, "is empty: no credential could be presented");
         }
-        let mut places = Vec::new();
-        for (index, RawPlace { header, scheme, cookie, query }) in raw.iter().enumerate() {
-            let place = match (header.as_str(), cookie.as_str(), query.as_str()) {
-                (header, "", "") if is_header_name(header) => Some(Place::Header {
+        let mut sources = Vec::new();
+        for (index, RawCredentialSource { header, scheme, cookie, query }) in raw.iter().enumerate()
+        {
+            let source = match (header.as_str(), cookie.as_str(), query.as_str()) {
+                (header, "", "") if is_header_name(header) => Some(CredentialSource::Header {
                     name: header.to_ascii_lowercase().into(),
                     scheme: (!scheme.is_empty()).then(|| scheme.as_str().into()),
                 }),
                 ("", cookie, "") if is_token(cookie) && scheme.is_empty() => {
-                    Some(Place::Cookie(cookie.into()))
+                    Some(CredentialSource::Cookie(cookie.into()))
                 }
                 ("", "", query) if is_token(query) && scheme.is_empty() => {
-                    Some(Place::Query(query.into()))
+                    Some(CredentialSource::Query(query.into()))
                 }
                 _ => None,
             };
-            match place {
-                Some(place) if !places.contains(&place) => places.push(place),
+            match source {
+                Some(source) if !sources.contains(&source) => sources.push(source),
                 Some(_) => {
                     let message = "this place is listed twice";
-                    self.issues.push(self.document.issue(&trail.index(index), message));
+                    self.issues.push(self.document.issue(&key_path.index(index), message));
                 }
                 None => {
                     let message = "expected the name of a `header` (with its `scheme`), a `cookie` \
                                    or a parameter of the `query`";
-                    self.refuse_whole(&trail.index(index), message);
+                    self.report_section(&key_path.index(index), message);
                 }
             }
         }
-        places
+        sources
     }
 }
 
 /// Whether a text is 32 hexadecimal digits in the groups of a GUID.
 fn is_guid(text: &str) -> bool {
-    let is_of_it = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.split('-').all(is_of_it)
+    let is_valid = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.split('-').all(is_valid)
 }
 
-/// Whether a cookie or parameter can be called so without being written in another way.
+/// Whether this is a cookie or parameter name that needs no escaping.
 fn is_token(name: &str) -> bool {
-    let is_of_it = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    (1..=LISTED_MAX).contains(&name.len()) && name.bytes().all(is_of_it)
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    (1..=LIST_LEN_MAX).contains(&name.len()) && name.bytes().all(is_valid)
 }

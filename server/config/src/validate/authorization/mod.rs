@@ -1,11 +1,11 @@
-//! The sections `providers`, `requirements`, `routes` and `authorization`: who may do what.
+//! Validates `providers`, `requirements`, `routes` and `authorization`.
 
 mod api_keys;
 mod certificate;
-mod charged;
+mod jwks;
 mod jwt;
-mod keys;
 mod requirements;
+mod route_limits;
 mod routes;
 
 use std::collections::BTreeSet;
@@ -14,23 +14,23 @@ use std::sync::Arc;
 
 use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
 use tollgate_core::limit::Rules;
-use tollgate_core::path::Tolerated;
+use tollgate_core::path::PathOptions;
 use tollgate_core::time::Wall;
 
-use self::charged::all_named;
-use self::requirements::Shown;
+use self::requirements::Requirements;
+use self::route_limits::all_named;
 use super::Validator;
 use crate::authorization::{Authorization, DecisionLog, OnRouteMismatch};
-use crate::document::Trail;
-use crate::raw::{self, RawDecisionLog, RawRouteMismatch, RawTolerated};
+use crate::document::KeyPath;
+use crate::raw::{self, RawDecisionLog, RawPathTolerance, RawRouteMismatch};
 
-/// Names that mean something else where a requirement is named.
-const TAKEN: [&str; 2] = ["none", "deny"];
+/// Names with a special meaning in `require`.
+const RESERVED_NAMES: [&str; 2] = ["none", "deny"];
 
 /// Bytes of a provider's, a requirement's or a route's name: it stands in logs and metrics.
 const NAME_BYTES_MAX: usize = 64;
 
-/// The names of all tiers that a file gives numbers.
+/// The names of all tiers that the file sets quotas for.
 fn tiers(raw: &raw::RawConfig) -> Arc<[Box<str>]> {
     let of_routes = raw.routes.iter().flat_map(|route| route.tiers.keys());
     let all: BTreeSet<Box<str>> =
@@ -47,27 +47,27 @@ impl Validator<'_> {
     ) -> Authorization {
         let (issuing, api_keys) = self.api_keys(&raw.authorization, base_dir);
         let providers = self.providers(&raw.providers, &api_keys, base_dir);
-        let shown = self.requirements(&raw.requirements, &providers);
-        let routes = self.routes(raw, limits, &shown, &providers);
+        let requirements = self.requirements(&raw.requirements, &providers);
+        let routes = self.routes(raw, limits, &requirements, &providers);
         let is_tolerated = |form| raw.authorization.tolerate.contains(&form);
-        let tolerated = Tolerated {
-            encoded_slash: is_tolerated(RawTolerated::EncodedSlash),
-            semicolon: is_tolerated(RawTolerated::Semicolon),
-            double_encoding: is_tolerated(RawTolerated::DoubleEncoding),
-            empty_segments: is_tolerated(RawTolerated::EmptySegments),
+        let tolerated = PathOptions {
+            encoded_slash: is_tolerated(RawPathTolerance::EncodedSlash),
+            semicolon: is_tolerated(RawPathTolerance::Semicolon),
+            double_encoding: is_tolerated(RawPathTolerance::DoubleEncoding),
+            empty_segments: is_tolerated(RawPathTolerance::EmptySegments),
         };
-        let (table, rollouts) = self.table(raw, &routes, tolerated, base_dir);
+        let (table, rollouts) = self.route_table(raw, &routes, tolerated, base_dir);
         Authorization {
             table: Arc::new(table),
             rollouts,
             providers,
             routes,
             tolerated,
-            before: self.charged_before("limits", &raw.authorization.limits, limits),
-            failed: self.charged_before("failed_limits", &raw.authorization.failed_limits, limits),
+            before: self.pre_auth_limits("limits", &raw.authorization.limits, limits),
+            failed: self.pre_auth_limits("failed_limits", &raw.authorization.failed_limits, limits),
             named: all_named(&raw.tiers, limits),
             on_route_mismatch: match raw.authorization.on_route_mismatch {
-                RawRouteMismatch::Judge => OnRouteMismatch::Judge,
+                RawRouteMismatch::Judge => OnRouteMismatch::UseNewest,
                 RawRouteMismatch::Refuse => OnRouteMismatch::Refuse,
             },
             tiers: tiers(raw),
@@ -84,20 +84,20 @@ impl Validator<'_> {
         }
     }
 
-    /// Whether a provider, requirement or route can be called so; says why not.
-    pub(super) fn is_a_name(&mut self, trail: &Trail<'_>, name: &str) -> bool {
+    /// Whether this is a valid provider, requirement or route name; reports an error if not.
+    pub(super) fn check_name(&mut self, key_path: &KeyPath<'_>, name: &str) -> bool {
         let allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-');
         let fits = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(allowed);
         if !fits {
             let message =
                 format!("a name is 1 to {NAME_BYTES_MAX} of `a`-`z`, `0`-`9`, `.`, `_` and `-`");
-            self.issues.push(self.document.issue(trail, message));
+            self.issues.push(self.document.issue(key_path, message));
         }
         fits
     }
 
     fn revoked(&mut self, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
-        let section = Trail::Root.key("authorization");
+        let section = KeyPath::Root.key("authorization");
         let section = section.key("revoked");
         if raw.len() > REVOCATIONS_MAX {
             let message = format!("expected at most {REVOCATIONS_MAX}, found {}", raw.len());
@@ -116,7 +116,7 @@ impl Validator<'_> {
                 },
                 _ => {
                     let message = "expected either `id`, or `user` and `issued_before`";
-                    self.refuse_whole(&section.index(index), message);
+                    self.report_section(&section.index(index), message);
                     continue;
                 }
             });
@@ -124,12 +124,12 @@ impl Validator<'_> {
         revoked
     }
 
-    /// Whether a list is short enough; says so if it is not.
-    pub(super) fn is_listed(&mut self, trail: &Trail<'_>, count: usize, most: usize) -> bool {
-        if count > most {
-            let message = format!("expected at most {most}, found {count}");
-            self.issues.push(self.document.issue(trail, message));
+    /// Whether a list is short enough; reports an error if not.
+    pub(super) fn check_len(&mut self, key_path: &KeyPath<'_>, count: usize, max: usize) -> bool {
+        if count > max {
+            let message = format!("expected at most {max}, found {count}");
+            self.issues.push(self.document.issue(key_path, message));
         }
-        count <= most
+        count <= max
     }
 }

@@ -1,23 +1,23 @@
-//! Requirements: names to providers, put together.
+//! Resolves `requirements` to combinations of providers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tollgate_auth::{Identity, Requirement};
 
-use super::{TAKEN, Validator};
+use super::{RESERVED_NAMES, Validator};
 use crate::authorization::Provider;
-use crate::document::Trail;
+use crate::document::KeyPath;
 use crate::raw::RawRequirement;
 use crate::report::excerpt;
 
-/// Requirements inside each other.
+/// Maximum nesting depth of requirements.
 const DEPTH_MAX: usize = 8;
 
-/// Providers that one requirement may come to: each is asked for every request.
+/// Maximum providers per requirement: each is evaluated on every request.
 const PROVIDERS_MAX: usize = 16;
 
-/// Names that one requirement may come to, each as often as it is reached: a few lines can stand for
+/// Maximum names that a requirement expands to, counting repeats: a few lines can expand to
 /// millions.
 const NAMES_MAX: usize = 64;
 
@@ -25,151 +25,158 @@ const NAMES_MAX: usize = 64;
 const REQUIREMENTS_MAX: usize = 1_000;
 
 /// What can be required, by name: providers and requirements.
-pub(super) type Shown = BTreeMap<String, Requirement>;
+pub(super) type Requirements = BTreeMap<String, Requirement>;
 
 impl Validator<'_> {
     pub(super) fn requirements(
         &mut self,
         raw: &BTreeMap<String, RawRequirement>,
         providers: &[Provider],
-    ) -> Shown {
-        let section = Trail::Root.key("requirements");
+    ) -> Requirements {
+        let section = KeyPath::Root.key("requirements");
         let named = providers.iter().enumerate();
-        let mut shown: Shown = named
-            .map(|(place, one)| (one.name.to_string(), Requirement::Provider(place)))
+        let mut by_name: Requirements = named
+            .map(|(index, one)| (one.name.to_string(), Requirement::Provider(index)))
             .collect();
-        if !self.is_listed(&section, raw.len(), REQUIREMENTS_MAX) {
-            return shown;
+        if !self.check_len(&section, raw.len(), REQUIREMENTS_MAX) {
+            return by_name;
         }
         for (name, one) in raw {
-            let trail = section.key(name);
+            let key_path = section.key(name);
             for (key, names) in [("any", &one.any), ("all", &one.all)] {
-                self.refuse_unknown(&trail.key(key), names, raw, &shown);
+                self.refuse_unknown(&key_path.key(key), names, raw, &by_name);
             }
-            if TAKEN.contains(&name.as_str()) || shown.contains_key(name) {
+            if RESERVED_NAMES.contains(&name.as_str()) || by_name.contains_key(name) {
                 let message = format!("`{name}` means something else where a route requires it");
-                self.issues.push(self.document.issue(&trail, message));
+                self.issues.push(self.document.issue(&key_path, message));
             }
-            self.is_a_name(&trail, name);
+            self.check_name(&key_path, name);
         }
         for name in raw.keys() {
-            let mut resolving = Resolving { raw, shown: &shown, above: Vec::new(), names: 0 };
-            match resolving.resolve(name) {
+            let mut resolver = Resolver { raw, by_name: &by_name, stack: Vec::new(), names: 0 };
+            match resolver.resolve(name) {
                 Ok(requirement) if requirement.providers().len() > PROVIDERS_MAX => {
                     let message = format!("expands to more than {PROVIDERS_MAX} providers");
                     self.issues.push(self.document.issue(&section.key(name), message));
                 }
-                Ok(requirement) => drop(shown.insert(name.clone(), requirement)),
-                // What is wrong with another requirement is said of that one, unless it is its depth.
-                Err(Unresolved { of, why }) if of != *name && !matches!(why, Why::Deep) => {}
-                Err(wrong) => self.unresolved(&section, &wrong),
+                Ok(requirement) => drop(by_name.insert(name.clone(), requirement)),
+                // Another requirement's error is reported there, unless it is about depth.
+                Err(ResolveError { requirement, kind })
+                    if requirement != *name && !matches!(kind, ErrorKind::TooDeep) => {}
+                Err(error) => self.report_unresolved(&section, &error),
             }
         }
-        shown
+        by_name
     }
 
-    /// Whether a provider or a requirement has this name, right or wrong.
-    pub(super) fn can_be_required(&self, name: &str) -> bool {
+    /// Whether a provider or requirement has this name, valid or not.
+    pub(super) fn is_declared(&self, name: &str) -> bool {
         ["providers", "requirements"].iter().any(|section| self.document.has(section, name))
     }
 
-    /// Tells of all names that neither a provider nor a requirement has. One that is there, but wrong, is
-    /// told there.
+    /// Reports names that are neither a provider nor a requirement. An invalid one is reported at
+    /// its definition.
     fn refuse_unknown(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         names: &[String],
         raw: &BTreeMap<String, RawRequirement>,
-        shown: &Shown,
+        by_name: &Requirements,
     ) {
         for (index, name) in names.iter().enumerate() {
-            if raw.contains_key(name) || shown.contains_key(name) || self.can_be_required(name) {
+            if raw.contains_key(name) || by_name.contains_key(name) || self.is_declared(name) {
                 continue;
             }
             self.issues.push_with(|| {
                 let message = format!("`{}` is no provider and no requirement", excerpt(name));
-                let known = raw.keys().chain(shown.keys()).map(String::as_str);
-                self.document.issue(&trail.index(index), message).with_nearest(name, known)
+                let candidates = raw.keys().chain(by_name.keys()).map(String::as_str);
+                self.document
+                    .issue(&key_path.index(index), message)
+                    .with_suggestion(name, candidates)
             });
         }
     }
 
-    fn unresolved(&mut self, section: &Trail<'_>, wrong: &Unresolved) {
-        let trail = section.key(&wrong.of);
-        let message = match &wrong.why {
-            Why::Unknown => return,
-            Why::Circle => "refers to itself".to_owned(),
-            Why::Deep => format!("has more than {DEPTH_MAX} requirements inside each other"),
-            Why::Long => format!("expands to more than {NAMES_MAX} names"),
-            Why::Form => "expected either `any` or `all`, with at least one name".to_owned(),
-            Why::Tier => "`anonymous_tier` goes with `allow_missing`".to_owned(),
+    fn report_unresolved(&mut self, section: &KeyPath<'_>, error: &ResolveError) {
+        let key_path = section.key(&error.requirement);
+        let message = match &error.kind {
+            ErrorKind::Unknown => return,
+            ErrorKind::Cycle => "refers to itself".to_owned(),
+            ErrorKind::TooDeep => {
+                format!("has more than {DEPTH_MAX} requirements inside each other")
+            }
+            ErrorKind::TooManyNames => format!("expands to more than {NAMES_MAX} names"),
+            ErrorKind::Malformed => {
+                "expected either `any` or `all`, with at least one name".to_owned()
+            }
+            ErrorKind::UnusedTier => "`anonymous_tier` goes with `allow_missing`".to_owned(),
         };
-        if matches!(wrong.why, Why::Form | Why::Tier) {
-            return self.refuse_whole(&trail, message);
+        if matches!(error.kind, ErrorKind::Malformed | ErrorKind::UnusedTier) {
+            return self.report_section(&key_path, message);
         }
-        self.issues.push(self.document.issue(&trail, message));
+        self.issues.push(self.document.issue(&key_path, message));
     }
 }
 
-struct Unresolved {
-    of: String,
-    why: Why,
+struct ResolveError {
+    requirement: String,
+    kind: ErrorKind,
 }
 
-enum Why {
-    /// It is told where the name stands.
+enum ErrorKind {
+    /// Reported where the name is used.
     Unknown,
-    Circle,
-    Deep,
-    Long,
-    Form,
-    Tier,
+    Cycle,
+    TooDeep,
+    TooManyNames,
+    Malformed,
+    UnusedTier,
 }
 
-struct Resolving<'a> {
+struct Resolver<'a> {
     raw: &'a BTreeMap<String, RawRequirement>,
-    shown: &'a Shown,
-    /// Requirements that the present one stands in.
-    above: Vec<&'a str>,
+    by_name: &'a Requirements,
+    /// The requirements that enclose the current one.
+    stack: Vec<&'a str>,
     names: usize,
 }
 
-impl<'a> Resolving<'a> {
-    fn resolve(&mut self, name: &'a str) -> Result<Requirement, Unresolved> {
-        let unresolved = |why| Unresolved { of: name.to_owned(), why };
-        if self.above.contains(&name) {
-            return Err(unresolved(Why::Circle));
+impl<'a> Resolver<'a> {
+    fn resolve(&mut self, name: &'a str) -> Result<Requirement, ResolveError> {
+        let unresolved = |kind| ResolveError { requirement: name.to_owned(), kind };
+        if self.stack.contains(&name) {
+            return Err(unresolved(ErrorKind::Cycle));
         }
-        if self.above.len() >= DEPTH_MAX {
-            return Err(unresolved(Why::Deep));
+        if self.stack.len() >= DEPTH_MAX {
+            return Err(unresolved(ErrorKind::TooDeep));
         }
         self.names += 1;
         if self.names > NAMES_MAX {
-            let of = self.above.first().copied().unwrap_or(name).to_owned();
-            return Err(Unresolved { of, why: Why::Long });
+            let requirement = self.stack.first().copied().unwrap_or(name).to_owned();
+            return Err(ResolveError { requirement, kind: ErrorKind::TooManyNames });
         }
         let Some(one) = self.raw.get(name) else {
-            let known = self.shown.get(name).cloned();
-            let of = self.above.last().copied().unwrap_or(name).to_owned();
-            return known.ok_or(Unresolved { of, why: Why::Unknown });
+            let provider = self.by_name.get(name).cloned();
+            let requirement = self.stack.last().copied().unwrap_or(name).to_owned();
+            return provider.ok_or(ResolveError { requirement, kind: ErrorKind::Unknown });
         };
-        self.above.push(name);
+        self.stack.push(name);
         let requirement = match (one.any.as_slice(), one.all.as_slice()) {
-            ([], []) | ([_, ..], [_, ..]) => return Err(unresolved(Why::Form)),
-            (any, []) => Requirement::Any(self.each(any)?),
-            ([], all) => Requirement::All(self.each(all)?),
+            ([], []) | ([_, ..], [_, ..]) => return Err(unresolved(ErrorKind::Malformed)),
+            (any, []) => Requirement::Any(self.resolve_all(any)?),
+            ([], all) => Requirement::All(self.resolve_all(all)?),
         };
-        self.above.pop();
+        self.stack.pop();
         if !one.allow_missing {
             let has_tier = !one.anonymous_tier.is_empty();
-            return if has_tier { Err(unresolved(Why::Tier)) } else { Ok(requirement) };
+            return if has_tier { Err(unresolved(ErrorKind::UnusedTier)) } else { Ok(requirement) };
         }
         let tier = (!one.anonymous_tier.is_empty()).then(|| one.anonymous_tier.as_str().into());
-        let nobody = Arc::new(Identity::anonymous(tier));
-        Ok(Requirement::OrNothing(Box::new(requirement), nobody))
+        let anonymous = Arc::new(Identity::anonymous(tier));
+        Ok(Requirement::Optional(Box::new(requirement), anonymous))
     }
 
-    fn each(&mut self, names: &'a [String]) -> Result<Vec<Requirement>, Unresolved> {
+    fn resolve_all(&mut self, names: &'a [String]) -> Result<Vec<Requirement>, ResolveError> {
         names.iter().map(|name| self.resolve(name)).collect()
     }
 }

@@ -1,99 +1,106 @@
-//! Routes, and what their upstreams are told.
+//! Validates routes and the identity headers sent to their upstreams.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use tollgate_auth::{
-    HeaderSource, Injection, Place, Policy, Requirement, Reserved, Rule, Telling, Wants,
+    CredentialSource, HeaderPolicy, HeaderSource, Injection, Policy, Requirement, ReservedHeaders,
+    RouteAccess, Rule,
 };
 use tollgate_core::limit::Rules;
 use tollgate_core::route::{
-    Condition, HostPattern, Match, PathPattern, Routes, Unreachable, Value,
+    Condition, HostPattern, Match, PathPattern, Routes, UnreachableRoute, ValueMatch,
 };
 
-use super::{Shown, Validator};
-use crate::authorization::{KnownBy, Provider};
-use crate::document::Trail;
+use super::{Requirements, Validator};
+use crate::authorization::{Provider, ProviderSettings};
+use crate::document::KeyPath;
 use crate::is_header_name;
 use crate::raw::{ROUTES_MAX, RawConfig, RawMatch, RawRoute, RawRouteUnavailable};
 use crate::report::{ISSUES_MAX, excerpt};
 
-/// Bytes of a method: longer ones are nobody's.
+/// Maximum method length; no real one is longer.
 const METHOD_BYTES_MAX: usize = 32;
 
 /// Policies by their text: a file repeats them, and each takes a moment to compile.
-type Policies = HashMap<String, Option<Arc<Policy>>>;
+type PolicyCache = HashMap<String, Option<Arc<Policy>>>;
 
 impl Validator<'_> {
     pub(super) fn routes(
         &mut self,
         raw: &RawConfig,
         limits: &Rules,
-        shown: &Shown,
+        by_name: &Requirements,
         providers: &[Provider],
     ) -> Vec<(Match, Arc<Rule>)> {
-        let section = Trail::Root.key("routes");
-        let reserved = self.reserved(raw).except(credentials(providers));
-        if !self.is_listed(&section, raw.routes.len(), ROUTES_MAX) {
+        let section = KeyPath::Root.key("routes");
+        let reserved = self.reserved_headers(raw).except(credential_headers(providers));
+        if !self.check_len(&section, raw.routes.len(), ROUTES_MAX) {
             return Vec::new();
         }
         self.refuse_unknown_limits(&raw.tiers, limits);
         let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
-        let mut policies = Policies::new();
+        let mut policies = PolicyCache::new();
         for (index, route) in raw.routes.iter().enumerate() {
-            let trail = section.index(index);
-            if self.is_a_name(&trail.key("id"), &route.id) && !ids.insert(&route.id) {
+            let key_path = section.index(index);
+            if self.check_name(&key_path.key("id"), &route.id) && !ids.insert(&route.id) {
                 let message = "another route has this id";
-                self.issues.push(self.document.issue(&trail.key("id"), message));
+                self.issues.push(self.document.issue(&key_path.key("id"), message));
             }
             let issues = self.issues.as_slice().len();
-            let matches = self.matches(&trail.key("match"), &route.matches);
-            // Without what is wrong in it, a route would take requests of others.
-            let is_whole = self.issues.as_slice().len() == issues
-                && !self.document.is_told(&trail.key("match"));
-            let matches = matches.filter(|_| is_whole);
-            let wants = self.wants(&trail.key("require"), &route.require, shown, providers);
-            let telling = self.telling(&trail, raw, route, &reserved);
-            let limits = self.charged(&trail, route, &raw.tiers, limits);
+            let matches = self.matches(&key_path.key("match"), &route.matches);
+            // With its invalid parts dropped, a route would match other routes' requests.
+            let is_valid = self.issues.as_slice().len() == issues
+                && !self.document.is_reported(&key_path.key("match"));
+            let matches = matches.filter(|_| is_valid);
+            let require =
+                self.require(&key_path.key("require"), &route.require, by_name, providers);
+            let header_policy = self.header_policy(&key_path, raw, route, &reserved);
+            let limits = self.route_limits(&key_path, route, &raw.tiers, limits);
             let mut policy =
-                |key: &str, text: &str| self.policy(&trail.key(key), text, &mut policies);
+                |key: &str, text: &str| self.policy(&key_path.key(key), text, &mut policies);
             let allow = policy("allow", &route.allow);
             let shadow = policy("shadow_allow", &route.shadow_allow);
-            let first = self.first(&trail, raw, route, &mut policies);
-            if let (Some(matches), Some(wants), Some(telling)) = (matches, wants, telling) {
+            let first = self.version_policies(&key_path, raw, route, &mut policies);
+            if let (Some(matches), Some(require), Some(header_policy)) =
+                (matches, require, header_policy)
+            {
                 let scopes = route.scopes.iter().map(|scope| scope.as_str().into()).collect();
                 let id = route.id.as_str().into();
                 let passes_uncounted = route.on_unavailable == RawRouteUnavailable::Allow;
                 let rule = Rule {
                     id,
-                    wants,
+                    access: require,
                     scopes,
                     allow,
                     shadow,
-                    telling,
+                    header_policy,
                     limits,
-                    passes_uncounted,
+                    fails_open: passes_uncounted,
                     first,
                 };
                 routes.push((index, matches, Arc::new(rule)));
             }
         }
         let all = routes.iter().map(|(index, matches, _)| (*index, matches)).collect();
-        self.refuse_unmet(&section, raw, all);
+        self.refuse_unreachable(&section, raw, all);
         routes.into_iter().map(|(_, matches, rule)| (matches, rule)).collect()
     }
 
-    /// Tells of each route, with its index in the file, that another one takes all of its requests.
-    fn refuse_unmet(
+    /// Reports each route, given with its index in the file, whose requests all go to another
+    /// route.
+    fn refuse_unreachable(
         &mut self,
-        section: &Trail<'_>,
+        section: &KeyPath<'_>,
         raw: &RawConfig,
         mut left: Vec<(usize, &Match)>,
     ) {
         // More are not shown, and each costs a look at all routes.
         for _ in 0..ISSUES_MAX {
             let matches = left.iter().map(|(_, matches)| ((*matches).clone(), ()));
-            let Err(Unreachable { route, by }) = Routes::new(matches.collect()) else { return };
+            let Err(UnreachableRoute { route, by }) = Routes::new(matches.collect()) else {
+                return;
+            };
             let (by, route) = (left[by].0, left.remove(route).0);
             let (id, by) = (&raw.routes[by].id, self.document.path(&section.index(by)));
             let message = format!("never matches: {by}, `{id}`, takes all of its requests");
@@ -101,7 +108,7 @@ impl Validator<'_> {
         }
     }
 
-    fn matches(&mut self, trail: &Trail<'_>, raw: &RawMatch) -> Option<Match> {
+    fn matches(&mut self, key_path: &KeyPath<'_>, raw: &RawMatch) -> Option<Match> {
         let mut hosts = Vec::new();
         for (index, text) in raw.hosts.iter().enumerate() {
             match HostPattern::parse(text) {
@@ -111,7 +118,7 @@ impl Validator<'_> {
                         "expected a host without a port, or `*.` and a host, found \"{}\"",
                         excerpt(text)
                     );
-                    let hosts = trail.key("hosts");
+                    let hosts = key_path.key("hosts");
                     self.issues.push(self.document.issue(&hosts.index(index), message));
                 }
             }
@@ -121,33 +128,33 @@ impl Validator<'_> {
                 && method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-');
             if !is_method {
                 let message = format!("expected a method, as `GET`, found \"{}\"", excerpt(method));
-                let methods = trail.key("methods");
+                let methods = key_path.key("methods");
                 self.issues.push(self.document.issue(&methods.index(index), message));
             }
         }
-        let path = PathPattern::parse(&raw.path).map_err(|wrong| {
-            self.issues.push(self.document.issue(&trail.key("path"), wrong.to_string()));
+        let path = PathPattern::parse(&raw.path).map_err(|error| {
+            self.issues.push(self.document.issue(&key_path.key("path"), error.to_string()));
         });
         let methods = raw.methods.iter().map(|method| method.as_str().into()).collect();
-        let sources = self.networks(&trail.key("sources"), &raw.sources);
-        let headers = self.conditions(&trail.key("headers"), &raw.headers, true);
-        let query = self.conditions(&trail.key("query"), &raw.query, false);
-        let cookies = self.conditions(&trail.key("cookies"), &raw.cookies, false);
+        let sources = self.networks(&key_path.key("sources"), &raw.sources);
+        let headers = self.conditions(&key_path.key("headers"), &raw.headers, true);
+        let query = self.conditions(&key_path.key("query"), &raw.query, false);
+        let cookies = self.conditions(&key_path.key("cookies"), &raw.cookies, false);
         Some(Match { hosts, path: path.ok()?, methods, headers, cookies, query, sources })
     }
 
     fn conditions(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &BTreeMap<String, String>,
-        is_of_headers: bool,
+        is_header: bool,
     ) -> Vec<Condition> {
         let mut conditions = Vec::new();
         for (name, text) in raw {
-            let is_name = !is_of_headers || is_header_name(name) && !name.contains('_');
-            match Value::parse(text).filter(|_| is_name) {
+            let is_name = !is_header || is_header_name(name) && !name.contains('_');
+            match ValueMatch::parse(text).filter(|_| is_name) {
                 Some(value) => {
-                    let name = if is_of_headers { name.to_ascii_lowercase() } else { name.clone() };
+                    let name = if is_header { name.to_ascii_lowercase() } else { name.clone() };
                     conditions.push(Condition { name: name.into(), value });
                 }
                 None => {
@@ -155,160 +162,162 @@ impl Validator<'_> {
                         true => "`~` is followed by a regular expression for the whole value",
                         false => "expected the name of a header, without `_`",
                     };
-                    self.issues.push(self.document.issue(&trail.key(name), message));
+                    self.issues.push(self.document.issue(&key_path.key(name), message));
                 }
             }
         }
         conditions
     }
 
-    fn wants(
+    fn require(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         name: &str,
-        shown: &Shown,
+        by_name: &Requirements,
         providers: &[Provider],
-    ) -> Option<Wants> {
+    ) -> Option<RouteAccess> {
         let requirement = match name {
-            "none" => return Some(Wants::Nothing),
-            "deny" => return Some(Wants::Deny),
-            _ => shown.get(name),
+            "none" => return Some(RouteAccess::Public),
+            "deny" => return Some(RouteAccess::Deny),
+            _ => by_name.get(name),
         };
         let Some(requirement) = requirement else {
-            if !self.can_be_required(name) {
+            if !self.is_declared(name) {
                 let message = format!(
                     "`{}` is no provider and no requirement; `none` lets everybody pass, `deny` nobody",
                     excerpt(name)
                 );
-                let issue = self.document.issue(trail, message);
-                let known = shown.keys().map(String::as_str).chain(["none", "deny"]);
-                self.issues.push(issue.with_nearest(name, known));
+                let issue = self.document.issue(key_path, message);
+                let candidates = by_name.keys().map(String::as_str).chain(["none", "deny"]);
+                self.issues.push(issue.with_suggestion(name, candidates));
             }
             return None;
         };
-        Some(Wants::Shown {
+        Some(RouteAccess::Required {
             providers: requirement.providers().into(),
-            schemes: schemes(requirement, providers),
+            schemes: auth_schemes(requirement, providers),
             requirement: requirement.clone(),
         })
     }
 
     fn policy(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         text: &str,
-        known: &mut Policies,
+        cache: &mut PolicyCache,
     ) -> Option<Arc<Policy>> {
         if text.is_empty() {
             return None;
         }
-        if let Some(policy) = known.get(text) {
+        if let Some(policy) = cache.get(text) {
             return policy.clone();
         }
         let policy = match Policy::compile(text) {
             Ok(policy) => Some(Arc::new(policy)),
-            Err(wrong) => {
-                self.issues.push(self.document.issue(trail, wrong.to_string()));
+            Err(error) => {
+                self.issues.push(self.document.issue(key_path, error.to_string()));
                 None
             }
         };
-        known.insert(text.to_owned(), policy.clone());
+        cache.insert(text.to_owned(), policy.clone());
         policy
     }
 
-    /// Who gets which version of a route's service before others do.
-    fn first(
+    /// The policies that pin clients to a version of the route's service.
+    fn version_policies(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawConfig,
         route: &RawRoute,
-        known: &mut Policies,
+        cache: &mut PolicyCache,
     ) -> Box<[(Arc<str>, Arc<Policy>)]> {
         let mut first = Vec::new();
         let split = route.upstream.iter().flat_map(|upstream| &upstream.split);
-        let (upstream, rollouts) = (trail.key("upstream"), Trail::Root.key("rollouts"));
+        let (upstream, rollouts) = (key_path.key("upstream"), KeyPath::Root.key("rollouts"));
         let section = upstream.key("split");
         for (index, version) in split.enumerate() {
-            let policy = self.policy(&section.index(index).key("first"), &version.first, known);
+            let policy = self.policy(&section.index(index).key("first"), &version.first, cache);
             first.extend(policy.map(|policy| (version.service.as_str().into(), policy)));
         }
         for (name, rollout) in &raw.rollouts {
             if rollout.routes.contains(&route.id) {
-                let policy = self.policy(&rollouts.key(name).key("first"), &rollout.first, known);
+                let policy = self.policy(&rollouts.key(name).key("first"), &rollout.first, cache);
                 first.extend(policy.map(|policy| (rollout.to.as_str().into(), policy)));
             }
         }
         first.into()
     }
 
-    fn reserved(&mut self, raw: &RawConfig) -> Reserved {
-        let section = Trail::Root.key("authorization");
+    fn reserved_headers(&mut self, raw: &RawConfig) -> ReservedHeaders {
+        let section = KeyPath::Root.key("authorization");
         let names = raw.authorization.reserved_headers.iter().map(String::as_str);
-        Reserved::new(names).unwrap_or_else(|wrong| {
-            let trail = section.key("reserved_headers");
-            self.issues.push(self.document.issue(&trail, wrong.to_string()));
-            Reserved::default()
+        ReservedHeaders::new(names).unwrap_or_else(|error| {
+            let key_path = section.key("reserved_headers");
+            self.issues.push(self.document.issue(&key_path, error.to_string()));
+            ReservedHeaders::default()
         })
     }
 
-    /// What the upstream of a route is told: what all are, unless the route says otherwise.
-    fn telling(
+    /// A route's upstream headers: the global ones, with the route's overrides.
+    fn header_policy(
         &mut self,
-        trail: &Trail<'_>,
+        key_path: &KeyPath<'_>,
         raw: &RawConfig,
         route: &RawRoute,
-        reserved: &Reserved,
-    ) -> Option<Telling> {
-        let section = Trail::Root.key("authorization");
-        let (everywhere, here) = (section.key("headers"), trail.key("headers"));
+        reserved: &ReservedHeaders,
+    ) -> Option<HeaderPolicy> {
+        let section = KeyPath::Root.key("authorization");
+        let (global, here) = (section.key("headers"), key_path.key("headers"));
         let all: BTreeMap<_, _> = raw
             .authorization
             .headers
             .iter()
-            .map(|header| (header, &everywhere))
+            .map(|header| (header, &global))
             .chain(route.headers.iter().map(|header| (header, &here)))
-            .map(|((name, value), trail)| (name.to_ascii_lowercase(), (value, trail)))
+            .map(|((name, value), key_path)| (name.to_ascii_lowercase(), (value, key_path)))
             .collect();
-        let (mut injections, mut taken) = (Vec::new(), Vec::new());
-        for (name, (value, trail)) in &all {
+        let (mut injections, mut removed) = (Vec::new(), Vec::new());
+        for (name, (value, key_path)) in &all {
             if value.is_empty() {
-                taken.push(name.as_str());
+                removed.push(name.as_str());
                 continue;
             }
             match HeaderSource::parse(value).and_then(|source| Injection::new(name, source, false))
             {
                 Ok(injection) => injections.push(injection),
-                Err(wrong) => self.refuse_once(&trail.key(name), wrong.to_string()),
+                Err(error) => self.report_once(&key_path.key(name), error.to_string()),
             }
         }
-        let telling = reserved.with(&taken).and_then(|all| Telling::new(&all, injections));
-        telling
-            .map_err(|wrong| self.issues.push(self.document.issue(&here, wrong.to_string())))
+        let header_policy =
+            reserved.with(&removed).and_then(|all| HeaderPolicy::new(&all, injections));
+        header_policy
+            .map_err(|error| self.issues.push(self.document.issue(&here, error.to_string())))
             .ok()
     }
 }
 
-/// Headers in which providers look for credentials. One with a certificate is not among them: proxies write it, and
-/// not clients.
-fn credentials(providers: &[Provider]) -> impl Iterator<Item = &str> {
-    let places = providers.iter().filter_map(|provider| match &provider.by {
-        KnownBy::Token { places, .. } | KnownBy::ApiKey { places, .. } => Some(places),
-        KnownBy::Certificate { .. } => None,
+/// Headers in which providers look for credentials. One with a certificate is not among them:
+/// proxies write it, and not clients.
+fn credential_headers(providers: &[Provider]) -> impl Iterator<Item = &str> {
+    let sources = providers.iter().filter_map(|provider| match &provider.kind {
+        ProviderSettings::Token { locations: sources, .. }
+        | ProviderSettings::ApiKey { locations: sources, .. } => Some(sources),
+        ProviderSettings::Certificate { .. } => None,
     });
-    places.flatten().filter_map(|place| match place {
-        Place::Header { name, .. } => Some(&**name),
-        Place::Query(_) | Place::Cookie(_) => None,
+    sources.flatten().filter_map(|source| match source {
+        CredentialSource::Header { name, .. } => Some(&**name),
+        CredentialSource::Query(_) | CredentialSource::Cookie(_) => None,
     })
 }
 
-/// How somebody who shows nothing is told what to show.
-fn schemes(
+/// The schemes to challenge a client without credentials with.
+fn auth_schemes(
     requirement: &Requirement,
     providers: &[Provider],
 ) -> Box<[std::borrow::Cow<'static, str>]> {
     let named = requirement.providers();
-    let is_token = |place: &usize| {
-        providers.get(*place).is_some_and(|one| matches!(one.by, KnownBy::Token { .. }))
+    let is_token = |index: &usize| {
+        providers.get(*index).is_some_and(|one| matches!(one.kind, ProviderSettings::Token { .. }))
     };
     if named.iter().any(is_token) { Box::new(["Bearer".into()]) } else { Box::default() }
 }

@@ -7,27 +7,28 @@ use http::header::RETRY_AFTER;
 use tollgate_proto::v1::{CheckResponse, CountedLimit, LimitStatus, Verdict};
 
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-const LEFT: HeaderName = HeaderName::from_static("ratelimit");
+const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
-/// Statuses that the headers describe: a head has a bound at the other side, too.
-const LISTED_MAX: usize = 16;
+/// Maximum statuses in the headers: clients limit header size too.
+const STATUSES_MAX: usize = 16;
 
 /// The headers of an answer.
-pub(super) fn of(answer: &CheckResponse) -> Vec<(HeaderName, String)> {
+pub(super) fn for_decision(response: &CheckResponse) -> Vec<(HeaderName, String)> {
     let mut headers = Vec::new();
     let counted = || {
-        let all = answer.statuses.iter().enumerate();
-        all.filter_map(|(at, status)| Some((at, status, status.limit.as_ref()?))).take(LISTED_MAX)
+        let all = response.statuses.iter().enumerate();
+        all.filter_map(|(at, status)| Some((at, status, status.limit.as_ref()?))).take(STATUSES_MAX)
     };
     let policies: Vec<_> = counted().map(|(at, _, limit)| policy(at, limit)).collect();
     if !policies.is_empty() {
-        let left: Vec<_> = counted().map(|(at, status, limit)| left(at, status, limit)).collect();
+        let remaining: Vec<_> =
+            counted().map(|(at, status, limit)| remaining(at, status, limit)).collect();
         headers.push((POLICY, policies.join(", ")));
-        headers.push((LEFT, left.join(", ")));
+        headers.push((RATELIMIT, remaining.join(", ")));
     }
-    if answer.verdict() == Verdict::Denied && !answer.exceeds_limit {
+    if response.verdict() == Verdict::Denied && !response.exceeds_limit {
         // At least a second: whoever waits that long finds the window over.
-        let wait = answer.retry_after.as_ref().map_or(1, seconds_up).max(1);
+        let wait = response.retry_after.as_ref().map_or(1, seconds_up).max(1);
         headers.push((RETRY_AFTER, wait.to_string()));
     }
     headers
@@ -38,7 +39,7 @@ fn policy(at: usize, limit: &CountedLimit) -> String {
     format!("\"{}\";q={};w={window}", name(at, limit), limit.limit)
 }
 
-fn left(at: usize, status: &LimitStatus, limit: &CountedLimit) -> String {
+fn remaining(at: usize, status: &LimitStatus, limit: &CountedLimit) -> String {
     let reset = status.reset_after.as_ref().map_or(0, seconds_up);
     format!("\"{}\";r={};t={reset}", name(at, limit), status.remaining)
 }

@@ -1,7 +1,7 @@
 //! The native API as JSON, below `/v1/` on the http listener.
 //!
-//! Each body is a twin of a message of `proto/tollgate/v1`; the adapter that decides is the one of
-//! gRPC ([`Native`]). One table says which paths there are, for whoever routes and whoever documents.
+//! Each body mirrors a message of `proto/tollgate/v1` and goes through the same adapter as gRPC
+//! ([`NativeApi`]). Routing and documentation share one table of paths.
 
 mod headers;
 mod object;
@@ -16,17 +16,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_proto::v1;
-use tollgate_registry::access::Access;
-use tollgate_telemetry::guard::guarded_future;
+use tollgate_registry::access::AccessControl;
+use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::Stopwatch;
 
 pub use self::object::Object;
-use super::answer::{self, Answer};
 use super::connection::{Body, BodyError};
+use super::respond::{self, FullResponse};
 use crate::decide::Origin;
-use crate::native::{Call, Failure, Native};
+use crate::native::{CallContext, NativeApi, NativeError};
 
-/// Bytes of a sentence about a body that cannot be read: it repeats names and values of it.
+/// Maximum length of a parse error, which echoes names and values from the body.
 const ERROR_BYTES_MAX: usize = 512;
 
 /// What a path does.
@@ -65,197 +65,200 @@ pub const PATHS: [(&str, Verb); 8] = [
 /// Answers the native API over HTTP.
 #[derive(Clone)]
 pub struct NativeHttp {
-    native: Native,
+    native: NativeApi,
     stopwatch: Stopwatch,
 }
 
 impl NativeHttp {
     /// An adapter whose calls `stopwatch` measures.
-    pub fn new(native: Native, stopwatch: Stopwatch) -> Self {
+    pub fn new(native: NativeApi, stopwatch: Stopwatch) -> Self {
         Self { native, stopwatch }
     }
 
-    /// Knows who may do more than ask.
-    pub(super) fn access(&self) -> &Access {
+    /// Access control for privileged operations.
+    pub(super) fn access(&self) -> &AccessControl {
         self.native.access()
     }
 
     /// Answers a call of a path below `/v1/`.
-    pub(super) async fn handle(&self, head: &Parts, body: Body) -> Answer {
+    pub(super) async fn handle(&self, head: &Parts, body: Body) -> FullResponse {
         let path = head.uri.path();
-        let Some((_, verb)) = PATHS.iter().find(|(known, _)| *known == path) else {
-            let known: Vec<_> = PATHS.iter().map(|(path, _)| *path).collect();
-            return answer::not_found(&known.join(", "));
+        let Some((_, verb)) = PATHS.iter().find(|(route, _)| *route == path) else {
+            let paths: Vec<_> = PATHS.iter().map(|(path, _)| *path).collect();
+            return respond::not_found(&paths.join(", "));
         };
         if head.method != Method::POST {
-            return answer::method_not_allowed("POST");
+            return respond::method_not_allowed("POST");
         }
         // Of a batch's checks each may have a timeout; HTTP itself has none.
-        let mut measured = self.stopwatch.start(None);
+        let mut timer = self.stopwatch.start(None);
         let body = body.read().await;
-        let answer = match body {
+        let reply = match body {
             Ok(body) => {
                 let origin = head.extensions.get().copied();
-                Json(&self.native).told(*verb, &head.headers, origin, &body).await
+                Json(&self.native).handle(*verb, &head.headers, origin, &body).await
             }
-            Err(BodyError::NoRoom(no_room)) => refuse(&no_room.into()),
-            Err(error) => refuse(&Failure::Unreadable { message: error.to_string(), field: None }),
+            Err(BodyError::OverBudget(error)) => refuse(&error.into()),
+            Err(error) => {
+                refuse(&NativeError::Unreadable { message: error.to_string(), field: None })
+            }
         };
-        measured.answered();
-        answer
+        timer.finish();
+        reply
     }
 }
 
 /// The adapter's JSON form, without a connection.
 #[derive(Clone, Copy)]
-pub struct Json<'a>(pub &'a Native);
+pub struct Json<'a>(pub &'a NativeApi);
 
 impl Json<'_> {
     /// Answers a POST of `body` to `path`; absent where there is no such path.
-    pub async fn post(&self, path: &str, headers: &HeaderMap, body: &[u8]) -> Option<Answer> {
-        let (_, verb) = PATHS.iter().find(|(known, _)| *known == path)?;
-        Some(self.told(*verb, headers, None, body).await)
+    pub async fn post(&self, path: &str, headers: &HeaderMap, body: &[u8]) -> Option<FullResponse> {
+        let (_, verb) = PATHS.iter().find(|(route, _)| *route == path)?;
+        Some(self.handle(*verb, headers, None, body).await)
     }
 
     /// Answers a whole body; a panic costs this call only.
-    async fn told(
+    async fn handle(
         self,
         verb: Verb,
         headers: &HeaderMap,
         origin: Option<Origin>,
         body: &[u8],
-    ) -> Answer {
-        let answer = self.answer(verb, headers, origin, body);
-        let told = answer.map(|told| told.unwrap_or_else(|failure| refuse(&failure)));
-        guarded_future(told, || refuse(&Failure::Internal)).await
+    ) -> FullResponse {
+        let reply = self.dispatch(verb, headers, origin, body);
+        let result = reply.map(|result| result.unwrap_or_else(|failure| refuse(&failure)));
+        catch_panic_async(result, || refuse(&NativeError::Internal)).await
     }
 
-    async fn answer(
+    async fn dispatch(
         &self,
         verb: Verb,
         headers: &HeaderMap,
         origin: Option<Origin>,
         body: &[u8],
-    ) -> Result<Answer, Failure> {
+    ) -> Result<FullResponse, NativeError> {
         let native = self.0;
-        let call = Call { authorization: headers.get(AUTHORIZATION), deadline: None, origin };
+        let call =
+            CallContext { authorization: headers.get(AUTHORIZATION), deadline: None, origin };
         match verb {
             Verb::Check => {
                 let message = self.read::<request::Check>(body)?.into_wire();
-                Ok(decided(&native.check(&self.right(message)?, call).await?))
+                Ok(decision_response(&native.check(&self.validated(message)?, call).await?))
             }
             Verb::CheckBatch => {
                 let message = self.read::<request::Batch>(body)?.into_wire();
-                let answer = native.check_batch(&self.right(message)?, call).await?;
-                Ok(written(StatusCode::OK, &response::Batch::of(&answer)))
+                let reply = native.check_batch(&self.validated(message)?, call).await?;
+                Ok(json_response(StatusCode::OK, &response::Batch::from_wire(&reply)))
             }
             Verb::Peek => {
                 let message = self.read::<request::Peek>(body)?.into_wire();
-                let answer = native.peek(&self.right(message)?, call).await?;
-                Ok(written(StatusCode::OK, &response::Check::of(&answer)))
+                let reply = native.peek(&self.validated(message)?, call).await?;
+                Ok(json_response(StatusCode::OK, &response::Check::from_wire(&reply)))
             }
             Verb::Reserve => {
                 let message = self.read::<request::Reserve>(body)?.into_wire();
-                Ok(reserved(&native.reserve(&self.right(message)?, call).await?))
+                Ok(reserve_response(&native.reserve(&self.validated(message)?, call).await?))
             }
             Verb::Commit => {
-                let answer =
+                let reply =
                     native.commit(&self.read::<request::Commit>(body)?.into_wire(), call).await?;
-                Ok(written(StatusCode::OK, &response::Commit::of(&answer)))
+                Ok(json_response(StatusCode::OK, &response::Commit::from_wire(&reply)))
             }
             Verb::Cancel => {
-                let answer =
+                let reply =
                     native.cancel(&self.read::<request::Cancel>(body)?.into_wire(), call).await?;
-                Ok(written(StatusCode::OK, &response::Cancel::of(&answer)))
+                Ok(json_response(StatusCode::OK, &response::Cancel::from_wire(&reply)))
             }
             Verb::Refund => {
                 let message = self.read::<request::Refund>(body)?.into_wire();
-                let answer = native.refund(&self.right(message)?, call).await?;
-                Ok(written(StatusCode::OK, &response::Check::of(&answer)))
+                let reply = native.refund(&self.validated(message)?, call).await?;
+                Ok(json_response(StatusCode::OK, &response::Check::from_wire(&reply)))
             }
             Verb::Reset => {
                 let message = self.read::<request::Reset>(body)?.into_wire();
-                let answer = native.reset(&self.right(message)?, call).await?;
-                Ok(written(StatusCode::OK, &response::Reset { counters: answer.counters }))
+                let reply = native.reset(&self.validated(message)?, call).await?;
+                Ok(json_response(StatusCode::OK, &response::Reset { counters: reply.counters }))
             }
         }
     }
 
     /// Reads a body; one that is wrong is counted here, because the adapter never sees it.
-    fn read<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, Failure> {
+    fn read<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, NativeError> {
         match serde_json::from_slice(body) {
             Ok(Object(read)) => Ok(read),
             Err(error) => {
-                let (message, field) = (sentence(&error), named(&error));
-                Err(self.0.count(Failure::Unreadable { message, field }))
+                let (message, field) = (error_message(&error), error_field(&error));
+                Err(self.0.count_error(NativeError::Unreadable { message, field }))
             }
         }
     }
 
-    fn right<T>(&self, message: Result<T, v1::Malformed>) -> Result<T, Failure> {
-        message.map_err(|malformed| self.0.count(malformed.into()))
+    fn validated<T>(&self, message: Result<T, v1::FieldError>) -> Result<T, NativeError> {
+        message.map_err(|malformed| self.0.count_error(malformed.into()))
     }
 }
 
 /// A decision: 200, or 429 with the headers that tell when to come back.
-fn decided(answer: &v1::CheckResponse) -> Answer {
-    with_headers(written(status(answer), &response::Check::of(answer)), answer)
+fn decision_response(reply: &v1::CheckResponse) -> FullResponse {
+    with_headers(json_response(status(reply), &response::Check::from_wire(reply)), reply)
 }
 
-fn reserved(answer: &v1::ReserveResponse) -> Answer {
-    let body = response::Reserve::of(answer);
-    match &answer.decision {
-        Some(decision) => with_headers(written(status(decision), &body), decision),
-        None => refuse(&Failure::Internal),
+fn reserve_response(reply: &v1::ReserveResponse) -> FullResponse {
+    let body = response::Reserve::from_wire(reply);
+    match &reply.decision {
+        Some(decision) => with_headers(json_response(status(decision), &body), decision),
+        None => refuse(&NativeError::Internal),
     }
 }
 
-fn status(answer: &v1::CheckResponse) -> StatusCode {
-    match answer.verdict() {
+fn status(reply: &v1::CheckResponse) -> StatusCode {
+    match reply.verdict() {
         v1::Verdict::Allowed => StatusCode::OK,
         v1::Verdict::Denied => StatusCode::TOO_MANY_REQUESTS,
         v1::Verdict::Unspecified => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 
-fn with_headers(mut answer: Answer, decision: &v1::CheckResponse) -> Answer {
-    for (name, value) in headers::of(decision) {
+fn with_headers(mut reply: FullResponse, decision: &v1::CheckResponse) -> FullResponse {
+    for (name, value) in headers::for_decision(decision) {
         if let Ok(value) = HeaderValue::try_from(value) {
-            answer.headers_mut().insert(name, value);
+            reply.headers_mut().insert(name, value);
         }
     }
-    answer
+    reply
 }
 
-fn written(status: StatusCode, body: &impl Serialize) -> Answer {
+fn json_response(status: StatusCode, body: &impl Serialize) -> FullResponse {
     match serde_json::to_vec(body) {
-        Ok(body) => answer::json(status, body),
-        Err(_) => answer::internal(),
+        Ok(body) => respond::json(status, body),
+        Err(_) => respond::internal(),
     }
 }
 
-fn refuse(failure: &Failure) -> Answer {
+fn refuse(failure: &NativeError) -> FullResponse {
     let field = failure.field().map(json_field);
     let message = match (failure, &field) {
         // The sentence begins with the field as JSON calls it.
-        (Failure::Refused(v1::Refused::Malformed(malformed)), Some(field)) => {
+        (NativeError::Refused(v1::RequestError::Malformed(malformed)), Some(field)) => {
             format!("{field}: {}", malformed.fault)
         }
         _ => failure.to_string(),
     };
-    let mut body = serde_json::json!({ "error": failure.word(), "message": message });
+    let mut body = serde_json::json!({ "error": failure.reason(), "message": message });
     if let Some(field) = field {
         body["field"] = field.into();
     }
-    let mut answer = answer::json(failure.http_status(), body.to_string());
-    let headers = answer.headers_mut();
-    if matches!(failure, Failure::Unauthenticated(_)) {
+    let mut reply = respond::json(failure.http_status(), body.to_string());
+    let headers = reply.headers_mut();
+    if matches!(failure, NativeError::Unauthenticated(_)) {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
     if let Some(wait) = failure.retry_after() {
         headers.insert(RETRY_AFTER, HeaderValue::from(wait.as_secs().max(1)));
     }
-    answer
+    reply
 }
 
 /// Durations have their unit in their names here.
@@ -266,22 +269,22 @@ fn json_field(field: &str) -> String {
     if is_duration { format!("{field}_seconds") } else { field.to_owned() }
 }
 
-/// What is wrong, cut before its place where it is long.
-fn sentence(error: &serde_json::Error) -> String {
+/// The error text, truncated before its position if it is long.
+fn error_message(error: &serde_json::Error) -> String {
     let mut text = error.to_string();
     if text.len() > ERROR_BYTES_MAX {
-        let place = format!("… at line {} column {}", error.line(), error.column());
-        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX - place.len()));
-        text.push_str(&place);
+        let position = format!("… at line {} column {}", error.line(), error.column());
+        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX - position.len()));
+        text.push_str(&position);
     }
     text.replace(tollgate_core::plan::is_unprintable, "\u{fffd}")
 }
 
 /// The member that serde names, if it names one.
-fn named(error: &serde_json::Error) -> Option<String> {
-    let text = sentence(error);
+fn error_field(error: &serde_json::Error) -> Option<String> {
+    let text = error_message(error);
     let names = ["unknown field `", "missing field `", "duplicate field `"];
-    let rest = names.iter().find_map(|begin| text.strip_prefix(begin))?;
+    let rest = names.iter().find_map(|prefix| text.strip_prefix(prefix))?;
     Some(rest.split('`').next()?.to_owned())
 }
 

@@ -1,5 +1,5 @@
-//! What is written as an object, and nothing else: serde's derived types would take a list of their
-//! members, too, and maps would take a name twice.
+//! Strict JSON objects: serde's derived types would also accept an array, and its maps a duplicate
+//! key.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

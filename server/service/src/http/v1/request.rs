@@ -1,4 +1,4 @@
-//! Requests: twins of the messages, with durations in seconds.
+//! JSON counterparts of the request messages, with durations in seconds.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tollgate_core::descriptor::HITS_ADDEND_MAX;
-use tollgate_proto::v1::{self, Fault, Malformed, subject::Kind, to_duration};
+use tollgate_proto::v1::{self, FieldError, FieldErrorKind, subject::Kind, to_duration};
 
 use super::object::{Object, Values};
 
@@ -221,22 +221,25 @@ pub struct Reset {
 }
 
 impl Check {
-    pub(super) fn into_wire(self) -> Result<v1::CheckRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::CheckRequest, FieldError> {
         Ok(v1::CheckRequest {
             subject: Some(self.subject.0.into_wire()?),
             hits: self.hits,
             idempotency_key: self.idempotency_key,
-            timeout: self.timeout_seconds.map(|length| wire(length, "timeout")).transpose()?,
+            timeout: self
+                .timeout_seconds
+                .map(|length| wire_duration(length, "timeout"))
+                .transpose()?,
         })
     }
 }
 
 impl Batch {
-    pub(super) fn into_wire(self) -> Result<v1::CheckBatchRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::CheckBatchRequest, FieldError> {
         let one = |(at, Object(check)): (usize, Object<Check>)| {
             check
                 .into_wire()
-                .map_err(|Malformed { field, fault }| fault.at(format!("checks[{at}].{field}")))
+                .map_err(|FieldError { field, fault }| fault.at(format!("checks[{at}].{field}")))
         };
         let checks: Result<_, _> = self.checks.into_iter().enumerate().map(one).collect();
         Ok(v1::CheckBatchRequest { checks: checks? })
@@ -244,17 +247,20 @@ impl Batch {
 }
 
 impl Peek {
-    pub(super) fn into_wire(self) -> Result<v1::PeekRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::PeekRequest, FieldError> {
         Ok(v1::PeekRequest { subject: Some(self.subject.0.into_wire()?), hits: self.hits })
     }
 }
 
 impl Reserve {
-    pub(super) fn into_wire(self) -> Result<v1::ReserveRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::ReserveRequest, FieldError> {
         Ok(v1::ReserveRequest {
             subject: Some(self.subject.0.into_wire()?),
             hits: self.hits,
-            hold_for: self.hold_for_seconds.map(|length| wire(length, "hold_for")).transpose()?,
+            hold_for: self
+                .hold_for_seconds
+                .map(|length| wire_duration(length, "hold_for"))
+                .transpose()?,
             idempotency_key: self.idempotency_key,
         })
     }
@@ -275,7 +281,7 @@ impl Cancel {
 }
 
 impl Refund {
-    pub(super) fn into_wire(self) -> Result<v1::RefundRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::RefundRequest, FieldError> {
         Ok(v1::RefundRequest {
             subject: Some(self.subject.0.into_wire()?),
             hits: self.hits,
@@ -285,20 +291,20 @@ impl Refund {
 }
 
 impl Reset {
-    pub(super) fn into_wire(self) -> Result<v1::ResetRequest, Malformed> {
+    pub(super) fn into_wire(self) -> Result<v1::ResetRequest, FieldError> {
         Ok(v1::ResetRequest { subject: Some(self.subject.0.into_wire()?) })
     }
 }
 
 impl Subject {
-    fn into_wire(self) -> Result<v1::Subject, Malformed> {
+    fn into_wire(self) -> Result<v1::Subject, FieldError> {
         let kind = match (self.limit, self.descriptors, self.inline) {
             (Some(Object(NamedLimit { name, values })), None, None) => {
                 Kind::Limit(v1::NamedLimit { name, values: values.0 })
             }
             (None, Some(Object(all)), None) => Kind::Descriptors(all.into_wire()),
             (None, None, Some(Object(limit))) => Kind::Inline(limit.into_wire()?),
-            _ => return Err(Fault::NotOne.at("subject")),
+            _ => return Err(FieldErrorKind::NotExactlyOne.at("subject")),
         };
         Ok(v1::Subject { kind: Some(kind) })
     }
@@ -319,7 +325,7 @@ impl Descriptors {
 }
 
 impl InlineLimit {
-    fn into_wire(self) -> Result<v1::InlineLimit, Malformed> {
+    fn into_wire(self) -> Result<v1::InlineLimit, FieldError> {
         let algorithm = match self.algorithm {
             None => v1::Algorithm::Unspecified,
             Some(Algorithm::FixedWindow) => v1::Algorithm::FixedWindow,
@@ -330,7 +336,7 @@ impl InlineLimit {
             name: self.name,
             values: self.values.0,
             limit: self.limit,
-            window: Some(wire(self.window_seconds, "subject.inline.window")?),
+            window: Some(wire_duration(self.window_seconds, "subject.inline.window")?),
             algorithm: algorithm.into(),
             burst: self.burst,
         })
@@ -343,7 +349,7 @@ fn one_of<const N: usize>(names: [&str; N]) -> Vec<Value> {
     names.into_iter().map(one).collect()
 }
 
-fn wire(seconds: f64, field: &str) -> Result<prost_types::Duration, Malformed> {
+fn wire_duration(seconds: f64, field: &str) -> Result<prost_types::Duration, FieldError> {
     let duration = Duration::try_from_secs_f64(seconds);
-    duration.map(to_duration).map_err(|_| Fault::NotADuration.at(field))
+    duration.map(to_duration).map_err(|_| FieldErrorKind::InvalidDuration.at(field))
 }

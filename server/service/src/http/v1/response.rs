@@ -1,4 +1,4 @@
-//! Answers: twins of the messages, with durations in seconds.
+//! JSON counterparts of the response messages, with durations in seconds.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -141,27 +141,27 @@ pub struct Reset {
 }
 
 impl<'a> Check<'a> {
-    pub(super) fn of(answer: &'a v1::CheckResponse) -> Self {
+    pub(super) fn from_wire(response: &'a v1::CheckResponse) -> Self {
         Self {
-            verdict: Verdict::of(answer.verdict()),
-            statuses: statuses(&answer.statuses),
-            retry_after_seconds: answer.retry_after.as_ref().map(seconds),
-            shadowed: answer.shadowed,
-            exceeds_limit: answer.exceeds_limit,
+            verdict: Verdict::from_wire(response.verdict()),
+            statuses: statuses(&response.statuses),
+            retry_after_seconds: response.retry_after.as_ref().map(seconds),
+            shadowed: response.shadowed,
+            exceeds_limit: response.exceeds_limit,
         }
     }
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn of(answer: &'a v1::CheckBatchResponse) -> Self {
-        Self { results: answer.results.iter().filter_map(CheckResult::of).collect() }
+    pub(super) fn from_wire(response: &'a v1::CheckBatchResponse) -> Self {
+        Self { results: response.results.iter().filter_map(CheckResult::from_wire).collect() }
     }
 }
 
 impl<'a> CheckResult<'a> {
-    fn of(result: &'a v1::CheckResult) -> Option<Self> {
+    fn from_wire(result: &'a v1::CheckResult) -> Option<Self> {
         Some(match result.outcome.as_ref()? {
-            Outcome::Response(response) => Self::Response(Check::of(response)),
+            Outcome::Response(response) => Self::Response(Check::from_wire(response)),
             Outcome::Error(error) => Self::Error(CheckError {
                 error: error.reason.to_ascii_lowercase(),
                 message: &error.message,
@@ -173,32 +173,32 @@ impl<'a> CheckResult<'a> {
 }
 
 impl<'a> Reserve<'a> {
-    pub(super) fn of(answer: &'a v1::ReserveResponse) -> Self {
-        let reservation = Some(answer.reservation.as_str()).filter(|name| !name.is_empty());
+    pub(super) fn from_wire(response: &'a v1::ReserveResponse) -> Self {
+        let reservation = Some(response.reservation.as_str()).filter(|name| !name.is_empty());
         Self {
-            decision: answer.decision.as_ref().map(Check::of),
+            decision: response.decision.as_ref().map(Check::from_wire),
             reservation,
-            ends_after_seconds: answer.ends_after.as_ref().map(seconds),
+            ends_after_seconds: response.ends_after.as_ref().map(seconds),
         }
     }
 }
 
 impl<'a> Commit<'a> {
-    pub(super) fn of(answer: &'a v1::CommitResponse) -> Self {
-        let v1::CommitResponse { charged, uncharged, statuses: all } = answer;
+    pub(super) fn from_wire(response: &'a v1::CommitResponse) -> Self {
+        let v1::CommitResponse { charged, uncharged, statuses: all } = response;
         Self { charged: *charged, uncharged: *uncharged, statuses: statuses(all) }
     }
 }
 
 impl<'a> Cancel<'a> {
-    pub(super) fn of(answer: &'a v1::CancelResponse) -> Self {
-        Self { statuses: statuses(&answer.statuses) }
+    pub(super) fn from_wire(response: &'a v1::CancelResponse) -> Self {
+        Self { statuses: statuses(&response.statuses) }
     }
 }
 
 impl Verdict {
     /// What is not specified is not allowed.
-    fn of(verdict: v1::Verdict) -> Self {
+    fn from_wire(verdict: v1::Verdict) -> Self {
         match verdict {
             v1::Verdict::Allowed => Self::Allowed,
             v1::Verdict::Denied | v1::Verdict::Unspecified => Self::Denied,
@@ -210,7 +210,7 @@ fn statuses(all: &[v1::LimitStatus]) -> Vec<LimitStatus<'_>> {
     let one = |status: &v1::LimitStatus| status.verdict();
     all.iter()
         .map(|status| LimitStatus {
-            verdict: Verdict::of(one(status)),
+            verdict: Verdict::from_wire(one(status)),
             limit: status.limit.as_ref().map(limit),
             remaining: status.remaining,
             reset_after_seconds: status.reset_after.as_ref().map(seconds),

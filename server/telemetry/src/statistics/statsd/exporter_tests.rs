@@ -1,17 +1,17 @@
-//! Flushes over real sockets: every hit is told once, whatever the peer does.
+//! Flushes over real sockets: every hit is sent once, whatever the peer does.
 
 use std::collections::BTreeMap;
 
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tollgate_core::tally::Tally;
+use tollgate_core::hit_stats::HitStats;
 use tollgate_core::time::{Clock, ManualClock, Wall};
 
 use super::*;
 use crate::statistics::Origin;
 use crate::statistics::statsd::Protocol;
 
-const BOUND: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn exporter(protocol: Protocol, port: u16) -> (Arc<Statistics>, Exporter) {
     let settings = Statsd {
@@ -21,20 +21,23 @@ fn exporter(protocol: Protocol, port: u16) -> (Arc<Statistics>, Exporter) {
         flush_interval: Duration::from_secs(10),
         tags: Vec::new(),
         mogrifiers: Vec::new(),
-        is_asked_for: true,
+        is_explicit: true,
     };
     let statistics = Arc::new(Statistics::default());
-    (Arc::clone(&statistics), Exporter::new(settings, statistics, || Loads { ok: 1, failed: 0 }))
+    (
+        Arc::clone(&statistics),
+        Exporter::new(settings, statistics, || LoadCounts { ok: 1, failed: 0 }),
+    )
 }
 
 fn hit(statistics: &Statistics, name: &str, total: u64, over: u64) {
-    let limit = statistics.limits.figures(Origin::Configuration, "d", name, Vec::new);
+    let limit = statistics.limits.get_or_insert(Origin::Configuration, "d", name, Vec::new);
     let within = total - over;
-    limit.figures.add(&Tally { total, within, over, ..Tally::default() });
+    limit.counters.add(&HitStats { total, within, over, ..HitStats::default() });
 }
 
 async fn accept(listener: &TcpListener) -> (TcpStream, std::net::SocketAddr) {
-    tokio::time::timeout(BOUND, listener.accept()).await.unwrap().unwrap()
+    tokio::time::timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap()
 }
 
 /// Reads lines until there are `count`, and adds their values up by name.
@@ -48,7 +51,7 @@ async fn sums(peer: &mut TcpStream, count: usize) -> BTreeMap<String, u64> {
             text.push_str(std::str::from_utf8(&part[..bytes]).unwrap());
         }
     };
-    tokio::time::timeout(BOUND, reading).await.unwrap();
+    tokio::time::timeout(TIMEOUT, reading).await.unwrap();
     add_up(&text)
 }
 
@@ -68,7 +71,7 @@ fn named(last: &[(&str, u64)]) -> BTreeMap<String, u64> {
 }
 
 #[tokio::test]
-async fn each_flush_tells_what_was_added() {
+async fn each_flush_sends_deltas() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (statistics, mut exporter) =
         exporter(Protocol::StatsdTcp, listener.local_addr().unwrap().port());
@@ -82,7 +85,7 @@ async fn each_flush_tells_what_was_added() {
         ("rate_limit.d.k_v.over_limit", 2),
     ];
     assert_eq!(sums(&mut peer, 4).await, named(&first));
-    // Nothing changed: nothing is told, and the next line is the next change.
+    // Nothing changed: nothing is sent, and the next line is the next change.
     exporter.flush().await.unwrap();
     hit(&statistics, "d.k:v", 1, 1);
     hit(&statistics, "d.new", 1, 0);
@@ -97,7 +100,7 @@ async fn each_flush_tells_what_was_added() {
 }
 
 #[tokio::test]
-async fn a_peer_that_was_away_is_told_everything_once_it_is_there() {
+async fn returning_peer_receives_missed_counts() {
     let held = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = held.local_addr().unwrap();
     drop(held);
@@ -105,14 +108,14 @@ async fn a_peer_that_was_away_is_told_everything_once_it_is_there() {
     for failures in 1..=3 {
         hit(&statistics, "d.k", 1, 0);
         let flushed = exporter.flush().await;
-        exporter.tell(flushed);
+        exporter.log_flush(flushed);
         assert_eq!(exporter.failures, failures);
     }
     // The pause grows with each failure, up to half a minute.
     assert_eq!(exporter.ticks_to_wait(), 3);
     let listener = TcpListener::bind(address).await.unwrap();
     let flushed = exporter.flush().await;
-    exporter.tell(flushed);
+    exporter.log_flush(flushed);
     assert_eq!((exporter.failures, exporter.ticks_to_wait()), (0, 1));
     let (mut peer, _) = accept(&listener).await;
     let all = sums(&mut peer, 3).await;
@@ -124,7 +127,7 @@ async fn a_peer_that_was_away_is_told_everything_once_it_is_there() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(BOUND, closed).await.unwrap();
+    tokio::time::timeout(TIMEOUT, closed).await.unwrap();
     hit(&statistics, "d.k", 4, 0);
     exporter.flush().await.unwrap();
     let (mut peer, _) = accept(&listener).await;
@@ -133,7 +136,7 @@ async fn a_peer_that_was_away_is_told_everything_once_it_is_there() {
 }
 
 #[tokio::test]
-async fn datagrams_are_bounded_and_times_are_samples_that_stand_for_many() {
+async fn datagrams_are_bounded_and_timers_sampled() {
     let peer = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let (statistics, mut exporter) =
         exporter(Protocol::Dogstatsd, peer.local_addr().unwrap().port());
@@ -145,14 +148,14 @@ async fn datagrams_are_bounded_and_times_are_samples_that_stand_for_many() {
     for micros in [20, 20, 20, 400] {
         let mut call = stopwatch.start(None);
         clock.advance(Duration::from_micros(micros));
-        call.answered();
+        call.finish();
     }
     exporter.flush().await.unwrap();
     let mut text = String::new();
     // total, within and over of forty limits, the load, the calls and two buckets.
     while text.lines().count() < 40 * 3 + 4 {
         let mut datagram = [0; 2_048];
-        let bytes = tokio::time::timeout(BOUND, peer.recv(&mut datagram)).await.unwrap().unwrap();
+        let bytes = tokio::time::timeout(TIMEOUT, peer.recv(&mut datagram)).await.unwrap().unwrap();
         assert!(bytes <= 1_432 && datagram[bytes - 1] == b'\n', "{bytes}");
         text.push_str(std::str::from_utf8(&datagram[..bytes]).unwrap());
     }
@@ -166,7 +169,7 @@ async fn datagrams_are_bounded_and_times_are_samples_that_stand_for_many() {
 }
 
 #[tokio::test]
-async fn a_flush_has_a_bound_and_every_limit_its_turn() {
+async fn bounded_flushes_reach_every_limit() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (statistics, mut exporter) =
         exporter(Protocol::StatsdTcp, listener.local_addr().unwrap().port());
@@ -182,18 +185,18 @@ async fn a_flush_has_a_bound_and_every_limit_its_turn() {
     });
     for _ in 0..3 {
         exporter.flush().await.unwrap();
-        // The first limits go on being hit and must not keep the last ones from their turn.
+        // Continued hits on the first limits must not starve the last.
         hit(&statistics, "d.a_name_of_some_length_0", 2, 1);
     }
     exporter.transport = None;
-    let sums = add_up(&tokio::time::timeout(BOUND, reader).await.unwrap().unwrap());
+    let sums = add_up(&tokio::time::timeout(TIMEOUT, reader).await.unwrap().unwrap());
     let last = format!("ratelimit.service.rate_limit.d.a_name_of_some_length_{}", limits - 1);
     assert_eq!(sums[&format!("{last}.total_hits")], 2);
     assert_eq!(sums.len(), limits * 3 + 1);
 }
 
 #[tokio::test]
-async fn a_peer_that_never_reads_costs_a_bounded_time_and_nothing_is_told_twice() {
+async fn stalled_peer_times_out_without_duplicates() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (statistics, mut exporter) =
         exporter(Protocol::StatsdTcp, listener.local_addr().unwrap().port());
@@ -212,7 +215,7 @@ async fn a_peer_that_never_reads_costs_a_bounded_time_and_nothing_is_told_twice(
     assert!(exporter.transport.is_none());
     let (mut peer, _) = accept(&listener).await;
     let mut text = Vec::new();
-    tokio::time::timeout(BOUND, peer.read_to_end(&mut text)).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, peer.read_to_end(&mut text)).await.unwrap().unwrap();
     let text = String::from_utf8(text).unwrap();
     // The last line may have been cut.
     let whole = text.rsplit_once('\n').unwrap().0;
@@ -221,7 +224,7 @@ async fn a_peer_that_never_reads_costs_a_bounded_time_and_nothing_is_told_twice(
 }
 
 #[tokio::test]
-async fn domains_that_are_spelled_alike_on_the_wire_are_told_once() {
+async fn colliding_domains_are_sent_once() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (statistics, mut exporter) =
         exporter(Protocol::StatsdTcp, listener.local_addr().unwrap().port());
@@ -231,7 +234,7 @@ async fn domains_that_are_spelled_alike_on_the_wire_are_told_once() {
     let (mut peer, _) = accept(&listener).await;
     let all = sums(&mut peer, 2).await;
     assert_eq!(all["ratelimit.service.rate_limit.a_b.domain_not_found"], 8);
-    // Nothing was added: nothing is told, and the next line is the next change.
+    // Nothing was added: nothing is sent, and the next line is the next change.
     exporter.flush().await.unwrap();
     statistics.count_shadowed();
     exporter.flush().await.unwrap();

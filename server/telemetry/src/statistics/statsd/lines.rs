@@ -8,14 +8,14 @@ use cadence::{Metric, MetricBuilder, MetricResult, NopMetricSink, StatsdClient};
 
 use super::mogrifier::mogrify;
 use super::{Protocol, Statsd};
-use crate::statistics::reference_names::sanitized;
+use crate::statistics::reference_names::sanitize;
 
 /// Bytes of a line. Names come from limits and may be long; more than any peer takes.
 const LINE_BYTES_MAX: usize = 4 * 1_024;
 
 /// Makes lines for one peer.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct LineFormatter {
     client: StatsdClient,
     settings: Statsd,
     /// What tags add to every name of plain statsd: `.__key=value`, as the reference writes them.
@@ -31,10 +31,11 @@ impl ToTimerValue for Millis {
     }
 }
 
-impl Lines {
+impl LineFormatter {
     pub(super) fn new(settings: Statsd) -> Self {
         let tags = settings.tags.iter();
-        let tags: Vec<_> = tags.map(|(key, value)| (clean(key), clean(value))).collect();
+        let tags: Vec<_> =
+            tags.map(|(key, value)| (sanitize_tag(key), sanitize_tag(value))).collect();
         let suffix = match settings.protocol {
             Protocol::StatsdTcp | Protocol::StatsdUdp => {
                 tags.iter().map(|(key, value)| format!(".__{key}={value}")).collect()
@@ -48,19 +49,20 @@ impl Lines {
 
     /// A counter that grew; none if the line would be too long.
     pub(super) fn counter(&self, name: &str, delta: u64) -> Option<String> {
-        let (name, tags) = self.named(name);
+        let (name, tags) = self.name_and_tags(name);
         self.line(self.client.count_with_tags(&name, delta), &tags)
     }
 
     /// `count` answers that took `time`, as one sample that stands for all of them.
     pub(super) fn timer(&self, name: &str, time: Duration, count: u64) -> Option<String> {
-        let (name, tags) = self.named(name);
+        let (name, tags) = self.name_and_tags(name);
         let builder = self.client.time_with_tags(&name, Millis(time));
-        let builder = if count == 1 { builder } else { builder.with_sampling_rate(rate(count)) };
+        let builder =
+            if count == 1 { builder } else { builder.with_sampling_rate(sample_rate(count)) };
         self.line(builder, &tags)
     }
 
-    fn named(&self, name: &str) -> (String, Vec<(String, String)>) {
+    fn name_and_tags(&self, name: &str) -> (String, Vec<(String, String)>) {
         match self.settings.protocol {
             Protocol::StatsdTcp | Protocol::StatsdUdp => {
                 (format!("{name}{}", self.suffix), Vec::new())
@@ -68,7 +70,7 @@ impl Lines {
             Protocol::Dogstatsd => {
                 let (name, own) = mogrify(&self.settings.mogrifiers, name.to_owned());
                 let own = own.iter().map(|(key, value)| (tag_text(key), tag_text(value)));
-                (sanitized(&name), self.settings.tags.iter().cloned().chain(own).collect())
+                (sanitize(&name), self.settings.tags.iter().cloned().chain(own).collect())
             }
         }
     }
@@ -87,8 +89,8 @@ impl Lines {
     }
 }
 
-/// A tag's key or value without what ends it, or is a level of a name.
-fn clean(text: &str) -> String {
+/// Replaces delimiters and name separators in a tag's key or value.
+fn sanitize_tag(text: &str) -> String {
     tag_text(text).replace(['.', ':', '='], "_")
 }
 
@@ -99,7 +101,7 @@ fn tag_text(text: &str) -> String {
 
 /// The sampling rate of one sample that stands for `count`, such that one divided by it, rounded
 /// down as peers do, is `count`.
-fn rate(count: u64) -> f64 {
+fn sample_rate(count: u64) -> f64 {
     let exact = 1.0 / count as f64;
     if 1.0 / exact < count as f64 { exact.next_down() } else { exact }
 }
@@ -109,20 +111,24 @@ mod tests {
     use super::*;
     use crate::statistics::statsd::Mogrifier;
 
-    fn lines(protocol: Protocol, tags: &[(&str, &str)], mogrifiers: Vec<Mogrifier>) -> Lines {
-        Lines::new(Statsd {
+    fn lines(
+        protocol: Protocol,
+        tags: &[(&str, &str)],
+        mogrifiers: Vec<Mogrifier>,
+    ) -> LineFormatter {
+        LineFormatter::new(Statsd {
             protocol,
             host: "localhost".to_owned(),
             port: 8125,
             flush_interval: Duration::from_secs(10),
             tags: tags.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
             mogrifiers,
-            is_asked_for: true,
+            is_explicit: true,
         })
     }
 
     #[test]
-    fn plain_lines_carry_tags_in_the_name() {
+    fn statsd_tags_go_in_the_name() {
         let plain = lines(Protocol::StatsdTcp, &[], vec![]);
         assert_eq!(plain.counter("a.b", 7).unwrap(), "a.b:7|c\n");
         let one = Duration::from_micros(25);
@@ -134,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn dogstatsd_lines_carry_them_behind_and_those_of_rules_after() {
+    fn dogstatsd_appends_global_then_rule_tags() {
         let tags = vec![("d".to_owned(), "$1".to_owned()), ("v".to_owned(), "$2".to_owned())];
         let rule = Mogrifier::new("^x\\.(.*)\\.(.*)$", "y", tags).unwrap();
         let dog = lines(Protocol::Dogstatsd, &[("env", "prod")], vec![rule]);
@@ -146,16 +152,16 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_no_peer_takes_is_left_out() {
+    fn overlong_line_is_dropped() {
         let plain = lines(Protocol::StatsdTcp, &[], vec![]);
         assert_eq!(plain.counter(&"x".repeat(LINE_BYTES_MAX), 1), None);
     }
 
     #[test]
-    fn one_sample_stands_for_as_many_as_it_says() {
+    fn sample_rate_round_trips_count() {
         let counts = (1..200_000_u64).chain([u64::from(u32::MAX), 1 << 40, (1 << 40) + 1]);
         for count in counts {
-            let written: f64 = rate(count).to_string().parse().unwrap();
+            let written: f64 = sample_rate(count).to_string().parse().unwrap();
             assert_eq!((1.0 / written) as u64, count);
         }
     }

@@ -1,9 +1,9 @@
-//! statsd and dogstatsd: every so often, what was added since the last time.
+//! Periodic export of deltas to statsd and dogstatsd.
 //!
-//! What could not be sent is not kept: the figures themselves are, and the next flush sends the
-//! larger difference. So a peer that is away or does not read costs no memory, and no hit is lost.
+//! Nothing is queued on failure: the next flush sends a larger delta. So a peer that is down or
+//! does not read costs no memory, and no hit is lost.
 
-mod changes;
+mod deltas;
 mod exporter;
 mod lines;
 mod mogrifier;
@@ -14,10 +14,10 @@ use std::time::Duration;
 pub use self::exporter::Exporter;
 pub use self::mogrifier::Mogrifier;
 
-/// Where figures are sent, and how.
+/// Settings of the statsd exporter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statsd {
-    /// What is spoken.
+    /// The wire protocol.
     pub protocol: Protocol,
     /// The peer's name or address.
     pub host: String,
@@ -27,13 +27,13 @@ pub struct Statsd {
     pub flush_interval: Duration,
     /// Tags of every line, by name.
     pub tags: Vec<(String, String)>,
-    /// Rewrites names into names and tags; the first that fits counts. Dogstatsd only.
+    /// Rewrites names into names and tags; the first match wins. Dogstatsd only.
     pub mogrifiers: Vec<Mogrifier>,
-    /// Somebody asked for it: a peer that is missing deserves a warning.
-    pub is_asked_for: bool,
+    /// Explicitly enabled, so a missing peer is a warning.
+    pub is_explicit: bool,
 }
 
-/// What is spoken with the peer.
+/// The statsd wire protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// Lines over a TCP connection, as the reference sends them.

@@ -14,7 +14,7 @@ pub struct Mogrifier {
     tags: Vec<(String, String)>,
 }
 
-/// Why there is no such rule.
+/// Why a rule is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum MogrifierError {
     /// The pattern cannot be compiled.
@@ -36,17 +36,18 @@ impl Mogrifier {
         tags: Vec<(String, String)>,
     ) -> Result<Self, MogrifierError> {
         let is_empty = |(key, value): &(String, String)| key.is_empty() || value.is_empty();
-        for (what, wrong) in [
+        for (what, invalid) in [
             ("the pattern", pattern.is_empty()),
             ("the name", name.is_empty()),
             ("a tag", tags.iter().any(is_empty)),
         ] {
-            if wrong {
+            if invalid {
                 return Err(MogrifierError::Empty(what));
             }
         }
         let compiled = RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
-        // The library's text draws the place over several lines; the last one says what is wrong.
+        // The library's text marks the position over several lines; the last one says what is
+        // wrong.
         let last = |error: regex::Error| {
             let text = error.to_string();
             text.lines().last().unwrap_or_default().trim().to_owned()
@@ -57,9 +58,9 @@ impl Mogrifier {
 
     /// The new name and tags, if the pattern fits.
     fn apply(&self, name: &str) -> Option<(String, Vec<(String, String)>)> {
-        let found = self.pattern.captures(name)?;
-        let tag = |(key, value): &(String, String)| (key.clone(), expand(value, &found));
-        Some((expand(&self.name, &found), self.tags.iter().map(tag).collect()))
+        let captures = self.pattern.captures(name)?;
+        let tag = |(key, value): &(String, String)| (key.clone(), expand(value, &captures));
+        Some((expand(&self.name, &captures), self.tags.iter().map(tag).collect()))
     }
 }
 
@@ -70,26 +71,26 @@ impl PartialEq for Mogrifier {
     }
 }
 
-/// What the first rule that fits makes of a name.
+/// Applies the first matching rule.
 pub(super) fn mogrify(rules: &[Mogrifier], name: String) -> (String, Vec<(String, String)>) {
     rules.iter().find_map(|rule| rule.apply(&name)).unwrap_or((name, Vec::new()))
 }
 
 /// A group that took no part is empty; a number beyond the groups stays as it is.
-fn expand(template: &str, found: &Captures<'_>) -> String {
+fn expand(template: &str, captures: &Captures<'_>) -> String {
     let mut text = String::with_capacity(template.len());
     let mut rest = template;
     while let Some(at) = rest.find('$') {
-        let (before, behind) = rest.split_at(at);
+        let (before, tail) = rest.split_at(at);
         text.push_str(before);
-        let digits = behind[1..].bytes().take_while(u8::is_ascii_digit).count();
-        let (reference, behind) = behind.split_at(1 + digits);
-        let group = reference[1..].parse::<usize>().ok().filter(|group| *group < found.len());
+        let digits = tail[1..].bytes().take_while(u8::is_ascii_digit).count();
+        let (reference, tail) = tail.split_at(1 + digits);
+        let group = reference[1..].parse::<usize>().ok().filter(|group| *group < captures.len());
         text.push_str(match group {
-            Some(group) => found.get(group).map_or("", |group| group.as_str()),
+            Some(group) => captures.get(group).map_or("", |group| group.as_str()),
             None => reference,
         });
-        rest = behind;
+        rest = tail;
     }
     text + rest
 }
@@ -105,46 +106,46 @@ mod tests {
         Mogrifier::new(pattern, name, tags).unwrap()
     }
 
-    fn shown(rules: &[Mogrifier], name: &str) -> String {
+    fn render(rules: &[Mogrifier], name: &str) -> String {
         let (name, tags) = mogrify(rules, name.to_owned());
         let tags: Vec<_> = tags.iter().map(|(key, value)| format!("{key}:{value}")).collect();
         format!("{name}#{}", tags.join(","))
     }
 
     #[test]
-    fn names_are_rewritten_as_the_reference_s_own_cases_say() {
+    fn rewrites_names_like_the_reference() {
         let within = "ratelimit.service.rate_limit.mongo_cps.database_users.within_limit";
         let name = "ratelimit.service.rate_limit.$3";
         let both = [("domain", "$1"), ("descriptor", "$2")];
         let tagged = "ratelimit.service.rate_limit.within_limit#domain:mongo_cps,descriptor:";
         let hits = rule(HITS, name, &both);
-        assert_eq!(shown(std::slice::from_ref(&hits), within), format!("{tagged}database_users"));
+        assert_eq!(render(std::slice::from_ref(&hits), within), format!("{tagged}database_users"));
         let beyond = rule(HITS, name, &[("domain", "$1"), ("descriptor", "$5")]);
-        assert_eq!(shown(&[beyond], within), format!("{tagged}$5"));
+        assert_eq!(render(&[beyond], within), format!("{tagged}$5"));
         let fixed = rule(HITS, name, &[("domain", "mongo_cps"), ("descriptor", "database_users")]);
-        assert_eq!(shown(&[fixed], within), format!("{tagged}database_users"));
+        assert_eq!(render(&[fixed], within), format!("{tagged}database_users"));
         assert_eq!(
-            shown(std::slice::from_ref(&hits), "some.unmatched.metric"),
+            render(std::slice::from_ref(&hits), "some.unmatched.metric"),
             "some.unmatched.metric#"
         );
         let foo = rule(r"^ratelimit\.service\.rate_limit\.(.*)\.(.*)\.foo$", "custom.foo", &both);
         let rules = [foo, hits];
         assert_eq!(
-            shown(&rules, "ratelimit.service.rate_limit.mongo_cps.database_users.foo"),
+            render(&rules, "ratelimit.service.rate_limit.mongo_cps.database_users.foo"),
             "custom.foo#domain:mongo_cps,descriptor:database_users"
         );
-        assert_eq!(shown(&rules, within), format!("{tagged}database_users"));
-        assert_eq!(shown(&[], within), format!("{within}#"));
+        assert_eq!(render(&rules, within), format!("{tagged}database_users"));
+        assert_eq!(render(&[], within), format!("{within}#"));
     }
 
     #[test]
-    fn numbers_of_groups_are_read_whole_and_other_dollars_stay() {
+    fn expands_only_valid_group_references() {
         let one = rule("^(a)(x)?(b)$", "$0-$1-$2-$3-$12-$-$a-$99999999999999999999$", &[]);
-        assert_eq!(shown(&[one], "ab"), "ab-a--b-$12-$-$a-$99999999999999999999$#");
+        assert_eq!(render(&[one], "ab"), "ab-a--b-$12-$-$a-$99999999999999999999$#");
     }
 
     #[test]
-    fn nothing_empty_and_no_broken_pattern_is_taken() {
+    fn empty_or_invalid_rules_are_rejected() {
         let tags = |key: &str, value: &str| vec![(key.to_owned(), value.to_owned())];
         for (pattern, name, tags) in [
             ("", "n", vec![]),

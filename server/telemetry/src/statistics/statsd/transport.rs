@@ -1,4 +1,4 @@
-//! The way to a statsd peer: a connection or datagrams, every step bounded in time.
+//! TCP or UDP transport to a statsd peer, with a timeout on every step.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -22,20 +22,20 @@ const CHUNK_BYTES_MAX: usize = 8 * 1_024;
 /// Bytes of a datagram: an Ethernet frame's, less the headers of IPv6 and UDP and some tunnelling.
 const DATAGRAM_BYTES_MAX: usize = 1_432;
 
-/// An open way to the peer. It is spent by each chunk and given back once the chunk was taken
-/// whole, so that a chunk that was cut short, for whatever reason, ends the connection.
+/// An open transport. Sending consumes it and returns it only after a complete write, so any
+/// partial write closes the connection.
 #[derive(Debug)]
 pub(super) enum Transport {
-    Connection(TcpStream),
-    Datagrams(UdpSocket),
+    Tcp(TcpStream),
+    Udp(UdpSocket),
 }
 
-/// A chunk was not taken.
+/// A chunk was not sent.
 #[derive(Debug)]
-pub(super) struct Unsent {
+pub(super) struct SendError {
     pub(super) error: io::Error,
     /// A part of it may have been.
-    pub(super) perhaps_in_part: bool,
+    pub(super) maybe_partial: bool,
 }
 
 /// Bytes of a chunk with this protocol.
@@ -47,30 +47,30 @@ pub(super) fn chunk_bytes_max(protocol: Protocol) -> usize {
 }
 
 impl Transport {
-    /// Opens a way.
+    /// Connects to the peer.
     pub(super) async fn open(settings: &Statsd) -> io::Result<Self> {
         let opening = async {
             match settings.protocol {
                 Protocol::StatsdTcp => {
                     let stream = TcpStream::connect((&*settings.host, settings.port)).await?;
-                    Ok(Self::Connection(stream))
+                    Ok(Self::Tcp(stream))
                 }
-                Protocol::StatsdUdp | Protocol::Dogstatsd => datagrams(settings).await,
+                Protocol::StatsdUdp | Protocol::Dogstatsd => open_udp(settings).await,
             }
         };
-        in_time(CONNECT_TIMEOUT, opening).await
+        with_timeout(CONNECT_TIMEOUT, opening).await
     }
 
-    /// Whether it serves another flush. For datagrams each one finds its way anew, as a peer that
-    /// moved tells nobody.
-    pub(super) fn lasts(&self) -> bool {
-        matches!(self, Self::Connection(_))
+    /// Whether it can serve another flush. UDP re-resolves each time, since a peer that moved gives
+    /// no notice.
+    pub(super) fn is_reusable(&self) -> bool {
+        matches!(self, Self::Tcp(_))
     }
 
     /// Whether chunks can still be sent: a connection that the peer has closed is known by reading
     /// from it.
     pub(super) fn is_open(&self) -> bool {
-        let Self::Connection(stream) = self else { return true };
+        let Self::Tcp(stream) = self else { return true };
         let mut ignored = [0; 1_024];
         match stream.try_read(&mut ignored) {
             Ok(bytes) => bytes > 0,
@@ -78,21 +78,21 @@ impl Transport {
         }
     }
 
-    /// Sends a chunk and gives the way back.
-    pub(super) async fn send(mut self, chunk: &[u8]) -> Result<Self, Unsent> {
-        let mut taken = 0;
+    /// Sends a chunk and returns the transport.
+    pub(super) async fn send(mut self, chunk: &[u8]) -> Result<Self, SendError> {
+        let mut written = 0;
         let sending = async {
             match &mut self {
-                Self::Connection(stream) => {
-                    while taken < chunk.len() {
-                        match stream.write(&chunk[taken..]).await? {
+                Self::Tcp(stream) => {
+                    while written < chunk.len() {
+                        match stream.write(&chunk[written..]).await? {
                             0 => return Err(ErrorKind::WriteZero.into()),
-                            bytes => taken += bytes,
+                            bytes => written += bytes,
                         }
                     }
                     Ok(())
                 }
-                Self::Datagrams(socket) => {
+                Self::Udp(socket) => {
                     // The first error is about an earlier datagram, and this one was not sent.
                     if socket.send(chunk).await.is_err() {
                         socket.send(chunk).await?;
@@ -101,14 +101,14 @@ impl Transport {
                 }
             }
         };
-        match in_time(WRITE_TIMEOUT, sending).await {
+        match with_timeout(WRITE_TIMEOUT, sending).await {
             Ok(()) => Ok(self),
-            Err(error) => Err(Unsent { error, perhaps_in_part: taken > 0 }),
+            Err(error) => Err(SendError { error, maybe_partial: written > 0 }),
         }
     }
 }
 
-async fn datagrams(settings: &Statsd) -> io::Result<Transport> {
+async fn open_udp(settings: &Statsd) -> io::Result<Transport> {
     let peer = lookup_host((&*settings.host, settings.port)).await?.next();
     let peer = peer.ok_or_else(|| io::Error::other("the name has no address"))?;
     let any: IpAddr = match peer {
@@ -117,9 +117,12 @@ async fn datagrams(settings: &Statsd) -> io::Result<Transport> {
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(peer).await?;
-    Ok(Transport::Datagrams(socket))
+    Ok(Transport::Udp(socket))
 }
 
-async fn in_time<T>(bound: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_timeout<T>(
+    bound: Duration,
+    step: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     timeout(bound, step).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
 }

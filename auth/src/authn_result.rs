@@ -1,0 +1,47 @@
+//! The result of authenticating with one provider.
+
+use std::sync::Arc;
+
+use crate::unavailable::Unavailable;
+use crate::{Identity, jwt};
+
+/// A provider's result for a request.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AuthnResult {
+    /// The credential is valid.
+    Verified(Arc<Identity>),
+    /// No credential for this provider was presented.
+    Missing,
+    /// The credential is invalid.
+    Invalid(CredentialError),
+    /// The provider cannot decide now.
+    Unavailable(Unavailable),
+}
+
+/// Why a credential is invalid. The text is a reason code for logs and metrics, never client input.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CredentialError {
+    /// Malformed or duplicated: the client must not resend it (400).
+    #[error("{0}")]
+    Malformed(&'static str),
+    /// It is unknown, wrong, expired or revoked: the client must get another one (401).
+    #[error("{0}")]
+    Refused(&'static str),
+    /// An unknown, wrong or expired API key (401); possibly a guess.
+    #[error("{0}")]
+    Key(&'static str),
+    /// An invalid JWT: the client must get another one (401).
+    #[error("{0}")]
+    Token(jwt::JwtError),
+    /// Valid, but its owner is suspended (403).
+    #[error("{0}")]
+    Suspended(&'static str),
+}
+
+/// Whatever is wrong with a token, its owner needs another one: `invalid_token` is for malformed
+/// ones too (RFC 6750 §3.1).
+impl From<jwt::JwtError> for CredentialError {
+    fn from(error: jwt::JwtError) -> Self {
+        Self::Token(error)
+    }
+}

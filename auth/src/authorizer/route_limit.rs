@@ -1,0 +1,231 @@
+//! A route's limits and the request attributes that key them.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tollgate_core::descriptor::{Entry, Override};
+use tollgate_core::limit::{NAMED_KEY, Quota};
+use tollgate_core::route;
+
+use crate::{AuthRequest, Identity, QuotaOverride};
+
+/// Bits of an IPv6 address that one client has at least: it can choose the others at will.
+const IPV6_PREFIX: u32 = 64;
+
+/// A named limit of a route.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RouteLimit {
+    /// The limit's name.
+    pub name: Arc<str>,
+    /// The attributes that key the limit, with their descriptor keys.
+    pub by: Box<[(Arc<str>, LimitAttribute)]>,
+    /// Per-tier quotas that differ from the default.
+    pub tiers: Box<[Tier]>,
+    /// The default quota; `None` if unlimited.
+    pub quota: Option<Quota>,
+}
+
+/// A limit's quota for one tier.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Tier {
+    /// Its name.
+    pub name: Box<str>,
+    /// Its quota, with the limit's window and algorithm.
+    pub quota: Quota,
+}
+
+/// A request attribute that keys a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LimitAttribute {
+    /// The client's address; of IPv6 the first 64 bits.
+    Ip,
+    /// The user, or else the address.
+    User,
+    /// The application or customer, or else the user, or else the address.
+    Client,
+    /// The tier.
+    Tier,
+    /// The identity's provider.
+    Provider,
+    /// The route's id.
+    Route,
+    /// The normalized host; otherwise each spelling and port would get its own bucket.
+    Host,
+    /// The method.
+    Method,
+}
+
+impl LimitAttribute {
+    /// All of them, by the keys that limits name them with.
+    pub const ALL: [(&'static str, Self); 8] = [
+        ("ip", Self::Ip),
+        ("user", Self::User),
+        ("client", Self::Client),
+        ("tier", Self::Tier),
+        ("provider", Self::Provider),
+        ("route", Self::Route),
+        ("host", Self::Host),
+        ("method", Self::Method),
+    ];
+
+    /// Looks up an attribute by key.
+    pub fn from_key(key: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|(name, _)| *name == key).map(|(_, attribute)| attribute)
+    }
+
+    /// Whether it is available before authentication.
+    pub const fn is_pre_auth(self) -> bool {
+        matches!(self, Self::Ip | Self::Host | Self::Method)
+    }
+
+    fn value<'a>(
+        self,
+        request: &AuthRequest<'a>,
+        identity: &'a Identity,
+        route: &'a str,
+    ) -> Cow<'a, str> {
+        let text = |text: &'a Option<Box<str>>| text.as_deref().map(Cow::Borrowed);
+        let ip = || ip(request.source);
+        // Fallback values get a prefix to distinguish them.
+        let user = || text(&identity.user);
+        match self {
+            Self::Ip => ip(),
+            Self::User => user().unwrap_or_else(|| format!("ip:{}", ip()).into()),
+            Self::Client => text(&identity.client)
+                .or_else(|| user().map(|user| format!("user:{user}").into()))
+                .unwrap_or_else(|| format!("ip:{}", ip()).into()),
+            Self::Tier => text(&identity.tier).unwrap_or_default(),
+            Self::Provider => Cow::Borrowed(&identity.provider),
+            Self::Route => Cow::Borrowed(route),
+            Self::Host => {
+                route::normalize_host(request.host).unwrap_or(Cow::Borrowed(request.host))
+            }
+            Self::Method => Cow::Borrowed(request.method),
+        }
+    }
+}
+
+fn ip(source: Option<IpAddr>) -> Cow<'static, str> {
+    let mut text = String::with_capacity(20);
+    let written = match source.map(|source| source.to_canonical()) {
+        Some(IpAddr::V4(address)) => {
+            // Runs per request: a formatter takes three times as long.
+            for (at, octet) in address.octets().into_iter().enumerate() {
+                text.push_str(if at == 0 { "" } else { "." });
+                text.push_str(itoa::Buffer::new().format(octet));
+            }
+            Ok(())
+        }
+        Some(IpAddr::V6(address)) => {
+            let mask = u128::MAX << (u128::BITS - IPV6_PREFIX);
+            let network = std::net::Ipv6Addr::from(address.to_bits() & mask);
+            write!(text, "{network}/{IPV6_PREFIX}")
+        }
+        None => Ok(()),
+    };
+    // Writing to memory does not fail.
+    let _ = written;
+    text.into()
+}
+
+impl RouteLimit {
+    /// The values that it counts by, in the order of its keys.
+    pub fn values<'a>(
+        &self,
+        request: &AuthRequest<'a>,
+        identity: &'a Identity,
+        route: &'a str,
+    ) -> impl Iterator<Item = Cow<'a, str>> {
+        self.by.iter().map(move |(_, attribute)| attribute.value(request, identity, route))
+    }
+
+    /// The entries of its descriptor in the domain of named limits: its name, and one for each
+    /// value.
+    pub fn entries<'a>(&'a self, values: &'a [Cow<'_, str>]) -> impl Iterator<Item = Entry<'a>> {
+        let by = self.by.iter().zip(values).map(|((key, _), value)| Entry { key, value });
+        std::iter::once(Entry { key: NAMED_KEY, value: &self.name }).chain(by)
+    }
+
+    /// The identity's quota override, if any: from its API key, or else its tier.
+    pub fn override_for(&self, identity: &Identity) -> Option<Override> {
+        let own = identity.overrides.iter().find(|custom| *custom.limit == *self.name);
+        let own = own.and_then(|custom| self.quota_of(custom));
+        let tier_quota = || {
+            let tier = identity.tier.as_deref()?;
+            self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
+        };
+        own.or_else(tier_quota).map(Override::Tier)
+    }
+
+    /// Whether the limit is keyed by client or user, and so allows individual overrides. Other
+    /// limits are shared.
+    pub fn is_per_identity(&self) -> bool {
+        self.by.iter().any(|(_, attribute)| {
+            matches!(attribute, LimitAttribute::Client | LimitAttribute::User)
+        })
+    }
+
+    /// Whether this override is valid for the limit.
+    pub fn accepts(&self, custom: &QuotaOverride) -> bool {
+        self.quota_of(custom).is_some()
+    }
+
+    fn quota_of(&self, custom: &QuotaOverride) -> Option<Quota> {
+        let has_window = |quota: &Quota| Duration::from_nanos(quota.window.nanos()) == custom.per;
+        let own = self.quota.filter(has_window).filter(|_| self.is_per_identity())?;
+        own.with_limit(custom.hits)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(attribute: LimitAttribute, source: &str, identity: &Identity) -> String {
+        let request = AuthRequest { source: source.parse().ok(), ..AuthRequest::default() };
+        attribute.value(&request, identity, "r").into_owned()
+    }
+
+    #[test]
+    fn missing_identity_uses_fallback_key() {
+        let anonymous = Identity::default();
+        let user = Identity { user: Some("ann".into()), ..Identity::default() };
+        let client = Identity { client: Some("shop".into()), ..user.clone() };
+        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &client), "shop");
+        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
+        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
+        assert_eq!(value(LimitAttribute::User, "10.0.0.1", &user), "ann");
+    }
+
+    #[test]
+    fn ipv6_is_keyed_by_network() {
+        let anonymous = Identity::default();
+        for (source, network) in [
+            ("2001:db8:1:2:3::4", "2001:db8:1:2::/64"),
+            ("2001:db8:1:2:ffff::", "2001:db8:1:2::/64"),
+            ("::ffff:10.0.0.1", "10.0.0.1"),
+            ("none", ""),
+        ] {
+            assert_eq!(value(LimitAttribute::Ip, source, &anonymous), network);
+        }
+    }
+
+    #[test]
+    fn host_spellings_share_one_key() {
+        let anonymous = Identity::default();
+        for (host, counted) in [
+            ("a.shop", "a.shop"),
+            ("A.Shop:8443", "a.shop"),
+            ("a.shop.", "a.shop"),
+            ("[::1]:80", "[::1]"),
+            ("no host", "no host"),
+            ("", ""),
+        ] {
+            let request = AuthRequest { host, ..AuthRequest::default() };
+            assert_eq!(LimitAttribute::Host.value(&request, &anonymous, "r"), counted);
+        }
+    }
+}

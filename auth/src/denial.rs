@@ -1,0 +1,185 @@
+//! The response to a denied request.
+
+use std::borrow::Cow;
+
+use crate::{CredentialError, Unavailable, jwt};
+
+/// A denial. The client gets a generic code and message that do not reveal the cause; `reason` is
+/// for logs and metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    /// What kind it is.
+    pub kind: DenialKind,
+    /// The cause as a short code; never contains client input.
+    pub reason: &'static str,
+    /// The offending header, if any, as the client spelled it. Also logged.
+    pub header: Option<Box<str>>,
+    /// Whether the cause is an invalid API key.
+    pub is_wrong_key: bool,
+    /// The JWT error, if that is the cause.
+    pub token: Option<jwt::JwtError>,
+    /// Values of `WWW-Authenticate` (RFC 9110 §11.6.1), one for each authentication scheme.
+    pub challenges: Vec<Cow<'static, str>>,
+}
+
+/// Kinds of denial, each with a status and an error code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum DenialKind {
+    /// The request is ambiguous (400).
+    Invalid,
+    /// It brings a header that only the proxy may set (400).
+    Reserved,
+    /// Credentials are missing or invalid (401).
+    Unauthenticated,
+    /// Authenticated but not authorized (403).
+    Forbidden,
+    /// The credential lacks a required scope (403, RFC 6750 §3.1).
+    Scope,
+    /// No route is for this request (404).
+    NoRoute,
+    /// A limit is reached (429).
+    Limited,
+    /// A dependency is unavailable (503).
+    Unavailable,
+    /// A defect (500).
+    Internal,
+}
+
+impl DenialKind {
+    /// All of them.
+    pub const ALL: [Self; 9] = [
+        Self::Invalid,
+        Self::Reserved,
+        Self::Unauthenticated,
+        Self::Forbidden,
+        Self::Scope,
+        Self::NoRoute,
+        Self::Limited,
+        Self::Unavailable,
+        Self::Internal,
+    ];
+
+    /// The HTTP status.
+    pub const fn status(self) -> u16 {
+        match self {
+            Self::Invalid | Self::Reserved => 400,
+            Self::Unauthenticated => 401,
+            Self::Forbidden | Self::Scope => 403,
+            Self::NoRoute => 404,
+            Self::Limited => 429,
+            Self::Unavailable => 503,
+            Self::Internal => 500,
+        }
+    }
+
+    /// The code of gRPC and of `google.rpc.Status`; never 0.
+    pub const fn grpc_code(self) -> u8 {
+        match self {
+            Self::Invalid | Self::Reserved => 3,
+            Self::Unauthenticated => 16,
+            Self::Forbidden | Self::Scope => 7,
+            Self::NoRoute => 5,
+            Self::Limited => 8,
+            Self::Unavailable => 14,
+            Self::Internal => 13,
+        }
+    }
+
+    /// The machine-readable error code; part of the API.
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::Invalid => "invalid_request",
+            Self::Reserved => "reserved_header",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden => "forbidden",
+            Self::Scope => "insufficient_scope",
+            Self::NoRoute => "no_route",
+            Self::Limited => "rate_limited",
+            Self::Unavailable => "unavailable",
+            Self::Internal => "internal",
+        }
+    }
+
+    /// The human-readable message.
+    pub const fn message(self) -> &'static str {
+        match self {
+            Self::Invalid => "the request's path or credentials are ambiguous",
+            Self::Reserved => "the request brings a header that only the proxy may set",
+            Self::Unauthenticated => "a valid credential is needed",
+            Self::Forbidden => "this is not allowed",
+            Self::Scope => "the credential was not given for this",
+            Self::NoRoute => "there is nothing here",
+            Self::Limited => "too many requests",
+            Self::Unavailable => "authorization is unavailable",
+            Self::Internal => "internal error",
+        }
+    }
+}
+
+impl Denial {
+    /// A denial without challenges.
+    pub const fn new(kind: DenialKind, reason: &'static str) -> Self {
+        Self {
+            kind,
+            reason,
+            header: None,
+            is_wrong_key: false,
+            token: None,
+            challenges: Vec::new(),
+        }
+    }
+
+    /// The JSON response body.
+    pub fn body(&self) -> String {
+        // None has a character that JSON would need escaped: a test proves it, and a header's name
+        // has no quote.
+        let (code, message) = (self.kind.code(), self.kind.message());
+        match &self.header {
+            Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#),
+            None => format!(r#"{{"error":"{code}","message":"{message}"}}"#),
+        }
+    }
+}
+
+impl From<CredentialError> for Denial {
+    fn from(invalid: CredentialError) -> Self {
+        match invalid {
+            CredentialError::Malformed(reason) => Self::new(DenialKind::Invalid, reason),
+            CredentialError::Refused(reason) => Self::new(DenialKind::Unauthenticated, reason),
+            CredentialError::Key(reason) => {
+                Self { is_wrong_key: true, ..Self::new(DenialKind::Unauthenticated, reason) }
+            }
+            CredentialError::Token(refused) => {
+                let denied = Self::new(DenialKind::Unauthenticated, refused.reason());
+                Self { token: Some(refused), ..denied }
+            }
+            CredentialError::Suspended(reason) => Self::new(DenialKind::Forbidden, reason),
+        }
+    }
+}
+
+impl From<Unavailable> for Denial {
+    fn from(Unavailable(reason): Unavailable) -> Self {
+        Self::new(DenialKind::Unavailable, reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denials_have_json_and_error_status() {
+        for kind in DenialKind::ALL {
+            let body: serde_json::Value =
+                serde_json::from_str(&Denial::new(kind, "x").body()).unwrap();
+            assert_eq!(body["error"], kind.code());
+            assert_eq!(body["message"], kind.message());
+            assert!(kind.status() >= 400 && kind.grpc_code() != 0);
+        }
+        let denied =
+            Denial { header: Some("x_user_id".into()), ..Denial::new(DenialKind::Reserved, "x") };
+        let body: serde_json::Value = serde_json::from_str(&denied.body()).unwrap();
+        assert!(body["message"].as_str().unwrap().ends_with(": x_user_id"), "{body}");
+    }
+}

@@ -1,0 +1,361 @@
+//! Fetches documents from external servers over HTTP, without following redirects.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Either, select};
+use http::Uri;
+use parking_lot::Mutex;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use super::connection::{Connection, ForwardProxy, Stream};
+use super::proxy::{Proxies, ProxyVar, authority};
+use super::public_address::is_public;
+use super::{Fetch, FetchError, FetchRequest, FetchResponse, tunnel};
+
+/// Minimum timeout per address; a dead one must leave time for the next.
+const ATTEMPT_MIN: Duration = Duration::from_millis(500);
+/// Addresses of one name that are tried.
+const ADDRESSES_MAX: u32 = 4;
+/// Pooled connections: discovery and JWKS may be on two servers.
+const POOLED_MAX: usize = 2;
+
+/// Where fetches may go. By default: over TLS, to public addresses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FetchPolicy {
+    /// Allow plain HTTP, where an on-path attacker can replace the keys.
+    pub insecure_http: bool,
+    /// Allow non-public addresses, such as cluster and loopback ones.
+    pub private_networks: bool,
+}
+
+impl FetchPolicy {
+    /// Checks a URL as far as possible without resolving it.
+    pub fn permits(self, url: &Uri) -> Result<(), FetchError> {
+        match url.scheme_str() {
+            Some("https") => {}
+            Some("http") if self.insecure_http => {}
+            Some("http") => {
+                return Err(FetchError::Url(
+                    "the URL is not https: `insecure_http: true` permits it",
+                ));
+            }
+            _ => return Err(FetchError::Url("the URL does not begin with https://")),
+        }
+        match url.authority() {
+            Some(authority) if authority.as_str().contains('@') => {
+                Err(FetchError::Url("the URL has a user's name in it"))
+            }
+            Some(authority) if !authority.host().is_empty() => Ok(()),
+            _ => Err(FetchError::Url("the URL has no host")),
+        }
+    }
+}
+
+/// A DNS resolver.
+pub trait Resolve: Send + Sync {
+    /// The addresses of a name, or the one that `host` is.
+    fn resolve<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
+}
+
+/// The operating system's resolver.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SystemResolver;
+
+impl Resolve for SystemResolver {
+    fn resolve<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) }.boxed()
+    }
+}
+
+/// Fetches over HTTP/1.1. Connections are kept for as long as their servers keep them.
+pub struct HttpFetcher {
+    tls: TlsConnector,
+    policy: FetchPolicy,
+    resolver: Box<dyn Resolve>,
+    proxies: Proxies,
+    attempt_timeout: Duration,
+    pooled: Mutex<Vec<(Origin, Connection)>>,
+}
+
+/// A server, as URLs name it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Origin {
+    is_tls: bool,
+    /// Of an IPv6 address, without brackets.
+    host: Box<str>,
+    port: u16,
+}
+
+impl Origin {
+    fn from_url(url: &Uri) -> Self {
+        let is_tls = url.scheme_str() == Some("https");
+        // An IPv6 address stands in brackets there, and nowhere else.
+        let host = url.host().unwrap_or_default().trim_matches(['[', ']']).into();
+        Self { is_tls, host, port: url.port_u16().unwrap_or(if is_tls { 443 } else { 80 }) }
+    }
+}
+
+impl HttpFetcher {
+    /// Fetches with the roots of `tls`; what it says of protocols (ALPN) is not used.
+    pub fn new(tls: &ClientConfig, policy: FetchPolicy) -> Self {
+        Self::with_resolver(tls, policy, SystemResolver)
+    }
+
+    /// Likewise, with a resolver of your own.
+    pub fn with_resolver(
+        tls: &ClientConfig,
+        policy: FetchPolicy,
+        resolver: impl Resolve + 'static,
+    ) -> Self {
+        let mut tls = tls.clone();
+        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Self {
+            tls: Arc::new(tls).into(),
+            policy,
+            resolver: Box::new(resolver),
+            proxies: Proxies::default(),
+            attempt_timeout: ATTEMPT_MIN,
+            pooled: Mutex::default(),
+        }
+    }
+
+    /// The same, through proxies.
+    pub fn with_proxies(self, proxies: Proxies) -> Self {
+        Self { proxies, ..self }
+    }
+
+    /// Divides the overall `timeout` among the addresses.
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { attempt_timeout: (timeout / ADDRESSES_MAX).max(ATTEMPT_MIN), ..self }
+    }
+
+    async fn fetch(&self, request: FetchRequest<'_>) -> Result<FetchResponse, FetchError> {
+        self.policy.permits(request.url)?;
+        let origin = Origin::from_url(request.url);
+        let Some(conn) = self.take_pooled(&origin) else {
+            return self.fetch_fresh(&origin, request).await;
+        };
+        let mut pooled = pin!(self.fetch_on(&origin, conn, request));
+        match timeout(self.attempt_timeout, pooled.as_mut()).await {
+            // The server just closed the pooled connection.
+            Ok(Err(FetchError::Http(_))) => return self.fetch_fresh(&origin, request).await,
+            Ok(response) => return response,
+            Err(_) => {}
+        }
+        // The server is slow or a middlebox dropped the connection. Hedge with a new connection:
+        // the first good response wins, and a failure of the new one does not end the wait.
+        match select(pooled, pin!(self.fetch_fresh(&origin, request))).await {
+            Either::Left((Err(FetchError::Http(_)), fresh)) => fresh.await,
+            Either::Right((Err(_), pooled)) => pooled.await,
+            Either::Left((response, _)) | Either::Right((response, _)) => response,
+        }
+    }
+
+    /// One request over a new connection.
+    async fn fetch_fresh(
+        &self,
+        origin: &Origin,
+        request: FetchRequest<'_>,
+    ) -> Result<FetchResponse, FetchError> {
+        let conn = self.open(origin).await?;
+        self.fetch_on(origin, conn, request).await
+    }
+
+    /// Sends one request and pools the connection if the response was fully read.
+    async fn fetch_on(
+        &self,
+        origin: &Origin,
+        mut conn: Connection,
+        request: FetchRequest<'_>,
+    ) -> Result<FetchResponse, FetchError> {
+        let response = conn.get(request).await?;
+        let mut pooled = self.pooled.lock();
+        pooled.truncate(POOLED_MAX - 1);
+        pooled.insert(0, (origin.clone(), conn));
+        Ok(response)
+    }
+
+    /// Takes an open pooled connection to this origin.
+    fn take_pooled(&self, origin: &Origin) -> Option<Connection> {
+        let mut pooled = self.pooled.lock();
+        pooled.retain(|(_, conn)| !conn.is_closed());
+        let index = pooled.iter().position(|(other, _)| other == origin)?;
+        Some(pooled.remove(index).1)
+    }
+
+    async fn open(&self, origin: &Origin) -> Result<Connection, FetchError> {
+        let Origin { is_tls, host, port } = origin;
+        let (stream, proxied) = match self.proxies.find(*is_tls, host, *port) {
+            Some(named) => self.connect_via_proxy(origin, named).await?,
+            None => {
+                let addresses = self.addresses(host, *port).await?;
+                (Box::new(self.connect(&addresses).await?) as Box<dyn Stream>, None)
+            }
+        };
+        if !is_tls {
+            return Connection::new(stream, proxied).await;
+        }
+        let name = ServerName::try_from(host.to_string()).map_err(|_| {
+            FetchError::Url("the URL's host is no name that a certificate can have")
+        })?;
+        Connection::new(self.tls.connect(name, stream).await.map_err(FetchError::Tls)?, None).await
+    }
+
+    /// A stream to a server by way of a proxy: through a tunnel, or one that the proxy reads if
+    /// there is no TLS.
+    async fn connect_via_proxy(
+        &self,
+        origin: &Origin,
+        ProxyVar { variable, proxy }: &ProxyVar,
+    ) -> Result<(Box<dyn Stream>, Option<ForwardProxy>), FetchError> {
+        let proxy = proxy.as_ref();
+        let proxy =
+            proxy.map_err(|reason| FetchError::Proxy { variable, reason: (*reason).to_owned() })?;
+        if !self.policy.private_networks {
+            refuse_private(&origin.host)?;
+        }
+        let failed =
+            |reason: String| FetchError::Proxy { variable, reason: format!("{proxy}: {reason}") };
+        // The proxy's own address is not checked; it is usually private.
+        let addresses = self.resolver.resolve(&proxy.host, proxy.port).await;
+        let mut addresses =
+            addresses.map_err(|error| failed(FetchError::Dns(error).to_string()))?;
+        addresses.truncate(ADDRESSES_MAX as usize);
+        let stream = self.connect(&addresses).await.map_err(|error| failed(error.to_string()))?;
+        let mut stream: Box<dyn Stream> = Box::new(stream);
+        if proxy.is_tls {
+            let name = ServerName::try_from(proxy.host.to_string());
+            let name = name.map_err(|_| failed("no certificate can have its name".to_owned()))?;
+            let tls = self.tls.connect(name, stream).await;
+            stream = Box::new(tls.map_err(|error| failed(FetchError::Tls(error).to_string()))?);
+        }
+        if !origin.is_tls {
+            let credentials = proxy.credentials.clone();
+            return Ok((stream, Some(ForwardProxy { credentials })));
+        }
+        let server = authority(&origin.host, origin.port);
+        tunnel::open(&mut stream, &server, proxy.credentials.as_ref()).await.map_err(failed)?;
+        Ok((stream, None))
+    }
+
+    /// Connects to exactly the validated addresses; resolving again could return others.
+    async fn connect(&self, addresses: &[SocketAddr]) -> Result<TcpStream, FetchError> {
+        let mut error = io::Error::from(io::ErrorKind::TimedOut);
+        for address in addresses {
+            match timeout(self.attempt_timeout, TcpStream::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(reason)) => error = reason,
+                Err(_) => {}
+            }
+        }
+        Err(FetchError::Connect(error))
+    }
+
+    /// The addresses of a host that may be connected to; one at least.
+    pub(super) async fn addresses(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> Result<Vec<SocketAddr>, FetchError> {
+        let mut addresses = self.resolver.resolve(host, port).await.map_err(FetchError::Dns)?;
+        let Some(first) = addresses.first().map(SocketAddr::ip) else {
+            return Err(FetchError::Dns(io::ErrorKind::NotFound.into()));
+        };
+        if !self.policy.private_networks {
+            addresses.retain(|address| is_public(address.ip()));
+        }
+        addresses.truncate(ADDRESSES_MAX as usize);
+        if addresses.is_empty() { Err(FetchError::Address(first)) } else { Ok(addresses) }
+    }
+}
+
+impl Fetch for HttpFetcher {
+    fn get<'a>(
+        &'a self,
+        request: FetchRequest<'a>,
+    ) -> BoxFuture<'a, Result<FetchResponse, FetchError>> {
+        self.fetch(request).boxed()
+    }
+}
+
+/// Refuses private address literals. Only the proxy resolves names, so those are its
+/// responsibility.
+fn refuse_private(host: &str) -> Result<(), FetchError> {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    let last = host.rsplit('.').next().unwrap_or_default();
+    match host.parse::<IpAddr>() {
+        Ok(address) if is_public(address) => Ok(()),
+        Ok(address) => Err(FetchError::Address(address)),
+        Err(_) if last == "localhost" => Err(FetchError::Address(Ipv4Addr::LOCALHOST.into())),
+        // `127.1` and `0x7f000001` are addresses for many resolvers; no name ends so.
+        Err(_) if last.starts_with(|first: char| first.is_ascii_digit()) => {
+            Err(FetchError::Url("the URL's host is an address in an unusual form"))
+        }
+        Err(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+
+    use super::super::http_fetcher_tests::{FakeResolver, client_config, head, ok};
+    use super::*;
+
+    /// Responds once, then again only after a failed request on another connection.
+    async fn respond_late(listener: TcpListener, is_busy: bool) {
+        let (mut first, _) = listener.accept().await.unwrap();
+        head(&mut first).await.unwrap();
+        first.write_all(ok("", "1").as_bytes()).await.unwrap();
+        head(&mut first).await.unwrap();
+        let (mut second, _) = listener.accept().await.unwrap();
+        head(&mut second).await.unwrap();
+        if is_busy {
+            let busy = b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
+            second.write_all(busy).await.unwrap();
+            assert_eq!(head(&mut second).await, None, "the connection is given up");
+        }
+        first.write_all(ok("", "2").as_bytes()).await.unwrap();
+        head(&mut first).await;
+    }
+
+    #[tokio::test]
+    async fn slow_pooled_response_is_accepted() {
+        for is_busy in [false, true] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let resolver = FakeResolver::always(listener.local_addr().unwrap());
+            let policy = FetchPolicy { insecure_http: true, private_networks: true };
+            let fetcher = HttpFetcher::with_resolver(&client_config(None), policy, resolver);
+            let fetcher = HttpFetcher { attempt_timeout: Duration::from_millis(50), ..fetcher };
+            let url = "http://idp.test/keys".parse().unwrap();
+            let request = FetchRequest { url: &url, etag: None, bytes_max: 1000 };
+            let fetched = async {
+                for body in ["1", "2"] {
+                    assert_eq!(fetcher.get(request).await.unwrap().body.unwrap(), body);
+                }
+            };
+            tokio::select! {
+                () = fetched => {}
+                () = respond_late(listener, is_busy) => panic!("the connection was given up"),
+            }
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Tests fetching from misbehaving servers (J16).
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, pending, ready};
+use http::Uri;
+use parking_lot::Mutex;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+
+use super::*;
+use crate::jwks::testing::jwks;
+use crate::jwks::{JwksLocation, KeyStore as _, RemoteKeys, Settings};
+
+/// A local server that always sends the same response and keeps connections open.
+pub(super) struct Server {
+    pub(super) address: SocketAddr,
+    pub(super) certificate: CertificateDer<'static>,
+    connections: Arc<AtomicUsize>,
+    _tasks: JoinSet<()>,
+}
+
+impl Server {
+    /// A server for `idp.test`.
+    pub(super) async fn start(response: impl Into<Vec<u8>>, is_tls: bool) -> Self {
+        Self::with_limit(response, is_tls, usize::MAX).await
+    }
+
+    /// A server that stalls after this many responses per connection.
+    async fn with_limit(response: impl Into<Vec<u8>>, is_tls: bool, limit: usize) -> Self {
+        let generated = rcgen::generate_simple_self_signed(["idp.test".to_owned()]).unwrap();
+        let certificate = generated.cert.der().clone();
+        let key = PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        let tls = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate.clone()], key)
+            .unwrap();
+        let tls = is_tls.then(|| TlsAcceptor::from(Arc::new(tls)));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let connections = Arc::new(AtomicUsize::new(0));
+        let (counted, response) = (Arc::clone(&connections), response.into());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            let mut open = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                counted.fetch_add(1, Ordering::Relaxed);
+                let (tls, response) = (tls.clone(), response.clone());
+                open.spawn(async move {
+                    match tls {
+                        None => serve(stream, &response, limit).await,
+                        Some(tls) => {
+                            if let Ok(stream) = tls.accept(stream).await {
+                                serve(stream, &response, limit).await;
+                            }
+                        }
+                    }
+                });
+            }
+        });
+        Self { address, certificate, connections, _tasks: tasks }
+    }
+
+    /// A fetcher that trusts this server.
+    fn fetcher(&self, policy: FetchPolicy) -> HttpFetcher {
+        let to = FakeResolver::always(self.address);
+        HttpFetcher::with_resolver(&client_config(Some(&self.certificate)), policy, to)
+    }
+
+    async fn get(&self, url: &str) -> Result<FetchResponse, FetchError> {
+        let url: Uri = url.parse().unwrap();
+        let policy = FetchPolicy { private_networks: true, insecure_http: false };
+        self.fetcher(policy)
+            .get(FetchRequest { url: &url, etag: Some("\"1\""), bytes_max: 1000 })
+            .await
+    }
+
+    pub(super) fn connections(&self) -> usize {
+        self.connections.load(Ordering::Relaxed)
+    }
+}
+
+/// Reads requests and writes the answer to each.
+async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, response: &[u8], limit: usize) {
+    for _ in 0..limit {
+        if head(&mut stream).await.is_none() {
+            return;
+        }
+        let _ = stream.write_all(response).await;
+        let _ = stream.flush().await;
+    }
+    pending::<()>().await;
+}
+
+/// The head of the next request; nothing after the last one.
+pub(super) async fn head(stream: &mut (impl AsyncRead + Unpin)) -> Option<String> {
+    let mut request = Vec::new();
+    while !request.ends_with(b"\r\n\r\n") {
+        if !stream.read_buf(&mut request).await.is_ok_and(|read| read > 0) {
+            return None;
+        }
+    }
+    String::from_utf8(request).ok()
+}
+
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+}
+
+pub(super) fn client_config(certificate: Option<&CertificateDer<'static>>) -> ClientConfig {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificate.cloned());
+    ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth()
+}
+
+/// A resolver that returns each result in turn and repeats the last.
+pub(super) struct FakeResolver(Mutex<VecDeque<Vec<SocketAddr>>>);
+
+impl FakeResolver {
+    pub(super) fn always(address: SocketAddr) -> Self {
+        Self::sequence([vec![address]])
+    }
+
+    fn sequence(answers: impl Into<VecDeque<Vec<SocketAddr>>>) -> Self {
+        Self(Mutex::new(answers.into()))
+    }
+}
+
+impl Resolve for FakeResolver {
+    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let mut answers = self.0.lock();
+        let response = answers[0].clone();
+        if answers.len() > 1 {
+            answers.pop_front();
+        }
+        ready(Ok(response)).boxed()
+    }
+}
+
+pub(super) fn ok(headers: &str, body: &str) -> String {
+    format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len())
+}
+
+#[tokio::test]
+async fn fetch_verifies_the_server_certificate() {
+    let headers = "etag: \"2\"\r\ncache-control: public, Max-Age=60\r\n";
+    let server = Server::start(ok(headers, "{}"), true).await;
+    let response = server.get("https://idp.test/keys").await.unwrap();
+    assert_eq!(response.body.unwrap(), "{}");
+    assert_eq!(response.etag.as_deref(), Some("\"2\""));
+    assert_eq!(response.max_age, Some(Duration::from_secs(60)));
+
+    let other = server.get("https://other.test/keys").await;
+    assert!(matches!(other, Err(FetchError::Tls(_))), "{other:?}");
+    let policy = FetchPolicy { private_networks: true, insecure_http: false };
+    let fetcher = HttpFetcher::with_resolver(
+        &client_config(None),
+        policy,
+        FakeResolver::always(server.address),
+    );
+    let url = "https://idp.test/keys".parse().unwrap();
+    let unknown = fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await;
+    assert!(matches!(unknown, Err(FetchError::Tls(_))), "{unknown:?}");
+
+    let server = Server::start("HTTP/1.1 304 Not Modified\r\n\r\n", true).await;
+    assert_eq!(server.get("https://idp.test/keys").await.unwrap().body, None);
+}
+
+#[tokio::test]
+async fn connection_is_reused_while_open() {
+    let private = FetchPolicy { private_networks: true, insecure_http: true };
+    let closed = ok("connection: close\r\n", "{}");
+    for (response, limit, is_tls, expected) in [
+        (ok("", "{}"), usize::MAX, true, 1),
+        (ok("", "{}"), usize::MAX, false, 1),
+        (closed, 1, true, 3),
+        // A middlebox dropped the connection.
+        (ok("", "{}"), 1, false, 3),
+    ] {
+        let server = Server::with_limit(response, is_tls, limit).await;
+        let fetcher = server.fetcher(private);
+        let scheme = if is_tls { "https" } else { "http" };
+        for path in ["configuration", "keys", "keys"] {
+            let url = format!("{scheme}://idp.test/{path}").parse().unwrap();
+            let response =
+                fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await.unwrap();
+            assert_eq!(response.body.unwrap(), "{}");
+        }
+        assert_eq!(server.connections(), expected, "{limit} answers, TLS: {is_tls}");
+        // Another host is another server, whatever its address.
+        let url = format!("{scheme}://idp.test:8443/").parse().unwrap();
+        fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await.unwrap();
+        assert_eq!(server.connections(), expected + 1);
+    }
+}
+
+#[tokio::test]
+async fn redirects_compression_and_oversize_are_refused() {
+    let redirect =
+        "HTTP/1.1 302 Found\r\nlocation: https://idp.test/b\r\ncontent-length: 0\r\n\r\n";
+    let endless = format!(
+        "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n{}",
+        format!("64\r\n{}\r\n", " ".repeat(100)).repeat(20)
+    );
+    let head = format!("HTTP/1.1 200 OK\r\n{}", "a: b\r\n".repeat(20_000));
+    for (response, expected) in [
+        (redirect.to_owned(), "status"),
+        ("HTTP/1.1 204 No Content\r\n\r\n".to_owned(), "status"),
+        (ok("content-encoding: gzip\r\n", "{}"), "encoded"),
+        (ok("", &" ".repeat(1001)), "large"),
+        (endless, "large"),
+        (head, "http"),
+        ("SSH-2.0-OpenSSH\r\n\r\n".to_owned(), "http"),
+    ] {
+        let server = Server::start(response, true).await;
+        let error = server.get("https://idp.test/keys").await.unwrap_err();
+        assert_eq!(error.name(), expected, "{error}");
+        assert_eq!(server.connections(), 1);
+    }
+}
+
+#[tokio::test]
+async fn plain_http_requires_opt_in() {
+    let server = Server::start(ok("", "{}"), false).await;
+    for url in ["http://idp.test/", "ftp://idp.test/", "/keys", "https://me:secret@idp.test/"] {
+        let error = server.get(url).await.unwrap_err();
+        assert_eq!(error.name(), "url", "{url}");
+        assert!(!error.to_string().contains("secret"));
+    }
+    assert_eq!(server.connections(), 0);
+    let fetcher = server.fetcher(FetchPolicy { private_networks: true, insecure_http: true });
+    let url = "http://idp.test/".parse().unwrap();
+    fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 2 }).await.unwrap();
+}
+
+#[tokio::test]
+async fn dns_rebinding_is_refused() {
+    let server = Server::start(ok("", "{}"), true).await;
+    let url = "https://idp.test/keys".parse().unwrap();
+    let fetcher = server.fetcher(FetchPolicy::default());
+    let error =
+        fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 2 }).await.unwrap_err();
+    assert!(matches!(error, FetchError::Address(_)), "{error}");
+    assert!(error.to_string().contains("private_networks"), "it says what would permit it");
+    assert_eq!(server.connections(), 0);
+
+    let (public, private) = ("1.1.1.1:443".parse().unwrap(), "10.0.0.1:443".parse().unwrap());
+    let resolver =
+        FakeResolver::sequence([vec![public], vec![private], vec![private, public], vec![]]);
+    let fetcher =
+        HttpFetcher::with_resolver(&client_config(None), FetchPolicy::default(), resolver);
+    assert_eq!(fetcher.addresses("idp.test", 443).await.unwrap(), [public]);
+    assert_eq!(fetcher.addresses("idp.test", 443).await.unwrap_err().name(), "address");
+    assert_eq!(fetcher.addresses("idp.test", 443).await.unwrap(), [public]);
+    assert_eq!(fetcher.addresses("idp.test", 443).await.unwrap_err().name(), "name");
+}
+
+#[tokio::test]
+async fn stalled_key_server_times_out() {
+    let keys = jwks(&["a"]);
+    let stalled = format!("HTTP/1.1 200 OK\r\ncontent-length: 900\r\n\r\n{keys}");
+    for (response, timeout, is_valid) in [(ok("", &keys), 30_000, true), (stalled, 200, false)] {
+        let server = Server::start(response, true).await;
+        let source =
+            JwksLocation::url("https://idp.test/keys", &"https://idp.test".into()).unwrap();
+        let settings = Settings {
+            timeout: Duration::from_millis(timeout),
+            ..Settings::new("idp".into(), source)
+        };
+        let fetcher = server.fetcher(FetchPolicy { private_networks: true, insecure_http: false });
+        let (remote, refresh) = RemoteKeys::new(settings, fetcher);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(refresh.run());
+        remote.first_attempt().await;
+        assert_eq!(remote.current().is_ok_and(|keys| keys.has_kid("a")), is_valid);
+    }
+}

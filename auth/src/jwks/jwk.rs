@@ -1,0 +1,173 @@
+//! Parses a JSON Web Key (RFC 7517 §4, RFC 7518 §6, RFC 8037 §2).
+
+use base64::Engine as _;
+use base64::alphabet;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use serde_json::{Map, Value};
+
+use super::key::Key;
+use super::material::{KeyError, KeyMaterial};
+use super::set::KeyOrigin;
+use crate::{Algorithm, Issuer};
+
+/// Bounds the key ID, which tokens carry in every request.
+pub(super) const KID_BYTES_MAX: usize = 256;
+
+/// Some publish numbers with the padding that RFC 7515 §2 leaves out. Which key it is stays the
+/// same.
+const BASE64URL: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::URL_SAFE,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// The members of one key. `null`, empty strings and empty lists count as absent, since some
+/// issuers write unused members that way.
+pub(super) struct Jwk<'a>(&'a Map<String, Value>);
+
+impl<'a> Jwk<'a> {
+    /// A member of a set.
+    pub(super) fn new(value: &'a Value) -> Result<Self, KeyError> {
+        value.as_object().map(Self).ok_or(KeyError::Malformed("keys"))
+    }
+
+    /// The key's name, if it has one.
+    pub(super) fn kid(&self) -> Result<Option<&'a str>, KeyError> {
+        let kid = self.text("kid")?;
+        if kid.is_some_and(|kid| kid.len() > KID_BYTES_MAX) {
+            return Err(KeyError::Malformed("kid"));
+        }
+        Ok(kid)
+    }
+
+    /// The key itself, if signatures can be checked with it.
+    pub(super) fn key(&self, origin: KeyOrigin) -> Result<Key, KeyError> {
+        let kid = self.kid()?.map(Box::from);
+        let family = self.text("kty")?.ok_or(KeyError::Malformed("kty"))?;
+        if origin == KeyOrigin::Fetched {
+            if family == "oct" {
+                return Err(KeyError::Symmetric);
+            }
+            if self.member("d").is_some() {
+                return Err(KeyError::Exposed);
+            }
+        }
+        if !self.is_for_verify()? {
+            return Err(KeyError::Purpose);
+        }
+        let algorithm = match self.text("alg")? {
+            Some(name) => Some(Algorithm::from_name(name).ok_or(KeyError::Algorithm)?),
+            None => None,
+        };
+        // Microsoft Entra ID uses this to restrict a key to an issuer.
+        let issuer = self.text("issuer")?.map(Issuer::new);
+        Ok(Key::new(kid, algorithm, &self.material(family)?)?.with_issuer(issuer))
+    }
+
+    /// Whether it is a secret.
+    pub(super) fn is_secret(&self) -> bool {
+        self.member("kty").is_some_and(|family| family == "oct")
+    }
+
+    fn is_for_verify(&self) -> Result<bool, KeyError> {
+        let is_for_signatures = self.text("use")?.is_none_or(|purpose| purpose == "sig");
+        let may_verify = match self.member("key_ops") {
+            None => true,
+            Some(Value::Array(operations)) => operations.iter().any(|one| one == "verify"),
+            Some(_) => return Err(KeyError::Malformed("key_ops")),
+        };
+        Ok(is_for_signatures && may_verify)
+    }
+
+    fn material(&self, family: &str) -> Result<KeyMaterial, KeyError> {
+        match family {
+            "RSA" => Ok(KeyMaterial::rsa(&self.bytes("n")?, &self.bytes("e")?)),
+            "EC" => match self.text("crv")? {
+                Some("P-256") => Ok(KeyMaterial::P256(self.point::<32>()?)),
+                Some("P-384") => Ok(KeyMaterial::P384(self.point::<48>()?)),
+                _ => Err(KeyError::Curve),
+            },
+            "OKP" => match self.text("crv")? {
+                Some("Ed25519") => Ok(KeyMaterial::Ed25519(self.sized("x")?)),
+                _ => Err(KeyError::Curve),
+            },
+            // Without one, the secret has no bytes, which are too few.
+            "oct" if self.member("k").is_none() => Ok(KeyMaterial::Secret(Vec::new())),
+            "oct" => Ok(KeyMaterial::Secret(self.bytes("k")?)),
+            _ => Err(KeyError::Type),
+        }
+    }
+
+    /// Both coordinates, each as long as the curve's field (RFC 7518 §6.2.1.2), behind the byte by
+    /// which SEC 1 §2.3.3 says that they are not compressed.
+    fn point<const N: usize>(&self) -> Result<Vec<u8>, KeyError> {
+        Ok([&[4][..], &self.sized::<N>("x")?, &self.sized::<N>("y")?].concat())
+    }
+
+    fn sized<const N: usize>(&self, name: &'static str) -> Result<[u8; N], KeyError> {
+        self.bytes(name)?.try_into().map_err(|_| KeyError::Malformed(name))
+    }
+
+    fn bytes(&self, name: &'static str) -> Result<Vec<u8>, KeyError> {
+        let text = self.text(name)?.ok_or(KeyError::Malformed(name))?;
+        BASE64URL.decode(text).map_err(|_| KeyError::Malformed(name))
+    }
+
+    fn text(&self, name: &'static str) -> Result<Option<&'a str>, KeyError> {
+        match self.member(name) {
+            None => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text)),
+            Some(_) => Err(KeyError::Malformed(name)),
+        }
+    }
+
+    /// A non-empty member.
+    fn member(&self, name: &str) -> Option<&'a Value> {
+        self.0.get(name).filter(|value| match value {
+            Value::Null => false,
+            Value::String(text) => !text.is_empty(),
+            Value::Array(list) => !list.is_empty(),
+            _ => true,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::jwks::testing::p256;
+
+    #[test]
+    fn empty_members_are_absent() {
+        let (_, key) = p256("a");
+        for name in ["d", "kid", "alg", "use", "key_ops", "issuer", "k", "x5c", "oth"] {
+            for empty in [json!(null), json!(""), json!([])] {
+                let mut key = key.clone();
+                key[name] = empty.clone();
+                let parsed = Jwk::new(&key).unwrap().key(KeyOrigin::Fetched);
+                let parsed = parsed.unwrap_or_else(|error| panic!("{name} {empty}: {error}"));
+                assert_eq!(parsed.kid(), Some("a").filter(|_| name != "kid"), "{empty}");
+            }
+        }
+        for name in ["kty", "x", "y"] {
+            for empty in [json!(null), json!(""), json!([])] {
+                let mut key = key.clone();
+                key[name] = empty;
+                let parsed = Jwk::new(&key).unwrap().key(KeyOrigin::Fetched);
+                assert_eq!(parsed.unwrap_err(), KeyError::Malformed(name));
+            }
+        }
+    }
+
+    #[test]
+    fn private_part_is_always_detected() {
+        let (_, key) = p256("a");
+        for part in [json!("AA"), json!(7), json!(["AA"]), json!({"a": 1})] {
+            let mut key = key.clone();
+            key["d"] = part;
+            let parsed = Jwk::new(&key).unwrap().key(KeyOrigin::Fetched);
+            assert_eq!(parsed.unwrap_err(), KeyError::Exposed);
+        }
+    }
+}

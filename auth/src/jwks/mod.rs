@@ -1,0 +1,28 @@
+//! JWT verification keys: parsing key sets, refusing weak keys, and fetching.
+//!
+//! A key is bound to algorithms when it is read, once: whatever a token's header says later, a
+//! public key never serves as a secret, nor a secret as a public key.
+
+mod fetch;
+mod jwk;
+mod key;
+mod material;
+mod pem;
+mod remote;
+mod rsa;
+mod set;
+#[cfg(test)]
+mod set_tests;
+mod source;
+#[cfg(test)]
+pub(crate) mod testing;
+
+pub use self::fetch::{
+    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, HttpFetcher, Proxies, Resolve,
+    SystemResolver,
+};
+pub use self::key::{Key, Thumbprint};
+pub use self::material::KeyError;
+pub use self::remote::{JwksLocation, RefreshTask, RemoteKeys, Settings, log_skipped_key};
+pub use self::set::{Bounds, Candidates, KeyOrigin, KeySet, KeySetError, SkippedKey};
+pub use self::source::{KeyStore, StaticKeys};

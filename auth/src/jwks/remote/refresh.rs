@@ -1,0 +1,190 @@
+//! The task that keeps a source's keys up to date.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::rand;
+use http::Uri;
+use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::super::fetch::{Fetch, FetchError, FetchRequest, FetchResponse};
+use super::super::{KeyOrigin, KeySet};
+use super::{CachedKeys, FetchStatus, JwksLocation, Settings, clock, telemetry};
+use crate::Issuer;
+
+/// First retry delay while there are no usable keys and every request fails.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+
+/// Characters of an issuer's name that are logged.
+const ISSUER_CHARS_MAX: usize = 200;
+
+/// Periodically fetches the keys of one source.
+pub struct RefreshTask {
+    settings: Settings,
+    fetch: Box<dyn Fetch>,
+    cached: Arc<ArcSwapOption<CachedKeys>>,
+    status_tx: watch::Sender<FetchStatus>,
+    refresh_rx: watch::Receiver<()>,
+    /// The document that the published keys are from.
+    document: Option<Document>,
+    /// Consecutive failed fetches.
+    failures: u32,
+    logged: telemetry::LoggedKeys,
+}
+
+struct Document {
+    url: Uri,
+    etag: Option<Box<str>>,
+    digest: Box<[u8]>,
+}
+
+impl RefreshTask {
+    pub(super) fn new(
+        settings: Settings,
+        fetch: Box<dyn Fetch>,
+        cached: Arc<ArcSwapOption<CachedKeys>>,
+        status_tx: watch::Sender<FetchStatus>,
+        refresh_rx: watch::Receiver<()>,
+    ) -> Self {
+        let logged = telemetry::LoggedKeys::default();
+        Self { settings, fetch, cached, status_tx, refresh_rx, document: None, failures: 0, logged }
+    }
+
+    /// Fetches for as long as it is polled and somebody holds the [`super::RemoteKeys`].
+    pub async fn run(mut self) {
+        let mut is_urgent = false;
+        loop {
+            let started = clock::now();
+            let fetched = timeout(self.settings.timeout, self.fetch(is_urgent)).await;
+            let result = match fetched.unwrap_or(Err(FetchError::Timeout)) {
+                Ok((url, response)) => self.publish(started, url, response),
+                Err(error) => Err(error),
+            };
+            let is_ok = result.is_ok();
+            let wait = match result {
+                Ok(max_age) => self.refresh_delay(max_age),
+                Err(error) => self.retry_delay(&error),
+            };
+            self.status_tx.send_replace(FetchStatus { started: Some(started), is_ok });
+            // This fetch satisfies refresh requests that arrived meanwhile.
+            self.refresh_rx.mark_unchanged();
+            tokio::select! {
+                () = sleep(wait) => is_urgent = false,
+                woken = self.refresh_rx.changed() => {
+                    if woken.is_err() {
+                        return;
+                    }
+                    sleep_until(started + self.settings.min_refetch).await;
+                    is_urgent = true;
+                }
+            }
+        }
+    }
+
+    /// Fetches the set. Skips discovery if a request is waiting.
+    async fn fetch(&self, is_urgent: bool) -> Result<(Uri, FetchResponse), FetchError> {
+        let url = match (&self.settings.source, &self.document) {
+            (JwksLocation::Url(url), _) => url.clone(),
+            (JwksLocation::Issuer { .. }, Some(document)) if is_urgent => document.url.clone(),
+            (JwksLocation::Issuer { issuer, discovery }, _) => {
+                self.discover(issuer, discovery).await?
+            }
+        };
+        let document = self.document.as_ref().filter(|document| document.url == url);
+        let etag = document.and_then(|document| document.etag.as_deref());
+        let request = FetchRequest { url: &url, etag, bytes_max: self.settings.bounds.bytes };
+        let response = self.fetch.get(request).await?;
+        Ok((url, response))
+    }
+
+    /// Discovers the JWKS URL. The document must name the configured issuer or cover all tenants,
+    /// or one issuer could supply another's keys (OpenID Connect Discovery 1.0 §4.3).
+    async fn discover(&self, issuer: &Issuer, discovery: &Uri) -> Result<Uri, FetchError> {
+        #[derive(Deserialize)]
+        struct Metadata {
+            issuer: String,
+            jwks_uri: String,
+        }
+
+        let request =
+            FetchRequest { url: discovery, etag: None, bytes_max: self.settings.bounds.bytes };
+        let body = self.fetch.get(request).await?.body.unwrap_or_default();
+        let metadata: Metadata = serde_json::from_slice(&body)
+            .map_err(|_| FetchError::Discovery("is no JSON object with `issuer` and `jwks_uri`"))?;
+        if !issuer.is_covered_by(&Issuer::new(&metadata.issuer)) {
+            let found = metadata.issuer.chars().take(ISSUER_CHARS_MAX).collect::<String>().into();
+            return Err(FetchError::IssuerMismatch { found, expected: issuer.as_str().into() });
+        }
+        metadata
+            .jwks_uri
+            .parse()
+            .map_err(|_| FetchError::Discovery("has a `jwks_uri` that is no URL"))
+    }
+
+    /// Publishes a valid response; returns its `max-age`.
+    fn publish(
+        &mut self,
+        started: Instant,
+        url: Uri,
+        response: FetchResponse,
+    ) -> Result<Option<Duration>, FetchError> {
+        let FetchResponse { body, etag, max_age } = response;
+        let digest = body.as_ref().map(|body| Box::from(digest(&SHA256, body).as_ref()));
+        let is_unchanged =
+            |document: &Document| digest.as_ref().is_none_or(|new| *new == document.digest);
+        let last = self.cached.load_full();
+        let keys = match (last, body) {
+            (Some(last), _) if self.document.as_ref().is_some_and(is_unchanged) => {
+                Arc::clone(&last.keys)
+            }
+            (_, None) => return Err(FetchError::Status(304)),
+            (_, Some(body)) => {
+                let keys = KeySet::parse_within(&body, KeyOrigin::Fetched, self.settings.bounds)?;
+                telemetry::record_change(&self.settings.provider, &keys, &mut self.logged);
+                Arc::new(keys)
+            }
+        };
+        if let Some(digest) = digest {
+            self.document = Some(Document { url, etag, digest });
+        }
+        let expires_at = started + self.settings.refresh + self.settings.stale_if_error;
+        self.cached.store(Some(Arc::new(CachedKeys { keys, expires_at })));
+        Ok(max_age)
+    }
+
+    /// Refreshes ahead of expiry, with jitter between nodes.
+    fn refresh_delay(&mut self, max_age: Option<Duration>) -> Duration {
+        telemetry::record_success(&self.settings.provider, self.failures);
+        self.failures = 0;
+        let Settings { refresh, min_refetch, .. } = self.settings;
+        let fresh = max_age.map_or(refresh, |max_age| max_age.min(refresh));
+        fresh.mul_f64(0.8 * jitter()).max(min_refetch)
+    }
+
+    /// Exponential backoff, capped at `refresh`, or at `min_refetch` while there are no keys.
+    fn retry_delay(&mut self, error: &FetchError) -> Duration {
+        let Settings { refresh, min_refetch, .. } = self.settings;
+        let cached = self.cached.load();
+        let has_keys = cached.as_ref().is_some_and(|last| clock::now() < last.expires_at);
+        let (first, longest) =
+            if has_keys { (min_refetch, refresh) } else { (FIRST_RETRY, min_refetch) };
+        let doubled = first.saturating_mul(1 << self.failures.min(16)).min(longest);
+        let wait = doubled.mul_f64(jitter()).max(first);
+        self.failures = self.failures.saturating_add(1);
+        telemetry::record_failure(&self.settings.provider, error, self.failures, wait);
+        wait
+    }
+}
+
+/// From 0.9 to 1.1.
+fn jitter() -> f64 {
+    let mut byte = [0];
+    match rand::fill(&mut byte) {
+        Ok(()) => 0.9 + 0.2 * f64::from(byte[0]) / 255.0,
+        Err(_) => 1.0,
+    }
+}

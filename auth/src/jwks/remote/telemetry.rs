@@ -1,0 +1,84 @@
+//! Logs and metrics of key sources. They contain key IDs and errors, never key material.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metrics::{Counter, counter, gauge};
+
+use super::super::{FetchError, KeyError, KeySet, SkippedKey};
+
+const FETCHES: &str = "tollgate_auth_keys_fetches_total";
+const SUCCESS: &str = "tollgate_auth_keys_last_fetch_success";
+const USABLE: &str = "tollgate_auth_keys_usable";
+const SKIPPED: &str = "tollgate_auth_keys_left_out";
+const MISSES: &str = "tollgate_auth_keys_lacked_total";
+
+/// Keys of one source that are logged by name: a server may invent new ones each time.
+const LOGGED_MAX: usize = 100;
+
+/// Skipped keys already logged, so each is logged once even if the server re-serializes the set.
+#[derive(Debug, Default)]
+pub(super) struct LoggedKeys(HashSet<SkippedKey>);
+
+/// Counts tokens that name a key which the set did not have.
+pub(super) fn miss_counter(provider: &Arc<str>) -> Counter {
+    counter!(MISSES, "provider" => Arc::clone(provider))
+}
+
+/// Records a changed key set.
+pub(super) fn record_change(
+    provider: &Arc<str>,
+    keys: &KeySet,
+    LoggedKeys(logged): &mut LoggedKeys,
+) {
+    let (usable, left_out) = (keys.keys().len(), keys.skipped().len());
+    tracing::info!(event = "auth_keys_changed", %provider, usable, left_out);
+    gauge!(USABLE, "provider" => Arc::clone(provider)).set(usable as f64);
+    for reason in KeyError::NAMES {
+        let count = keys.skipped().iter().filter(|key| key.reason.name() == reason).count();
+        gauge!(SKIPPED, "provider" => Arc::clone(provider), "reason" => reason).set(count as f64);
+    }
+    for key in keys.skipped() {
+        if logged.len() < LOGGED_MAX && logged.insert(key.clone()) {
+            log_skipped_key(provider, key);
+        }
+    }
+}
+
+/// Logs a skipped key and the reason.
+pub fn log_skipped_key(provider: &str, SkippedKey { kid, reason }: &SkippedKey) {
+    tracing::info!(
+        event = "auth_key_left_out", %provider, ?kid, %reason, "the other keys of the set are used"
+    );
+}
+
+/// Records a successful fetch after this many failures.
+pub(super) fn record_success(provider: &Arc<str>, failures: u32) {
+    if failures > 0 {
+        tracing::info!(event = "auth_keys_fetched_again", %provider, failures);
+    }
+    count(provider, "ok", true);
+}
+
+/// Records a failed fetch. Consecutive failures are logged ever more rarely.
+pub(super) fn record_failure(
+    provider: &Arc<str>,
+    failure: &FetchError,
+    failures: u32,
+    wait: Duration,
+) {
+    if failures.is_power_of_two() {
+        let retry_in_ms = wait.as_millis() as u64;
+        tracing::warn!(
+            event = "auth_keys_not_fetched", %provider, error = %failure, failures, retry_in_ms,
+            "the last good keys stay as long as they may"
+        );
+    }
+    count(provider, failure.name(), false);
+}
+
+fn count(provider: &Arc<str>, result: &'static str, is_ok: bool) {
+    counter!(FETCHES, "provider" => Arc::clone(provider), "result" => result).increment(1);
+    gauge!(SUCCESS, "provider" => Arc::clone(provider)).set(f64::from(u8::from(is_ok)));
+}

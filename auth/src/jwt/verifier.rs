@@ -1,0 +1,161 @@
+//! Verifies that a JWT belongs to a provider and is valid.
+
+use std::sync::Arc;
+
+use tollgate_core::time::Wall;
+
+use super::cache::{CacheKey, ProviderId};
+use super::claims::RegisteredClaims;
+use super::jws::{Jws, Signer};
+use super::{JwtError, Revocations, Settings, Token, TokenCache, VerifiedToken, strict_json};
+use crate::Unavailable;
+use crate::jwks::KeyStore;
+
+/// Verifies the tokens of one issuer.
+///
+/// The result does not depend on the request, so it holds for every route.
+pub struct Verifier {
+    settings: Settings,
+    keys: Arc<dyn KeyStore>,
+    revocations: Arc<dyn Revocations>,
+    cache: Arc<TokenCache>,
+    id: ProviderId,
+}
+
+/// The result of verifying a token.
+#[derive(Clone, Debug)]
+pub enum Verification {
+    /// The token is valid.
+    Verified(Arc<VerifiedToken>),
+    /// It names another issuer. If no provider accepts it, it is invalid rather than missing.
+    Foreign,
+    /// It is invalid, and names this issuer or none.
+    Refused(JwtError),
+    /// Its key is unknown and cannot be fetched now.
+    Unavailable(Unavailable),
+}
+
+impl From<JwtError> for Verification {
+    fn from(error: JwtError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<Unavailable> for Verification {
+    fn from(unavailable: Unavailable) -> Self {
+        Self::Unavailable(unavailable)
+    }
+}
+
+impl Verifier {
+    /// Creates a verifier. The cache is shared, but entries of earlier verifiers do not apply.
+    pub fn new(
+        settings: Settings,
+        keys: Arc<dyn KeyStore>,
+        revocations: Arc<dyn Revocations>,
+        cache: Arc<TokenCache>,
+    ) -> Self {
+        let id = cache.next_provider_id();
+        Self { settings, keys, revocations, cache, id }
+    }
+
+    /// Its settings.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Verifies a token at `now`.
+    ///
+    /// Completes immediately unless no known key signed the token; then the keys are refreshed, see
+    /// [`KeyStore::refresh_for_kid`] and [`KeyStore::newer_than`].
+    pub async fn verify(&self, token: &Token<'_>, now: Wall) -> Verification {
+        let is_strict = self.settings.is_revocation_strict;
+        if self.revocations.is_cut_off() || is_strict && self.revocations.is_stale() {
+            return Unavailable("stale_revocations").into();
+        }
+        let cache_key = token.digest().map(|digest| CacheKey { provider: self.id, digest });
+        if let Some(cache_key) = &cache_key
+            && let Some(cached) = self.cached(cache_key, now)
+        {
+            return cached;
+        }
+        match self.verify_uncached(token, cache_key, now).await {
+            Ok(verified) => Verification::Verified(verified),
+            Err(other) => other,
+        }
+    }
+
+    /// The cached result, if it still holds. After any relevant change the token is verified
+    /// afresh.
+    fn cached(&self, cache_key: &CacheKey, now: Wall) -> Option<Verification> {
+        let keys = self.keys.current().ok()?;
+        let Some(token) = self.cache.get(cache_key, now) else {
+            let is_invalid = self.cache.is_invalid(cache_key, now, &keys);
+            return is_invalid.then_some(Verification::Refused(JwtError::Signature));
+        };
+        let is_valid = token.validity().validate(now, &self.settings).is_ok()
+            && !self.revocations.is_revoked(token.revocation_key())
+            && token.signer().is_in(&keys);
+        if !is_valid {
+            self.cache.remove(cache_key);
+            return None;
+        }
+        Some(Verification::Verified(token))
+    }
+
+    /// Verifies an uncached token. Cheap checks come first, so forging costs more than refusing.
+    async fn verify_uncached(
+        &self,
+        token: &Token<'_>,
+        cache_key: Option<CacheKey>,
+        now: Wall,
+    ) -> Result<Arc<VerifiedToken>, Verification> {
+        if !self.settings.issuer.matches(token.issuer()?) {
+            return Err(Verification::Foreign);
+        }
+        let signed = Jws::parse(token, &self.settings)?;
+        let (claims, bytes) = strict_json::parse_object(&signed.payload)?;
+        let registered = RegisteredClaims::parse(&claims, &self.settings)?;
+        registered.validity.validate(now, &self.settings)?;
+        if self.revocations.is_revoked(registered.revocation_key()) {
+            return Err(JwtError::Revoked.into());
+        }
+        let signer =
+            self.find_signer(&signed, registered.tenant.as_deref(), cache_key, now).await?;
+        let verified =
+            Arc::new(VerifiedToken::new(&self.settings, claims, bytes, registered, signer));
+        if let Some(cache_key) = cache_key {
+            let expiry = verified.validity().expiry(self.settings.leeway);
+            self.cache.insert(cache_key, Arc::clone(&verified), now, expiry);
+        }
+        Ok(verified)
+    }
+
+    /// Finds the signing key, refreshing the set if the key is missing. Unknown keys are not
+    /// cached, since they may appear at any time.
+    async fn find_signer(
+        &self,
+        signed: &Jws<'_>,
+        tenant: Option<&str>,
+        cache_key: Option<CacheKey>,
+        now: Wall,
+    ) -> Result<Signer, Verification> {
+        let mut keys = self.keys.current()?;
+        let mut signer = signed.signer(&keys, tenant);
+        let newer = match (&signer, signed.kid()) {
+            (Ok(_), _) => None,
+            (Err(_), Some(kid)) if !keys.has_kid(kid) => {
+                Some(self.keys.refresh_for_kid(kid).await?)
+            }
+            (Err(_), _) => self.keys.newer_than(&keys).await,
+        };
+        if let Some(newer) = newer {
+            keys = newer;
+            signer = signed.signer(&keys, tenant);
+        }
+        if let (Err(JwtError::Signature), Some(cache_key)) = (&signer, cache_key) {
+            self.cache.insert_invalid(cache_key, now, &keys);
+        }
+        Ok(signer?)
+    }
+}

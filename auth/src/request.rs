@@ -1,0 +1,70 @@
+//! A request as its proxy reports it.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use tollgate_core::route::HeaderLookup;
+
+/// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
+/// message.
+#[derive(Clone, Debug, Default)]
+pub struct AuthRequest<'a> {
+    /// Case-sensitive: `get` is not `GET`.
+    pub method: &'a str,
+    /// `http` or `https`; empty if unknown.
+    pub scheme: &'a str,
+    /// The authority, maybe with a port.
+    pub host: &'a str,
+    /// The path, and the query behind a `?`. Neither is decoded.
+    pub target: &'a str,
+    /// Its headers.
+    pub headers: Headers<'a>,
+    /// The peer address of the proxy's connection.
+    pub source: Option<IpAddr>,
+    /// The client certificate's identity, verified by the proxy: a URI, a DNS name or a subject.
+    pub principal: Option<&'a str>,
+    /// Route context set by the proxy's operator, never by the client; unordered.
+    pub context: Vec<(&'a str, &'a str)>,
+}
+
+/// Headers in the order in which they came, names in lower case.
+#[derive(Clone, Debug, Default)]
+pub struct Headers<'a> {
+    lines: Vec<(&'a str, &'a [u8])>,
+    is_merged: bool,
+}
+
+impl<'a> Headers<'a> {
+    /// Headers of which each line has an entry of its own.
+    pub fn by_line(lines: Vec<(&'a str, &'a [u8])>) -> Self {
+        Self { lines, is_merged: false }
+    }
+
+    /// Headers whose repeated lines were joined with commas.
+    pub fn merged(lines: Vec<(&'a str, &'a [u8])>) -> Self {
+        Self { lines, is_merged: true }
+    }
+
+    /// The values of a header, each as it came; `name` is in lower case.
+    pub fn all(&self, name: &str) -> impl Iterator<Item = &'a [u8]> {
+        self.lines.iter().filter(move |(header, _)| *header == name).map(|(_, value)| *value)
+    }
+
+    /// Every line.
+    pub fn iter(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+        self.lines.iter().copied()
+    }
+
+    /// Whether one value may be that of several lines.
+    pub fn is_merged(&self) -> bool {
+        self.is_merged
+    }
+}
+
+impl HeaderLookup for Headers<'_> {
+    fn header_value(&self, name: &str) -> Option<Cow<'_, str>> {
+        let mut lines = self.all(name).map(String::from_utf8_lossy);
+        let first = lines.next()?;
+        Some(lines.fold(first, |all, line| Cow::Owned(format!("{all},{line}"))))
+    }
+}

@@ -1,0 +1,108 @@
+//! Validates header names for injection and reservation.
+
+use super::reserved::{folded, has_prefix};
+
+/// Bytes of a name.
+const NAME_BYTES_MAX: usize = 64;
+
+/// Headers that say how a message is framed, routed or kept apart from others. `_` is `-` here,
+/// too.
+const FRAMING: [&str; 10] = [
+    "host",
+    "content-length",
+    "transfer-encoding",
+    "connection",
+    "proxy-connection",
+    "keep-alive",
+    "te",
+    "trailer",
+    "upgrade",
+    "expect",
+];
+
+/// Prefixes of proxy-internal headers.
+const PROXY_PREFIXES: [&str; 2] = ["x-envoy-", "x-forwarded-"];
+
+/// Headers that carry client credentials.
+const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
+
+/// Why a header cannot be set or reserved.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HeaderError {
+    /// Not a valid HTTP/1.1 name, or an HTTP/2 pseudo-header.
+    #[error(
+        "`{0}` is no name of a header: letters, digits and `-`, at most {NAME_BYTES_MAX}, as in `x-user-id`"
+    )]
+    Name(String),
+    /// It belongs to the connection or to the proxy.
+    #[error("`{0}` is the proxy's own and cannot be set or reserved here")]
+    Proxy(String),
+    /// It would replace the client's credentials.
+    #[error("`{0}` replaces the client's credentials: it must be allowed explicitly")]
+    Authorization(String),
+    /// It would have too many spellings.
+    #[error("`{0}` has more than {max} of `-` and `_`", max = super::reserved::DASHES_MAX)]
+    Dashes(String),
+    /// A wildcard that is too broad or not at the end.
+    #[error("`{0}` is no prefix: at least two letters and one `*` at the end, as in `x-auth-*`")]
+    Prefix(String),
+    /// Unknown value source.
+    #[error(
+        "`{0}` is not a known value: there are identity.user, identity.email, identity.roles, \
+         identity.client, identity.tier, identity.provider, and claims.NAME"
+    )]
+    Source(String),
+    /// An upstream could not tell them apart.
+    #[error("`{0}` is set twice; `-` and `_` are the same for many upstreams")]
+    Duplicate(String),
+    /// Too many headers.
+    #[error("more than {0} of them")]
+    TooMany(usize),
+}
+
+/// A header's name in lower case.
+pub(super) fn parse_name(text: &str) -> Result<Box<str>, HeaderError> {
+    if !is_name(text) {
+        return Err(HeaderError::Name(text.to_owned()));
+    }
+    if is_one_of(&FRAMING, text) {
+        return Err(HeaderError::Proxy(text.to_owned()));
+    }
+    Ok(text.to_ascii_lowercase().into())
+}
+
+/// Parses a reserved prefix from text ending in `*`.
+pub(super) fn parse_prefix(text: &str) -> Result<Box<str>, HeaderError> {
+    let prefix = text.strip_suffix('*').unwrap_or(text);
+    let letters = prefix.bytes().filter(u8::is_ascii_alphanumeric).count();
+    if !is_name(prefix) || letters < 2 {
+        return Err(HeaderError::Prefix(text.to_owned()));
+    }
+    if FRAMING.iter().any(|own| has_prefix(own, prefix)) {
+        return Err(HeaderError::Proxy(text.to_owned()));
+    }
+    Ok(prefix.to_ascii_lowercase().into())
+}
+
+/// Stricter than RFC 9110 §5.1; real headers do not use the other characters.
+fn is_name(text: &str) -> bool {
+    let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_letter)
+}
+
+fn is_one_of(names: &[&str], name: &str) -> bool {
+    names.iter().any(|one| folded(one).eq(folded(name)))
+}
+
+/// The name of a header that may be set.
+pub(super) fn parse_settable(text: &str, may_authorize: bool) -> Result<Box<str>, HeaderError> {
+    let name = parse_name(text)?;
+    let is_proxy_owned = PROXY_PREFIXES.iter().any(|own| has_prefix(&name, own));
+    if is_proxy_owned || is_one_of(&["forwarded", "via"], &name) {
+        return Err(HeaderError::Proxy(text.to_owned()));
+    }
+    if is_one_of(&CREDENTIALS, &name) && !may_authorize {
+        return Err(HeaderError::Authorization(text.to_owned()));
+    }
+    Ok(name)
+}

@@ -1,0 +1,201 @@
+//! API key costs: memory, disk writes, and whether refusal timing leaks anything.
+
+use std::sync::Arc;
+use std::{fmt, fs};
+
+use anyhow::Context as _;
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use serde::Serialize;
+use tollgate_auth::minted::{MintedToken, mint, mint_with_id};
+use tollgate_auth::{ApiKeySettings, ApiKeys};
+use tollgate_benches::clock::Stopwatch;
+use tollgate_config::IssueSettings;
+use tollgate_core::time::Clock;
+use tollgate_registry::{KeySpec, Registry, SingleNode};
+use tollgate_runtime::clock::SystemClock;
+
+/// Its name for `--case`.
+pub(crate) const NAME: &str = "keys";
+
+/// Keys created and deleted on disk.
+const WRITTEN: usize = 5_000;
+
+/// As many at once, as operators' tools and imports do.
+const CONCURRENCY: usize = 100;
+
+/// Refusals of each kind that are timed.
+const TIMED: usize = 100_000;
+
+/// The measured result.
+#[derive(Debug, Serialize)]
+pub(crate) struct ApiKeyResult {
+    kept: u32,
+    /// Of the process's memory: the group's state and the index.
+    bytes_per_key: f64,
+    nanos_per_look_up: f64,
+    /// On a disk, synced, so many at once.
+    created_per_second: f64,
+    forgotten_per_second: f64,
+    at_once: usize,
+    /// Compares refusal times for an unknown ID and for a wrong secret. Below 4.5 they are
+    /// indistinguishable at this sample size.
+    welch_t: f64,
+    /// By how many nanoseconds their means differ.
+    apart_nanos: f64,
+}
+
+/// Measures with this many stored keys.
+pub(crate) fn measure(count: u32) -> anyhow::Result<ApiKeyResult> {
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
+    let registry = Registry::in_memory(Arc::clone(&clock));
+    let issuing = IssueSettings::default();
+    let before = rss_bytes()?;
+    let mut texts = Vec::new();
+    for number in 0..count {
+        let options = key_options(number);
+        let issued = registry.create_key(&issuing, options, clock.wall()).now_or_never();
+        let issued = issued.context("memory waits")??;
+        if number % 64 == 0 {
+            texts.push(issued.text);
+        }
+    }
+    let grown = rss_bytes()?.saturating_sub(before);
+    let settings = ApiKeySettings {
+        provider: "keys".into(),
+        peppers: Arc::clone(&issuing.peppers),
+        staleness_max: None,
+        is_revoked_unknown: false,
+    };
+    let keys = ApiKeys::new(settings, registry);
+    let stopwatch = Stopwatch::start();
+    for text in &texts {
+        std::hint::black_box(keys.identify(text, clock.wall()));
+    }
+    let nanos_per_look_up = stopwatch.elapsed().as_secs_f64() * 1e9 / texts.len().max(1) as f64;
+    // A runtime of its own needs a thread of its own.
+    let written = std::thread::scope(|scope| scope.spawn(|| write_rates(&clock)).join());
+    let (created_per_second, forgotten_per_second) =
+        written.map_err(|_| anyhow::anyhow!("the thread that writes keys panicked"))??;
+    let (welch_t, apart_nanos) = timing_leak(&keys, &texts, &*clock)?;
+    Ok(ApiKeyResult {
+        kept: count,
+        bytes_per_key: grown as f64 / f64::from(count.max(1)),
+        nanos_per_look_up,
+        created_per_second,
+        forgotten_per_second,
+        at_once: CONCURRENCY,
+        welch_t,
+        apart_nanos,
+    })
+}
+
+fn key_options(number: u32) -> KeySpec {
+    let client = format!("customer-{number}").into();
+    KeySpec { client, tier: Some("pro".into()), ..KeySpec::default() }
+}
+
+/// Keys created and deleted per second by a node with a data directory.
+fn write_rates(clock: &Arc<dyn Clock>) -> anyhow::Result<(f64, f64)> {
+    let dir = tempfile::tempdir()?;
+    let registry = Arc::new(Registry::new(Arc::clone(clock), true));
+    let node = SingleNode::start(Some(dir.path().to_owned()), None, &registry, clock)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build()?;
+    let (issuing, mut ids) = (IssueSettings::default(), Vec::new());
+    let stopwatch = Stopwatch::start();
+    for first in (0..WRITTEN).step_by(CONCURRENCY) {
+        let numbers = first..first + CONCURRENCY;
+        let issued = numbers
+            .map(|number| registry.create_key(&issuing, key_options(number as u32), clock.wall()));
+        for issued in runtime.block_on(join_all(issued)) {
+            ids.push(issued?.key.id);
+        }
+    }
+    let created = stopwatch.elapsed();
+    let stopwatch = Stopwatch::start();
+    for ids in ids.chunks(CONCURRENCY) {
+        let forgotten = ids.iter().map(|id| registry.delete_key(id));
+        for forgotten in runtime.block_on(join_all(forgotten)) {
+            forgotten?;
+        }
+    }
+    let forgotten = stopwatch.elapsed();
+    node.shutdown();
+    Ok((WRITTEN as f64 / created.as_secs_f64(), WRITTEN as f64 / forgotten.as_secs_f64()))
+}
+
+/// Welch's t and the difference of mean refusal times, alternating existing and unknown IDs.
+fn timing_leak(keys: &ApiKeys, texts: &[String], clock: &dyn Clock) -> anyhow::Result<(f64, f64)> {
+    let ids = texts.iter().filter_map(|text| MintedToken::parse(text)).map(|minted| minted.id);
+    let ids: Vec<_> = ids.take(1_000).collect();
+    let wrong: Vec<_> = ids.iter().map(|id| mint_with_id("tg", id)).collect::<Result<_, _>>()?;
+    let unknown: Vec<_> = ids.iter().map(|_| mint("tg")).collect::<Result<_, _>>()?;
+    let (mut one, mut other) = (Moments::default(), Moments::default());
+    for at in 0..TIMED {
+        let mut both = [(&wrong, &mut one), (&unknown, &mut other)];
+        // Alternate, so that periodic noise affects both.
+        both.rotate_left(at % 2);
+        for (texts, moments) in both {
+            let Some(text) = texts.get(at % texts.len().max(1)) else { continue };
+            let stopwatch = Stopwatch::start();
+            std::hint::black_box(keys.identify(text, clock.wall()));
+            let nanos = stopwatch.elapsed().as_secs_f64() * 1e9;
+            // An interruption says nothing about the key.
+            if nanos < 20_000.0 {
+                moments.add(nanos);
+            }
+        }
+    }
+    let spread = one.variance() / one.count + other.variance() / other.count;
+    let apart = (one.mean - other.mean).abs();
+    Ok((apart / spread.sqrt(), apart))
+}
+
+/// Welford's running mean and variance.
+#[derive(Default)]
+struct Moments {
+    count: f64,
+    mean: f64,
+    squares: f64,
+}
+
+impl Moments {
+    fn add(&mut self, value: f64) {
+        self.count += 1.0;
+        let from_mean = value - self.mean;
+        self.mean += from_mean / self.count;
+        self.squares += from_mean * (value - self.mean);
+    }
+
+    fn variance(&self) -> f64 {
+        self.squares / (self.count - 1.0)
+    }
+}
+
+/// Bytes of memory that the process has.
+fn rss_bytes() -> anyhow::Result<u64> {
+    let status = fs::read_to_string("/proc/self/status")?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
+    let kilobytes: u64 = line.trim().trim_end_matches(" kB").trim().parse()?;
+    Ok(kilobytes << 10)
+}
+
+impl fmt::Display for ApiKeyResult {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kept, bytes_per_key, nanos_per_look_up, at_once, .. } = self;
+        writeln!(
+            out,
+            "{kept} API keys: {bytes_per_key:.0} bytes each, found in {nanos_per_look_up:.0} ns"
+        )?;
+        let (created, forgotten) = (self.created_per_second, self.forgotten_per_second);
+        writeln!(
+            out,
+            "on a disk, {at_once} at once: {created:.0} made and {forgotten:.0} forgotten a second"
+        )?;
+        let (t, apart) = (self.welch_t, self.apart_nanos);
+        writeln!(
+            out,
+            "a wrong secret beside an unknown ID, {TIMED} refusals: {apart:.2} ns apart, t = {t:.1} (goal < 4.5)"
+        )
+    }
+}

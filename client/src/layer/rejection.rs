@@ -1,0 +1,71 @@
+//! Responses to requests that do not reach the service.
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use http::{Response, StatusCode};
+
+use super::{HeaderStyle, headers};
+use crate::{Decision, Error, Reason};
+
+/// The response where a limit denies.
+pub(super) fn denied(decision: &Decision, style: HeaderStyle) -> Response<Bytes> {
+    let mut fields = HeaderMap::new();
+    headers::add(&mut fields, decision, style);
+    let message = if decision.exceeds_limit() {
+        "the request costs more than the limit ever allows".to_owned()
+    } else {
+        let seconds = headers::add_retry_after(&mut fields, headers::retry_delay(decision));
+        format!("too many requests; the next one passes in {seconds} s")
+    };
+    response(StatusCode::TOO_MANY_REQUESTS, fields, "over_limit", &message)
+}
+
+/// The response when no decision was made. Omits the error's message, which may reveal nodes and
+/// limits.
+pub(super) fn undecided(error: &Error) -> Response<Bytes> {
+    let reason = match error {
+        Error::Refused { reason, .. } => Some(reason),
+        _ => None,
+    };
+    // Errors caused by the request itself are permanent; all others may be transient.
+    let (status, is_retryable, message) = match reason {
+        Some(Reason::BadRequest) => {
+            let message = "the request's key for the limit is malformed or too long";
+            (StatusCode::BAD_REQUEST, false, message)
+        }
+        Some(Reason::IdempotencyConflict) => {
+            let message = "the idempotency key was used for another request";
+            (StatusCode::CONFLICT, false, message)
+        }
+        Some(Reason::AddressFull) => {
+            let message = "too many hits are held for this address";
+            (StatusCode::TOO_MANY_REQUESTS, true, message)
+        }
+        _ => {
+            let message = "whether the request may pass could not be decided";
+            (StatusCode::SERVICE_UNAVAILABLE, true, message)
+        }
+    };
+    let mut fields = HeaderMap::new();
+    if is_retryable {
+        headers::add_retry_after(&mut fields, error.retry_after());
+    }
+    response(status, fields, error.word(), message)
+}
+
+fn response(
+    status: StatusCode,
+    mut fields: HeaderMap,
+    code: &str,
+    message: &str,
+) -> Response<Bytes> {
+    fields.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    // Known codes are letters and underscores, but a newer node may send anything.
+    let is_code_char = |c: &char| c.is_ascii_alphanumeric() || *c == '_';
+    let code: String = code.chars().filter(is_code_char).collect();
+    let json = format!("{{\"error\":\"{code}\",\"message\":\"{message}\"}}");
+    let mut response = Response::new(Bytes::from(json));
+    *response.status_mut() = status;
+    *response.headers_mut() = fields;
+    response
+}

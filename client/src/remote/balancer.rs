@@ -1,0 +1,167 @@
+//! Least-request load balancing across healthy endpoints.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::time::Instant;
+
+use super::endpoint::Endpoint;
+
+/// Endpoints that a call has been sent to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct EndpointSet(u64);
+
+impl EndpointSet {
+    pub(super) fn insert(&mut self, index: usize) {
+        self.0 |= 1 << index;
+    }
+
+    pub(super) fn contains(self, index: usize) -> bool {
+        self.0 & 1 << index != 0
+    }
+}
+
+/// All endpoints of a client; at least one, at most 64.
+#[derive(Debug, Default)]
+pub(super) struct Balancer {
+    endpoints: Vec<Arc<Endpoint>>,
+    cursor: AtomicUsize,
+}
+
+impl Balancer {
+    pub(super) fn new(endpoints: Vec<Arc<Endpoint>>) -> Self {
+        Self { endpoints, cursor: AtomicUsize::new(0) }
+    }
+
+    pub(super) fn get(&self, index: usize) -> Option<&Arc<Endpoint>> {
+        self.endpoints.get(index)
+    }
+
+    /// Picks the next endpoint: healthy before ejected, unresponsive last; then untried, preferred,
+    /// and fewest in flight. Ties go round robin. Probes ejected endpoints that are due.
+    pub(super) fn pick(
+        &self,
+        preferred: Option<usize>,
+        tried: EndpointSet,
+        now: Instant,
+    ) -> Option<&Arc<Endpoint>> {
+        let cursor = self.cursor.fetch_add(1, Ordering::Relaxed) % self.endpoints.len().max(1);
+        let (after, before) = (self.endpoints.get(cursor..)?, self.endpoints.get(..cursor)?);
+        after.iter().chain(before).min_by_key(|endpoint| {
+            let ejected = endpoint.ejection();
+            if ejected.is_some_and(|ejected| ejected.until <= now) {
+                endpoint.probe(now);
+            }
+            let is_silent = ejected.is_some_and(|ejected| ejected.is_silent);
+            let index = endpoint.index();
+            let is_other = preferred != Some(index);
+            (ejected.is_some(), is_silent, tried.contains(index), is_other, endpoint.in_flight())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tonic::transport::Channel;
+
+    use super::super::connection::Connector;
+    use super::super::failure::Failure;
+    use super::*;
+    use crate::clock;
+
+    const DEAD_ADDRESS: &str = "http://127.0.0.1:1";
+
+    fn balancer(count: usize) -> Balancer {
+        let endpoint = |index| {
+            let connector = Connector::new(DEAD_ADDRESS, Channel::from_static(DEAD_ADDRESS), None);
+            Arc::new(Endpoint::new(index, connector))
+        };
+        Balancer::new((0..count).map(endpoint).collect())
+    }
+
+    fn chosen(balancer: &Balancer, preferred: Option<usize>, tried: EndpointSet) -> usize {
+        balancer.pick(preferred, tried, clock::now()).unwrap().index()
+    }
+
+    fn any(balancer: &Balancer) -> usize {
+        chosen(balancer, None, EndpointSet::default())
+    }
+
+    fn eject(balancer: &Balancer, index: usize) {
+        let failure = Failure::unreachable(DEAD_ADDRESS);
+        balancer.endpoints[index]
+            .start_attempt(None, clock::now(), clock::now())
+            .finish(Some(&failure));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn least_requests_then_round_robin() {
+        let balancer = balancer(3);
+        let all: Vec<_> = (0..3).map(|_| any(&balancer)).collect();
+        assert_eq!(all, [0, 1, 2]);
+        let _busy = [0, 2].map(|index: usize| {
+            balancer.endpoints[index].start_attempt(None, clock::now(), clock::now())
+        });
+        assert!((0..5).all(|_| any(&balancer) == 1));
+        assert_eq!(chosen(&balancer, Some(2), EndpointSet::default()), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_ejected_endpoint_comes_last() {
+        let balancer = balancer(2);
+        eject(&balancer, 0);
+        assert!((0..5).all(|_| any(&balancer) == 1));
+        let mut tried = EndpointSet::default();
+        tried.insert(1);
+        assert_eq!(chosen(&balancer, Some(0), tried), 1, "tried, but it works");
+        balancer.endpoints[0].start_attempt(None, clock::now(), clock::now()).finish(None);
+        assert_eq!(chosen(&balancer, None, tried), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_ejected_prefers_untried_endpoint() {
+        let balancer = balancer(2);
+        (0..2).for_each(|index| eject(&balancer, index));
+        let mut tried = EndpointSet::default();
+        tried.insert(0);
+        assert_eq!(chosen(&balancer, None, tried), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_endpoints_are_the_last_resort() {
+        let balancer = balancer(3);
+        let waiting = [0, 2].map(|index: usize| {
+            balancer.endpoints[index].start_attempt(None, clock::now(), clock::now())
+        });
+        tokio::time::advance(Duration::from_millis(50)).await;
+        drop(waiting);
+        eject(&balancer, 1);
+        let mut tried = EndpointSet::default();
+        tried.insert(1);
+        assert!((0..5).all(|_| chosen(&balancer, Some(0), tried) == 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_final_attempt_never_ejects() {
+        let balancer = balancer(2);
+        let since = clock::now();
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let waiting = balancer.endpoints[0].start_attempt(None, since, clock::now());
+        tokio::time::advance(Duration::from_millis(50)).await;
+        drop(waiting);
+        assert!(balancer.endpoints[0].ejection().is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn abandoned_slow_call_ejects_endpoint() {
+        let balancer = balancer(2);
+        drop(balancer.endpoints[0].start_attempt(None, clock::now(), clock::now()));
+        assert!(balancer.endpoints[0].ejection().is_none(), "it had no time to answer");
+        let waiting = balancer.endpoints[0].start_attempt(None, clock::now(), clock::now());
+        tokio::time::advance(Duration::from_millis(50)).await;
+        drop(waiting);
+        assert!((0..5).all(|_| any(&balancer) == 1));
+    }
+}

@@ -1,0 +1,56 @@
+//! Combines a command's outcomes, with the same code that decides requests.
+
+use std::ops::Range;
+
+use super::{ChargeOp, Combiner, HoldOp};
+use crate::bucket::Outcome;
+use crate::decision::{LimitInfo, Status, is_over, status};
+
+impl Combiner {
+    /// Whether the outcomes of these charges let the request pass. A charge without an outcome
+    /// counts as over, and so does an item whose charges are not there.
+    pub fn passes(&self, charges: &[impl AsRef<ChargeOp>], outcomes: &[Outcome]) -> bool {
+        let limits = |range: Range<usize>| {
+            let charges = charges.get(range).unwrap_or_default();
+            charges.iter().map(|charge| LimitInfo::from(charge.as_ref()))
+        };
+        let items = self.items.iter();
+        let over = is_over(items.map(|item| status(item, limits, outcomes, self.modes)));
+        self.modes.shadow || !over
+    }
+
+    /// The status of each item.
+    pub(crate) fn statuses<'a, B>(&self, limits: &'a [B], outcomes: &[Outcome]) -> Vec<Status<'a>>
+    where
+        &'a B: Into<LimitInfo<'a>>,
+    {
+        let limits =
+            |range: Range<usize>| limits.get(range).unwrap_or_default().iter().map(Into::into);
+        self.items.iter().map(|item| status(item, limits, outcomes, self.modes)).collect()
+    }
+}
+
+impl AsRef<ChargeOp> for ChargeOp {
+    fn as_ref(&self) -> &ChargeOp {
+        self
+    }
+}
+
+impl AsRef<ChargeOp> for HoldOp {
+    fn as_ref(&self) -> &ChargeOp {
+        &self.op
+    }
+}
+
+impl<'a> From<&'a ChargeOp> for LimitInfo<'a> {
+    fn from(op: &'a ChargeOp) -> Self {
+        let ChargeOp { quota, shadow, quota_mode, .. } = op;
+        Self { quota: *quota, name: None, shadow: *shadow, quota_mode: *quota_mode }
+    }
+}
+
+impl<'a> From<&'a HoldOp> for LimitInfo<'a> {
+    fn from(hold: &'a HoldOp) -> Self {
+        Self { name: hold.name.as_ref(), ..Self::from(&hold.op) }
+    }
+}

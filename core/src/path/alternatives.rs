@@ -1,0 +1,57 @@
+//! How upstreams may reinterpret a tolerated path: `/a%252Fb` by decoding twice, `/a//b` by merging
+//! slashes.
+
+use super::{NormalizedPath, PathError, PathOptions, hex_pair, is_encoded_twice, normalize};
+
+impl NormalizedPath<'_> {
+    /// Other paths that upstreams may see, in the form of [`Self::matched`]. A request is forwarded
+    /// only if all are allowed like the path itself. Free in the usual case of none.
+    ///
+    /// # Errors
+    /// [`PathError`] if decoding again yields `..` or an invalid path.
+    pub fn alternatives(&self) -> Result<Vec<String>, PathError> {
+        let Some(tolerated) = self.tolerated else { return Ok(Vec::new()) };
+        let mut paths = vec![self.path.clone().into_owned()];
+        if is_encoded_twice(&self.path) {
+            let once = PathOptions {
+                double_encoding: false,
+                semicolon: tolerated.semicolon,
+                ..PathOptions::ALL
+            };
+            let decoded = normalize_without_dots(&decode_again(&self.path), once)?;
+            // For some, a slash that was encoded twice ends a segment now.
+            let split = decoded.replace("%2F", "/").replace("%5C", "/");
+            paths.extend([normalize_without_dots(&split, once)?, decoded]);
+        }
+        let merging = PathOptions { empty_segments: false, ..PathOptions::ALL };
+        let mut alternatives = Vec::new();
+        for (at, path) in paths.iter().enumerate() {
+            if at > 0 {
+                alternatives.push(normalize(path, PathOptions::ALL)?.matched().to_owned());
+            }
+            if path.contains("//") {
+                alternatives.push(normalize(path, merging)?.matched().to_owned());
+            }
+        }
+        Ok(alternatives)
+    }
+}
+
+/// Normalizes a path that must have no dot segments.
+fn normalize_without_dots(path: &str, tolerated: PathOptions) -> Result<String, PathError> {
+    // Encoded slashes are tolerated here unless they hide dot segments.
+    let is_hidden = |why| if why == PathError::EncodedSlash { PathError::OtherRoute } else { why };
+    let found = normalize(path, tolerated).map_err(is_hidden)?;
+    if found.segments_changed { Err(PathError::OtherRoute) } else { Ok(found.path.into_owned()) }
+}
+
+/// The target as seen by a server that decodes twice.
+fn decode_again(path: &str) -> String {
+    let mut parts = path.split("%25");
+    let mut decoded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_encoding = hex_pair(part.as_bytes()).is_some();
+        decoded.extend([if is_encoding { "%" } else { "%25" }, part]);
+    }
+    decoded
+}

@@ -1,0 +1,55 @@
+//! The result of a call, and its size in memory.
+
+use std::mem::size_of_val;
+
+use crate::bucket::{Bucket, Outcome};
+use crate::command::{CommandError, Reply};
+use crate::store::Part;
+use crate::time::Now;
+
+/// Size budget for one batch's replies; further calls are not executed. Small commands can have
+/// large replies, which every replica caches.
+pub const REPLIES_BYTES_MAX: usize = 1_024 * 1_024;
+
+/// The reply to a call, and the time at which it was executed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CallResult {
+    /// The reply.
+    pub reply: Reply,
+    /// When it was first executed.
+    pub at: Now,
+    /// The reply is that of an earlier call with the same idempotency key; this one was not
+    /// executed.
+    pub is_repeated: bool,
+}
+
+impl CallResult {
+    pub(super) fn failed(error: CommandError, at: Now) -> Self {
+        Self { reply: Reply::Failed(error), at, is_repeated: false }
+    }
+}
+
+/// Approximate memory size of a result; equal for equal results.
+pub fn weight(result: &CallResult) -> usize {
+    let parts = |parts: &[Part]| -> usize {
+        let texts = |part: &Part| part.text.len() + part.name.as_ref().map_or(0, |name| name.len());
+        size_of_val(parts) + parts.iter().map(texts).sum::<usize>()
+    };
+    let bucket = |found: &Option<(Bucket, Box<str>)>| {
+        found.as_ref().map_or(0, |(bucket, text)| bucket.heap_bytes() + text.len())
+    };
+    let outcomes = |outcomes: &[Outcome]| size_of_val(outcomes);
+    let heap = match &result.reply {
+        Reply::Outcomes(all) | Reply::Held { outcomes: all, .. } => outcomes(all),
+        Reply::Previewed { peeked: found, outcomes: would_be } => {
+            outcomes(found) + outcomes(would_be)
+        }
+        Reply::Described(all) => parts(all),
+        Reply::Settled { settled, reservation } => {
+            outcomes(&settled.outcomes) + size_of_val(&**reservation) + parts(&reservation.parts)
+        }
+        Reply::Reset(all) => size_of_val(&**all) + all.iter().map(bucket).sum::<usize>(),
+        Reply::Done | Reply::Failed(_) => 0,
+    };
+    size_of::<CallResult>() + heap
+}

@@ -1,0 +1,188 @@
+//! Shard snapshots: plain values to restore on another node or after a restart.
+//!
+//! A snapshot has exactly what later outcomes depend on, so a restored shard behaves like the
+//! original, evictions included. Derived data, such as bytes per domain, is omitted so that it
+//! cannot be inconsistent.
+
+use super::cold_start::{ColdStart, SlotOrigin};
+use super::holds::Holds;
+use super::shard::{Bounds, Shard, Stats};
+use super::shares::Shares;
+use super::slots::{SLOTS_MAX, Slot};
+use super::text_arena::TEXT_MAX;
+use crate::bucket::{Bucket, BucketSnapshot, InvalidBucketError};
+use crate::key::{DomainTag, Key, ReservationId};
+use crate::time::{LogTime, Now};
+
+/// A shard's complete state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardSnapshot {
+    /// How much it may hold.
+    pub bounds: Bounds,
+    /// The latest time that it has seen.
+    pub latest: Now,
+    /// See [`Shard::roll_back`].
+    pub last_refund: Option<LogTime>,
+    /// When its ledger began.
+    pub cold_start: ColdStart,
+    /// Expiry, eviction and refusal counts.
+    pub stats: Stats,
+    /// The next cell to scan for expiry and eviction.
+    pub hand: u16,
+    /// Domains by their numbers; one that holds no key keeps its number until another takes it.
+    pub domains: Vec<DomainTag>,
+    /// All cells, by index.
+    pub cells: Vec<Option<SlotSnapshot>>,
+    /// The free list, with the next cell to use last.
+    pub free: Vec<u16>,
+    /// Sorted by key and expiry.
+    pub holds: Vec<HoldSnapshot>,
+}
+
+/// A slot's complete state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlotSnapshot {
+    /// The bucket's identity.
+    pub key: Key,
+    /// Its state.
+    pub bucket: BucketSnapshot,
+    /// The key's label.
+    pub text: Box<str>,
+    /// The number of its domain.
+    pub domain: u16,
+    /// See [`Slot::fill`](super::Slot::fill).
+    pub fill: u8,
+    /// How it differs from an unknown key.
+    pub origin: SlotOrigin,
+}
+
+/// What a reservation holds of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HoldSnapshot {
+    /// Of which key.
+    pub key: Key,
+    /// When it expires.
+    pub expiry: LogTime,
+    /// Which reservation.
+    pub id: ReservationId,
+    /// Hits.
+    pub hits: u64,
+}
+
+/// A shard snapshot is inconsistent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidShardError {
+    /// Too many cells.
+    #[error("a shard of {0} places")]
+    Cells(usize),
+    /// Too many domains.
+    #[error("a shard of {0} domains")]
+    Domains(usize),
+    /// An unknown domain id.
+    #[error("a key of domain number {0}, of {1}")]
+    Domain(u16, usize),
+    /// The hand is past the last cell.
+    #[error("the hand at place {0}, of {1}")]
+    Hand(u16, usize),
+    /// The free list has occupied, duplicate or missing cells.
+    #[error("the free places are not those that are not taken")]
+    Free,
+    /// A duplicate key.
+    #[error("a key is there twice")]
+    Duplicate,
+    /// A label is too long.
+    #[error("a text of {0} bytes")]
+    Text(usize),
+    /// Holds out of order, or one of no hits.
+    #[error("the holds are out of order")]
+    Holds,
+    /// An invalid bucket.
+    #[error(transparent)]
+    Bucket(#[from] InvalidBucketError),
+}
+
+impl Shard {
+    /// Captures the complete state.
+    pub fn snapshot(&self) -> ShardSnapshot {
+        let slot = |slot: &Slot| SlotSnapshot {
+            key: slot.key,
+            bucket: slot.bucket.snapshot(),
+            text: self.texts.at(slot.text).into(),
+            domain: slot.domain.number(),
+            fill: slot.fill,
+            origin: slot.origin,
+        };
+        let hold = |(key, expiry, id, hits)| HoldSnapshot { key, expiry, id, hits };
+        ShardSnapshot {
+            bounds: self.bounds,
+            latest: self.latest(),
+            last_refund: self.last_refund,
+            cold_start: self.cold_start,
+            stats: self.stats,
+            hand: self.hand,
+            domains: self.domains.tags().collect(),
+            cells: (0..self.slots.cell_count()).map(|at| self.slots.at(at).map(slot)).collect(),
+            free: self.slots.free(),
+            holds: self.holds.iter().map(hold).collect(),
+        }
+    }
+
+    /// Restores a shard from a snapshot.
+    ///
+    /// # Errors
+    /// [`InvalidShardError`] if it is inconsistent.
+    pub fn from_snapshot(snapshot: ShardSnapshot) -> Result<Self, InvalidShardError> {
+        let cells = snapshot.cells.len();
+        if cells > SLOTS_MAX {
+            return Err(InvalidShardError::Cells(cells));
+        }
+        if usize::from(snapshot.hand) >= cells.max(1) {
+            return Err(InvalidShardError::Hand(snapshot.hand, cells));
+        }
+        let count = snapshot.domains.len();
+        let domains =
+            Shares::from_tags(snapshot.domains).ok_or(InvalidShardError::Domains(count))?;
+        let mut shard = Self::new(snapshot.bounds);
+        shard.domains = domains;
+        for cell in snapshot.cells {
+            match cell {
+                Some(slot) => shard.restore_slot(slot)?,
+                None => shard.slots.push_free(),
+            }
+        }
+        if !shard.slots.link_free(&snapshot.free) {
+            return Err(InvalidShardError::Free);
+        }
+        let holds = snapshot.holds.iter().map(|hold| (hold.key, hold.expiry, hold.id, hold.hits));
+        shard.holds = Holds::from_sorted(holds).ok_or(InvalidShardError::Holds)?;
+        shard.hand = snapshot.hand;
+        shard.stats = snapshot.stats;
+        shard.last_refund = snapshot.last_refund;
+        shard.cold_start = snapshot.cold_start;
+        shard.advance_clock(snapshot.latest);
+        Ok(shard)
+    }
+
+    /// Appends a slot.
+    fn restore_slot(&mut self, slot: SlotSnapshot) -> Result<(), InvalidShardError> {
+        let SlotSnapshot { key, bucket, text, domain, fill, origin } = slot;
+        if text.len() > TEXT_MAX {
+            return Err(InvalidShardError::Text(text.len()));
+        }
+        if self.find(key).is_some() {
+            return Err(InvalidShardError::Duplicate);
+        }
+        let domains = self.domains.len();
+        let domain =
+            self.domains.add_to(domain).ok_or(InvalidShardError::Domain(domain, domains))?;
+        let bucket = Bucket::from_snapshot(bucket)?;
+        // No more than `SLOTS_MAX` texts of `TEXT_MAX` bytes: there is room.
+        let text = self.texts.insert(&text).ok_or(InvalidShardError::Text(text.len()))?;
+        self.put(Slot { key, bucket, text, domain, fill, origin });
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[path = "snapshot_tests.rs"]
+mod tests;

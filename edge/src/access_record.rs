@@ -1,0 +1,202 @@
+//! The record of a finished request, for access logs and metrics.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::{HOST, USER_AGENT};
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, StatusCode, Uri, Version};
+use tollgate_core::time::{Monotonic, Wall};
+use tollgate_core::traffic::State;
+
+use crate::client::Downstream;
+use crate::framing::RefusedHead;
+use crate::traffic_split::VersionSample;
+use crate::upstream::{AttemptLog, UpstreamError, is_grpc_server_error};
+
+/// Observes every request once its response is sent or its client disconnects.
+pub trait RequestObserver {
+    /// Called when a request finishes.
+    fn on_complete(&self, record: &AccessRecord);
+}
+
+/// The no-op observer.
+impl RequestObserver for () {
+    fn on_complete(&self, _record: &AccessRecord) {}
+}
+
+/// One request. Client input is stored raw; whoever logs it must escape it.
+#[derive(Clone, Debug)]
+pub struct AccessRecord {
+    /// When it arrived.
+    pub received_at: Wall,
+    /// The request ID.
+    pub id: HeaderValue,
+    /// Its method.
+    pub method: Method,
+    /// The request URI. Its query may contain credentials.
+    pub uri: Uri,
+    /// The HTTP version.
+    pub version: Version,
+    /// What could be read of its head, if that was refused: then `method` and `uri` are
+    /// meaningless.
+    pub refused_head: Option<Box<RefusedHead>>,
+    /// The `Host` header, if any.
+    pub host: Option<HeaderValue>,
+    /// The `User-Agent` header.
+    pub user_agent: Option<HeaderValue>,
+    /// The other end of its connection.
+    pub peer: Option<IpAddr>,
+    /// The client address, resolved through trusted proxies.
+    pub client: Option<IpAddr>,
+    /// The authenticated user or client.
+    pub subject: Option<Arc<str>>,
+    /// The route that it was on.
+    pub route: Option<Arc<str>>,
+    /// The upstream service.
+    pub service: Option<Arc<str>>,
+    /// The last endpoint tried.
+    pub endpoint: Option<Arc<str>>,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// Why the last failed attempt got no response, in readable form.
+    pub cause: Option<Box<str>>,
+    /// The response status.
+    pub status: StatusCode,
+    /// The gRPC status, for gRPC requests.
+    pub grpc_status: Option<u16>,
+    /// The reason of a local reply; otherwise empty.
+    pub reason: &'static str,
+    /// Request body bytes received.
+    pub received: u64,
+    /// Response body bytes sent.
+    pub sent: u64,
+    /// From the request head to the response head.
+    pub time_to_headers: Duration,
+    /// From the request head to the end of the response.
+    pub duration: Duration,
+    /// Whether the whole response was sent.
+    pub is_complete: bool,
+    /// The circuit breaker's state, if it refused the request or used it as a probe.
+    pub breaker: Option<State>,
+    /// The results of its legs, in completion order.
+    pub legs: Vec<LegRecord>,
+    /// Whether an endpoint may have processed it.
+    pub(crate) reached_upstream: bool,
+    /// Whether the upstream aborted its response.
+    pub(crate) is_truncated: bool,
+    /// The version of a rollout that got it.
+    pub(crate) sample: Option<Box<VersionSample>>,
+    pub(crate) started: Monotonic,
+}
+
+impl AccessRecord {
+    /// The rollout that it was a part of, and whether the new version got it.
+    pub fn rollout(&self) -> Option<(&Arc<str>, bool)> {
+        self.sample.as_ref().map(|sample| (&sample.rollout.name, sample.is_canary))
+    }
+
+    /// The version's own status, which differs from the client's after a fallback.
+    pub fn version_status(&self) -> StatusCode {
+        self.sample.as_ref().and_then(|sample| sample.status).unwrap_or(self.status)
+    }
+
+    /// Records the upstream attempts.
+    pub(crate) fn log_attempts(&mut self, log_attempts: AttemptLog) {
+        let AttemptLog { endpoint, count, cause, is_probe, reached_upstream } = log_attempts;
+        (self.endpoint, self.attempts, self.cause) = (endpoint, count, cause);
+        self.reached_upstream = reached_upstream;
+        if is_probe {
+            self.breaker = Some(State::HalfOpen);
+        }
+    }
+
+    /// Records the outcome attributable to the upstream.
+    pub(crate) fn record_outcome<T>(
+        &mut self,
+        result: &Result<Response<T>, UpstreamError>,
+        deadline: Option<Duration>,
+    ) {
+        if let Err(UpstreamError::Open(_)) = result {
+            self.breaker = Some(State::Open);
+        }
+        self.sample.iter_mut().for_each(|sample| sample.classify(result, deadline));
+    }
+
+    /// Counts the request for its version. Runs at the end, since gRPC reports its status last.
+    pub(crate) fn count_version(&mut self, has_response: bool) {
+        let Some(sample) = &mut self.sample else { return };
+        if sample.is_error == Some(false) {
+            let is_error = self.grpc_status.is_some_and(is_grpc_server_error);
+            sample.is_error = Some(self.is_truncated || is_error);
+        }
+        sample.count(has_response.then_some(self.time_to_headers), self.duration);
+    }
+
+    pub(crate) fn new(
+        head: &Parts,
+        id: HeaderValue,
+        downstream: &Downstream,
+        received_at: Wall,
+        started: Monotonic,
+    ) -> Self {
+        Self {
+            received_at,
+            id,
+            method: head.method.clone(),
+            uri: head.uri.clone(),
+            version: head.version,
+            refused_head: None,
+            host: head.headers.get(HOST).cloned(),
+            user_agent: head.headers.get(USER_AGENT).cloned(),
+            peer: downstream.peer,
+            client: downstream.peer,
+            subject: None,
+            route: None,
+            service: None,
+            endpoint: None,
+            attempts: 0,
+            cause: None,
+            status: StatusCode::OK,
+            grpc_status: None,
+            reason: "",
+            received: 0,
+            sent: 0,
+            time_to_headers: Duration::ZERO,
+            duration: Duration::ZERO,
+            is_complete: false,
+            breaker: None,
+            legs: Vec::new(),
+            reached_upstream: false,
+            is_truncated: false,
+            sample: None,
+            started,
+        }
+    }
+}
+
+/// The log record of a leg.
+#[derive(Clone, Debug)]
+pub struct LegRecord {
+    /// The request ID.
+    pub leg: Arc<str>,
+    /// The upstream service.
+    pub service: Arc<str>,
+    /// The last endpoint tried.
+    pub endpoint: Option<Arc<str>>,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// The response status, if any.
+    pub status: Option<StatusCode>,
+    /// Why it is missing from the response; otherwise empty.
+    pub reason: &'static str,
+    /// Why the last failed attempt got no response, in readable form.
+    pub cause: Option<Box<str>>,
+    /// Whether a circuit breaker kept it from the service, or had it be a probe.
+    pub breaker: Option<State>,
+    /// The rollout that it was a part of, and whether the new version got it.
+    pub rollout: Option<(Arc<str>, bool)>,
+    /// From its beginning to its end.
+    pub duration: Duration,
+}

@@ -1,0 +1,132 @@
+//! Content encodings (RFC 9110 §8.4).
+
+use std::io::{self, Read, Write as _};
+
+use flate2::Compression;
+use flate2::bufread::{GzDecoder, ZlibDecoder};
+use flate2::write::GzEncoder;
+use http::HeaderMap;
+use http::header::CONTENT_ENCODING;
+
+use super::{BufferError, BufferedBody};
+
+/// How a body is compressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Identity,
+    Gzip,
+    Deflate,
+}
+
+impl Encoding {
+    /// Parses `Content-Encoding`.
+    ///
+    /// # Errors
+    /// If the encoding is unsupported, or there are several.
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Self, BufferError> {
+        let mut found = Self::Identity;
+        for value in headers.get_all(CONTENT_ENCODING) {
+            let names =
+                value.to_str().map_err(|_| BufferError::Encoding)?.split(',').map(str::trim);
+            for name in names.filter(|name| !name.is_empty()) {
+                let next = match &*name.to_ascii_lowercase() {
+                    "identity" => continue,
+                    "gzip" | "x-gzip" => Self::Gzip,
+                    "deflate" => Self::Deflate,
+                    _ => return Err(BufferError::Encoding),
+                };
+                if found != Self::Identity {
+                    return Err(BufferError::Encoding);
+                }
+                found = next;
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Decompresses a body, never beyond the size bound.
+pub(crate) fn decompress(
+    buffered: BufferedBody,
+    encoding: Encoding,
+    max: u64,
+) -> Result<BufferedBody, BufferError> {
+    let mut bytes = Vec::new();
+    let mut compressed = &*buffered.bytes;
+    let read = match encoding {
+        Encoding::Identity => return Ok(buffered),
+        // Some servers declare an encoding for an empty body.
+        _ if compressed.is_empty() => return Ok(buffered),
+        Encoding::Gzip => inflate(GzDecoder::new(&mut compressed), max, &mut bytes),
+        Encoding::Deflate => inflate(ZlibDecoder::new(&mut compressed), max, &mut bytes),
+    };
+    read.map_err(|_| BufferError::Encoding)?;
+    if bytes.len() as u64 > max {
+        return Err(BufferError::TooLong);
+    }
+    // Concatenated streams would be slow to decode, and nobody sends them.
+    if !compressed.is_empty() {
+        return Err(BufferError::Encoding);
+    }
+    buffered.replace(bytes)
+}
+
+fn inflate(reader: impl Read, max: u64, bytes: &mut Vec<u8>) -> io::Result<usize> {
+    reader.take(max.saturating_add(1)).read_to_end(bytes)
+}
+
+/// Compresses at the fast level, since this blocks the core.
+pub(crate) fn gzip(buffered: BufferedBody) -> Result<BufferedBody, BufferError> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    // Writing to memory does not fail.
+    encoder.write_all(&buffered.bytes).map_err(|_| BufferError::Encoding)?;
+    let bytes = encoder.finish().map_err(|_| BufferError::Encoding)?;
+    buffered.replace(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::super::BufferBudget;
+    use super::*;
+
+    fn from_headers(values: &[&'static str]) -> Result<Encoding, BufferError> {
+        let values = values.iter().map(|value| (CONTENT_ENCODING, HeaderValue::from_static(value)));
+        Encoding::from_headers(&values.collect())
+    }
+
+    #[test]
+    fn encoding_considers_all_header_lines() {
+        for (lines, expected) in [
+            (&[][..], Ok(Encoding::Identity)),
+            (&["identity"], Ok(Encoding::Identity)),
+            (&["GZIP"], Ok(Encoding::Gzip)),
+            (&["identity, x-gzip"], Ok(Encoding::Gzip)),
+            (&["deflate"], Ok(Encoding::Deflate)),
+            (&["br"], Err(BufferError::Encoding)),
+            (&["gzip, gzip"], Err(BufferError::Encoding)),
+            (&["gzip", "deflate"], Err(BufferError::Encoding)),
+        ] {
+            assert_eq!(from_headers(lines), expected, "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn decompression_stops_at_the_bound() {
+        let buffers = BufferBudget::default();
+        let compressed = |length| gzip(buffers.hold(vec![b'a'; length]).unwrap()).unwrap();
+        let bomb = compressed(100 << 20);
+        assert!(bomb.bytes.len() < 1 << 20);
+        assert_eq!(decompress(bomb, Encoding::Gzip, 1 << 20).unwrap_err(), BufferError::TooLong);
+        let fits = decompress(compressed(1 << 20), Encoding::Gzip, 1 << 20).unwrap();
+        assert_eq!(fits.bytes, vec![b'a'; 1 << 20]);
+        let two = [compressed(1).bytes, compressed(1).bytes].concat();
+        let two = decompress(buffers.hold(two).unwrap(), Encoding::Gzip, 10);
+        assert_eq!(two.unwrap_err(), BufferError::Encoding);
+        for encoding in [Encoding::Gzip, Encoding::Deflate] {
+            let plain = buffers.hold(b"{}".to_vec()).unwrap();
+            assert_eq!(decompress(plain, encoding, 10).unwrap_err(), BufferError::Encoding);
+        }
+    }
+}

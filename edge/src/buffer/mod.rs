@@ -1,0 +1,192 @@
+//! Buffers whole bodies for transformation or composition.
+//!
+//! Each body is bounded in size and time. A core's total is bounded too, until the last byte is
+//! written, or slow readers could exhaust memory.
+
+mod encoding;
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use http_body::Body;
+use tokio::time::timeout;
+
+pub(crate) use self::encoding::{Encoding, decompress, gzip};
+
+/// Bytes of bodies that a core holds at once.
+const HELD_MAX: usize = 128 << 20;
+
+/// Timeout for reading a body after its head.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Tracks a core's buffered bytes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BufferBudget(Arc<AtomicUsize>);
+
+/// A share of the core's budget.
+#[derive(Debug)]
+struct BufferPermit {
+    held: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+/// A body that was read.
+#[derive(Debug)]
+pub(crate) struct BufferedBody {
+    pub(crate) bytes: Vec<u8>,
+    permit: BufferPermit,
+}
+
+/// Why a body was not read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BufferError {
+    /// It is longer than it may be.
+    TooLong,
+    /// It was cut short.
+    Truncated,
+    /// It did not come in time.
+    Timeout,
+    /// The core holds too much already.
+    Full,
+    /// The content encoding is unsupported or corrupt.
+    Encoding,
+}
+
+impl BufferBudget {
+    fn permit(&self) -> BufferPermit {
+        BufferPermit { held: Arc::clone(&self.0), bytes: 0 }
+    }
+
+    /// Accounts for a locally built body.
+    pub(crate) fn hold(&self, bytes: Vec<u8>) -> Result<BufferedBody, BufferError> {
+        let mut permit = self.permit();
+        permit.resize(bytes.len())?;
+        Ok(BufferedBody { bytes, permit })
+    }
+
+    /// Reads a body within the given size and time.
+    pub(crate) async fn read(
+        &self,
+        body: &mut (impl Body<Data = Bytes> + Unpin),
+        max: u64,
+        time_max: Duration,
+    ) -> Result<BufferedBody, BufferError> {
+        if body.size_hint().lower() > max {
+            return Err(BufferError::TooLong);
+        }
+        let max = usize::try_from(max).unwrap_or(usize::MAX);
+        timeout(time_max, self.collect(body, max)).await.unwrap_or(Err(BufferError::Timeout))
+    }
+
+    async fn collect(
+        &self,
+        body: &mut (impl Body<Data = Bytes> + Unpin),
+        max: usize,
+    ) -> Result<BufferedBody, BufferError> {
+        let (mut bytes, mut permit) = (Vec::new(), self.permit());
+        while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
+            let Ok(mut data) = frame.map_err(|_| BufferError::Truncated)?.into_data() else {
+                continue;
+            };
+            let length = bytes.len() + data.remaining();
+            if length > max {
+                return Err(BufferError::TooLong);
+            }
+            permit.resize(length)?;
+            if bytes.is_empty() {
+                // Mostly, all of it comes at once.
+                bytes.reserve_exact(data.remaining());
+            }
+            while data.has_remaining() {
+                bytes.extend_from_slice(data.chunk());
+                data.advance(data.chunk().len());
+            }
+        }
+        Ok(BufferedBody { bytes, permit })
+    }
+}
+
+impl BufferPermit {
+    fn resize(&mut self, bytes: usize) -> Result<(), BufferError> {
+        let more = bytes.saturating_sub(self.bytes);
+        if more > 0 && self.held.load(Relaxed).saturating_add(more) > HELD_MAX {
+            return Err(BufferError::Full);
+        }
+        self.held.fetch_add(more, Relaxed);
+        self.held.fetch_sub(self.bytes.saturating_sub(bytes), Relaxed);
+        self.bytes = bytes;
+        Ok(())
+    }
+}
+
+impl Drop for BufferPermit {
+    fn drop(&mut self) {
+        self.held.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+impl BufferedBody {
+    /// Replaces the bytes and adjusts the accounting.
+    pub(crate) fn replace(mut self, bytes: Vec<u8>) -> Result<Self, BufferError> {
+        self.permit.resize(bytes.len())?;
+        Ok(Self { bytes, permit: self.permit })
+    }
+}
+
+/// The bytes stay accounted for until the last reference is dropped.
+impl From<BufferedBody> for Bytes {
+    fn from(buffered: BufferedBody) -> Self {
+        Self::from_owner(buffered)
+    }
+}
+
+impl AsRef<[u8]> for BufferedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use futures_util::FutureExt as _;
+    use http_body_util::{BodyExt as _, Full, StreamBody};
+
+    use super::*;
+
+    #[test]
+    fn core_buffer_budget_is_enforced() {
+        let buffers = BufferBudget::default();
+        let body = |length: usize| Full::new(Bytes::from(vec![0; length]));
+        let read = |length| buffers.collect(&mut body(length), usize::MAX).now_or_never().unwrap();
+        let max = HELD_MAX / 2;
+        let (first, second) = (read(max).unwrap(), read(max).unwrap());
+        assert_eq!(read(1).unwrap_err(), BufferError::Full);
+        drop(first);
+        let shared = Bytes::from(second);
+        let part = shared.slice(..1);
+        drop(shared);
+        assert_eq!(read(max + 1).unwrap_err(), BufferError::Full);
+        drop(part);
+        assert_eq!(read(2 * max).unwrap().bytes.len(), 2 * max);
+        assert_eq!(buffers.0.load(Relaxed), 0);
+    }
+
+    #[test]
+    fn body_size_bound_is_enforced() {
+        let buffers = BufferBudget::default();
+        let frames = || {
+            let frames = [b"abc", b"def"].map(|data| Ok::<_, Infallible>(Bytes::from_static(data)));
+            let frames = frames.map(|data| data.map(http_body::Frame::data));
+            StreamBody::new(futures_util::stream::iter(frames)).boxed()
+        };
+        let read = |max| buffers.collect(&mut frames(), max).now_or_never().unwrap();
+        assert_eq!(read(6).unwrap().bytes, b"abcdef");
+        assert_eq!(read(5).unwrap_err(), BufferError::TooLong);
+    }
+}

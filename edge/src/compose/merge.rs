@@ -1,0 +1,93 @@
+//! Merges leg responses, always in configuration order.
+
+use http::StatusCode;
+use tollgate_json::{BudgetError, Json, quote};
+
+use crate::route_table::{Composition, Leg};
+
+/// A leg's contribution to the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part<'a> {
+    /// JSON.
+    Success(&'a str),
+    /// The leg was skipped.
+    Skipped,
+    /// The leg failed.
+    Missing(LegFailure),
+}
+
+/// Why a leg has no response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LegFailure {
+    pub(crate) status: StatusCode,
+    pub(crate) reason: &'static str,
+}
+
+/// The merged body and the names of the missing legs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Page {
+    pub(crate) text: String,
+    pub(crate) missing: Vec<String>,
+}
+
+/// A response that cannot be inserted because another leg's array or scalar blocks its path.
+const BLOCKED: LegFailure = LegFailure { status: StatusCode::BAD_GATEWAY, reason: "no_place" };
+
+/// Puts the parts together, which stand in the order of the legs.
+pub(crate) fn merge_page(compose: &Composition, parts: &[Part<'_>]) -> Result<Page, BudgetError> {
+    let (mut page, mut missing, mut errors) = (Json::empty(), Vec::new(), Vec::new());
+    let mut is_empty = true;
+    for (leg, part) in compose.legs.iter().zip(parts) {
+        let found = match part {
+            Part::Success(text) => {
+                let json = Json::from_validated(text);
+                let is_inserted = insert(&mut page, leg, &json, is_empty)?;
+                is_empty &= !is_inserted || json.is_null();
+                if is_inserted { None } else { Some(BLOCKED) }
+            }
+            Part::Skipped => None,
+            Part::Missing(missing) => Some(*missing),
+        };
+        if !matches!(part, Part::Success(_)) && !leg.at.is_root() {
+            // Keeps its position in the member order.
+            page.fill(&leg.at, &Json::null())?;
+        }
+        if let Some(LegFailure { status, reason }) = found {
+            let (name, status) = (quote(&leg.name), status.as_u16());
+            errors.push(format!(r#"{{"leg":{name},"status":{status},"error":"{reason}"}}"#));
+            missing.push(leg.name.to_string());
+        }
+    }
+    // Defaults go last, so that real responses take precedence.
+    for (leg, part) in compose.legs.iter().zip(parts) {
+        if !matches!(part, Part::Success(_)) {
+            page.fill(&leg.at, &Json::from_validated(&leg.default))?;
+        }
+    }
+    if !errors.is_empty()
+        && let Some(at) = &compose.errors
+    {
+        // Appends to a service's own errors; a non-array is left alone.
+        page.append(at, &Json::from_serialized(format!("[{}]", errors.join(","))))?;
+    }
+    Ok(Page { text: page.to_string(), missing })
+}
+
+/// Inserts a leg's response; false if its path is blocked.
+fn insert<'a>(
+    page: &mut Json<'a>,
+    leg: &Leg,
+    json: &Json<'a>,
+    is_empty: bool,
+) -> Result<bool, BudgetError> {
+    if leg.at.is_root() {
+        // `null` adds nothing; an array or scalar can be the root only alone.
+        if json.is_null() {
+            return Ok(true);
+        }
+        if !is_empty && !json.is_object() {
+            return Ok(false);
+        }
+    }
+    page.merge(&leg.at, json)
+}

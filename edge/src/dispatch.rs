@@ -1,0 +1,200 @@
+//! HOT PATH: dispatches a forwarded request to a service version, through the route's circuit
+//! breaker, or to the fallback.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{HeaderMap, Response, StatusCode};
+use http_body::Body as _;
+use tollgate_core::traffic::Outcome;
+
+use crate::Service;
+use crate::access_record::AccessRecord;
+use crate::decide::{Allowed, Decide};
+use crate::exchange::Edge;
+use crate::failure::{BODY_TOO_LONG, EdgeError};
+use crate::framing::FramingError;
+use crate::headers::{HeaderLines, hop_by_hop};
+use crate::request_context::RequestContext;
+use crate::response::ResponseBody;
+use crate::route_table::{Fallback, Forward, ResponseTimeout};
+use crate::traffic_split::{Sender, VersionSample};
+use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError, outcome};
+
+/// Request options that apply to whichever service is chosen.
+#[derive(Clone, Copy)]
+pub(crate) struct Dispatch<'a> {
+    pub(crate) forward: &'a Forward,
+    pub(crate) client: Option<IpAddr>,
+    /// The client's deadline, if it sent one.
+    pub(crate) deadline: Option<Duration>,
+    /// Whether the client takes trailers.
+    pub(crate) trailers: bool,
+}
+
+impl<'a> Dispatch<'a> {
+    pub(crate) fn call(&self, service: &'a Service) -> Call<'a> {
+        let response_timeout = match self.forward.response_timeout {
+            ResponseTimeout::Inherit => Some(service.response_timeout),
+            ResponseTimeout::After(max) => Some(max),
+            ResponseTimeout::Off => None,
+        };
+        let Self { client, deadline, trailers, .. } = *self;
+        Call { service, client, response_timeout, deadline, trailers }
+    }
+}
+
+impl<D: Decide> Edge<D> {
+    /// The service that a request gets: drawn once, so that its retries stay with one version.
+    pub(crate) fn pick_version<'f>(
+        &self,
+        forward: &'f Forward,
+        ctx: &RequestContext<'_>,
+        allowed: &Allowed,
+        headers: &HeaderMap,
+        sample: &mut Option<Box<VersionSample>>,
+    ) -> &'f Arc<Service> {
+        let Some(versions) = &forward.versions else { return &forward.service };
+        let sender = Sender {
+            user: allowed.user.as_deref(),
+            client: allowed.client.as_deref(),
+            address: ctx.client,
+            headers: &HeaderLines(headers),
+            first: allowed.first.as_deref(),
+        };
+        let Some(chosen) = versions.choose(&sender, self.upstreams.next_random()) else {
+            return &forward.service;
+        };
+        *sample = chosen.sample().map(Box::new);
+        chosen.service
+    }
+
+    /// Runs an upstream call if the route's breaker admits it. Callers box this, since few routes
+    /// have a breaker.
+    pub(crate) async fn with_breaker(
+        &self,
+        dispatch: &Dispatch<'_>,
+        service: &Service,
+        upload: &Upload,
+        future: impl Future<Output = Result<Response<ResponseBody>, UpstreamError>>,
+    ) -> Result<Response<ResponseBody>, UpstreamError> {
+        let Some(breaker) = dispatch.forward.breaker_for(service) else { return future.await };
+        let permit = self.upstreams.admit(breaker);
+        let mut permit = permit.map_err(|open| UpstreamError::Open(open.retry_after))?;
+        let result = permit.wait(future, upload).await;
+        let outcome = route_outcome(&result, dispatch.deadline.is_some());
+        let has_more = result.as_ref().is_ok_and(|response| !response.body().is_end_stream());
+        permit.report(outcome, has_more, self.clock.monotonic());
+        result.map(|response| response.map(|body| body.with_permit(permit)))
+    }
+
+    pub(crate) async fn send(
+        &self,
+        call: Call<'_>,
+        head: &RequestHead,
+        upload: &Upload,
+        record: &mut AccessRecord,
+    ) -> Result<Response<ResponseBody>, UpstreamError> {
+        let mut guard = AttemptGuard { record, attempts: AttemptLog::default() };
+        let mut response = self.upstreams.send(call, head, upload, &mut guard.attempts).await?;
+        hop_by_hop::strip_response(response.headers_mut());
+        Ok(ResponseBody::relayed(response))
+    }
+
+    /// Serves the fallback when the service could not be sent the request.
+    pub(crate) async fn fall_back(
+        &self,
+        dispatch: &Dispatch<'_>,
+        fallback: &Fallback,
+        error: UpstreamError,
+        head: &RequestHead,
+        upload: &Upload,
+        record: &mut AccessRecord,
+    ) -> Result<Response<ResponseBody>, UpstreamError> {
+        if let Some(sample) = &mut record.sample {
+            sample.status = Some(EdgeError::from(error).status);
+        }
+        match fallback {
+            Fallback::Reply(reply) => Ok(ResponseBody::local(reply.to_response())),
+            Fallback::Service(service) => {
+                record.service = Some(Arc::clone(&service.name));
+                self.send(dispatch.call(service), head, upload, record).await
+            }
+        }
+    }
+}
+
+/// Records the attempts on drop, even if the client disconnects first.
+pub(crate) struct AttemptGuard<'a> {
+    pub(crate) record: &'a mut AccessRecord,
+    pub(crate) attempts: AttemptLog,
+}
+
+impl Drop for AttemptGuard<'_> {
+    fn drop(&mut self) {
+        self.record.log_attempts(std::mem::take(&mut self.attempts));
+    }
+}
+
+/// Classifies a result for the route's breaker.
+fn route_outcome(
+    result: &Result<Response<ResponseBody>, UpstreamError>,
+    has_deadline: bool,
+) -> Outcome {
+    match result {
+        // The client's own deadline may have caused it.
+        Ok(response) if has_deadline && response.status() == StatusCode::GATEWAY_TIMEOUT => {
+            Outcome::Unknown
+        }
+        Ok(response) => outcome(response.status(), response.headers()),
+        Err(UpstreamError::Unreachable | UpstreamError::Broken | UpstreamError::Late) => {
+            Outcome::Failure { retry_after: None }
+        }
+        Err(_) => Outcome::Unknown,
+    }
+}
+
+impl From<UpstreamError> for EdgeError {
+    fn from(error: UpstreamError) -> Self {
+        let (status, reason, message) = match error {
+            UpstreamError::Open(retry_after) => {
+                let seconds = retry_after.as_nanos().div_ceil(1_000_000_000).max(1);
+                let message = "the circuit breaker is open: the service failed too often";
+                return Self {
+                    retry_after: Some(u64::try_from(seconds).unwrap_or(u64::MAX)),
+                    ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "breaker_open", message)
+                };
+            }
+            UpstreamError::Busy => {
+                let message = "too many requests to the service are in flight";
+                return Self {
+                    retry_after: Some(1),
+                    ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
+                };
+            }
+            UpstreamError::Unreachable => (
+                StatusCode::BAD_GATEWAY,
+                "upstream_unreachable",
+                "the service takes no connections",
+            ),
+            UpstreamError::Broken => {
+                (StatusCode::BAD_GATEWAY, "upstream_broken", "the service gave no answer")
+            }
+            UpstreamError::Late => {
+                (StatusCode::GATEWAY_TIMEOUT, "upstream_late", "the service did not answer in time")
+            }
+            UpstreamError::Deadline => (
+                StatusCode::GATEWAY_TIMEOUT,
+                "client_deadline",
+                "the service did not answer in the time that the client allows",
+            ),
+            UpstreamError::BodyTimeout => return FramingError::TIMEOUT.into(),
+            UpstreamError::BodyTooLong => return BODY_TOO_LONG,
+            UpstreamError::BodyAborted => {
+                (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
+            }
+        };
+        Self::new(status, reason, message)
+    }
+}

@@ -1,0 +1,287 @@
+//! Intercepts requests that the HTTP/2 library refuses itself, which would get no body and no log
+//! line.
+//!
+//! ```text
+//! socket ◀─▶ Watched ◀─▶ hyper ─▶ the exchange, which begins every request that is in order
+//! ```
+//!
+//! A malformed head resets its stream (RFC 9113 §8.1.1); a response is injected before the reset.
+//! The only other change is that part of the client's window is reserved for those response bodies.
+
+use std::cell::Cell;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use http::Response;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::FramingError;
+
+/// Bytes of a frame's own head.
+const HEAD_BYTES: usize = 9;
+
+/// Length of the client preface.
+const PREFACE_BYTES: usize = 24;
+
+const DATA: u8 = 0x0;
+const HEADERS: u8 = 0x1;
+const RESET: u8 = 0x3;
+const WINDOW: u8 = 0x8;
+const END_STREAM: u8 = 0x1;
+const END_HEADERS: u8 = 0x4;
+
+/// The error code for a malformed request (RFC 9113 §7).
+const PROTOCOL_ERROR: [u8; 4] = [0, 0, 0, 1];
+
+/// Window bytes reserved for injected responses; enough for a few dozen.
+const RESERVE_BYTES: u32 = 4 * 1024;
+
+/// The index of `:status` in the static table (RFC 7541, appendix A).
+const STATUS: u8 = 8;
+
+/// Tracks which streams were opened and which are validated.
+#[derive(Debug, Default)]
+pub(crate) struct StreamIds {
+    /// The last stream that its client has opened.
+    last: Cell<u32>,
+    /// The last stream that the library has validated.
+    validated: Cell<u32>,
+}
+
+impl StreamIds {
+    /// Called when a request reaches the service: the library has validated all streams so far.
+    pub(crate) fn begin(&self) {
+        self.validated.set(self.last.get());
+    }
+}
+
+/// A stream that reports the library's refusals to `refuse` and sends the response that it returns.
+pub(crate) struct RefusalStream<S, F> {
+    stream: S,
+    ids: Rc<StreamIds>,
+    refuse: F,
+    /// The last stream of which it has recorded a refusal.
+    refused: u32,
+    inbound: FrameCursor,
+    outbound: FrameCursor,
+    /// Injected bytes not yet written.
+    injected: BytesMut,
+    reserve: u32,
+}
+
+/// Tracks frame boundaries in one direction.
+#[derive(Clone, Copy, Debug, Default)]
+struct FrameCursor {
+    /// Bytes remaining in this frame.
+    left: usize,
+    /// The head of the next one, as far as it is known.
+    head: [u8; HEAD_BYTES],
+    filled: usize,
+}
+
+impl FrameCursor {
+    /// The kind and the stream of the next frame that begins in `bytes` behind `at`, which moves on
+    /// to its payload.
+    fn next(&mut self, bytes: &[u8], at: &mut usize) -> Option<(u8, u32)> {
+        let within = self.left.min(bytes.len() - *at);
+        self.left -= within;
+        *at += within;
+        let taken = (HEAD_BYTES - self.filled).min(bytes.len() - *at);
+        self.head[self.filled..self.filled + taken].copy_from_slice(&bytes[*at..*at + taken]);
+        self.filled += taken;
+        *at += taken;
+        if self.filled < HEAD_BYTES {
+            return None;
+        }
+        let [first, second, third, kind, _, stream @ ..] = self.head;
+        self.left = u32::from_be_bytes([0, first, second, third]) as usize;
+        self.filled = 0;
+        Some((kind, u32::from_be_bytes(stream) & (u32::MAX >> 1)))
+    }
+
+    fn advance(&mut self, bytes: &[u8]) {
+        let mut at = 0;
+        while self.next(bytes, &mut at).is_some() {}
+    }
+}
+
+impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
+    pub(crate) fn new(stream: S, ids: Rc<StreamIds>, refuse: F) -> Self {
+        let inbound = FrameCursor { left: PREFACE_BYTES, ..FrameCursor::default() };
+        let (outbound, injected) = (FrameCursor::default(), BytesMut::new());
+        Self { stream, ids, refuse, refused: 0, inbound, outbound, injected, reserve: 0 }
+    }
+
+    /// Tracks new streams and withholds part of the client's window updates.
+    fn inspect(&mut self, inbound: &mut [u8]) {
+        let mut at = 0;
+        while let Some((kind, stream)) = self.inbound.next(inbound, &mut at) {
+            if kind == HEADERS && stream > self.ids.last.get() {
+                self.ids.last.set(stream);
+            }
+            if kind == WINDOW
+                && stream == 0
+                && self.inbound.left == 4
+                && self.reserve < RESERVE_BYTES
+                && let Some(bytes) = inbound[at..].first_chunk_mut::<4>()
+            {
+                let increment = u32::from_be_bytes(*bytes);
+                // A zero increment is an error.
+                let withheld = (RESERVE_BYTES - self.reserve).min(increment.saturating_sub(1));
+                *bytes = (increment - withheld).to_be_bytes();
+                self.reserve += withheld;
+            }
+        }
+    }
+
+    /// Whether there may be a request that the exchange does not get.
+    fn has_unvalidated(&self) -> bool {
+        self.ids.validated.get() < self.ids.last.get()
+    }
+
+    /// The offset in `bytes` and the ID of a reset for a stream that never reached the service.
+    fn find_refusal(&mut self, bytes: &[u8]) -> Option<(usize, u32)> {
+        let (mut outbound, mut at) = (self.outbound, 0);
+        let pending = self.ids.validated.get() + 1..=self.ids.last.get();
+        while let Some((kind, stream)) = outbound.next(bytes, &mut at) {
+            if !pending.contains(&stream) || stream == self.refused {
+                continue;
+            }
+            if kind == HEADERS {
+                // The one answer that the library gives itself: headers far beyond their bound.
+                self.refused = stream;
+                (self.refuse)(FramingError::HEADERS);
+            } else if kind == RESET && bytes[at..].starts_with(&PROTOCOL_ERROR) {
+                return Some((at.checked_sub(HEAD_BYTES)?, stream));
+            }
+        }
+        None
+    }
+
+    /// Injects the response to a malformed request.
+    fn respond(&mut self, stream: u32) {
+        let response = (self.refuse)(FramingError::malformed("malformed_head"));
+        self.refused = stream;
+        let mut headers = vec![STATUS, 3];
+        headers.extend_from_slice(response.status().as_str().as_bytes());
+        for (name, value) in response.headers() {
+            // Literal fields without indexing; lengths below 127 are one byte.
+            headers.push(0);
+            for text in [name.as_str().as_bytes(), value.as_bytes()] {
+                let text = &text[..text.len().min(126)];
+                headers.push(text.len() as u8);
+                headers.extend_from_slice(text);
+            }
+        }
+        let body = response.body();
+        let fits = body.len() <= self.reserve as usize;
+        let end = if fits { 0 } else { END_STREAM };
+        self.write(HEADERS, END_HEADERS | end, stream, &headers);
+        if fits {
+            self.reserve -= body.len() as u32;
+            self.write(DATA, END_STREAM, stream, body);
+        }
+    }
+
+    fn write(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+        self.injected.put_uint(payload.len() as u64, 3);
+        self.injected.put_slice(&[kind, flags]);
+        self.injected.put_u32(stream);
+        self.injected.put_slice(payload);
+    }
+}
+
+impl<S: AsyncWrite + Unpin, F> RefusalStream<S, F> {
+    fn poll_injected(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.injected.is_empty() {
+            let written = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.injected))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.injected.advance(written);
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S, F> AsyncRead for RefusalStream<S, F>
+where
+    S: AsyncRead + Unpin,
+    F: FnMut(FramingError) -> Response<Bytes> + Unpin,
+{
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        out: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let before = out.filled().len();
+        ready!(Pin::new(&mut this.stream).poll_read(cx, out))?;
+        this.inspect(&mut out.filled_mut()[before..]);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S, F> AsyncWrite for RefusalStream<S, F>
+where
+    S: AsyncWrite + Unpin,
+    F: FnMut(FramingError) -> Response<Bytes> + Unpin,
+{
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let mut max = bytes.len();
+        loop {
+            ready!(this.poll_injected(cx))?;
+            match this.has_unvalidated().then(|| this.find_refusal(bytes)).flatten() {
+                Some((0, stream)) => this.respond(stream),
+                Some((before, _)) => break max = before,
+                None => break,
+            }
+        }
+        let written = ready!(Pin::new(&mut this.stream).poll_write(cx, &bytes[..max]))?;
+        this.outbound.advance(&bytes[..written]);
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        if self.has_unvalidated() {
+            let first = parts.iter().find(|part| !part.is_empty());
+            return self.poll_write(cx, first.map_or(&[], |part| part));
+        }
+        ready!(self.poll_injected(cx))?;
+        let this = self.get_mut();
+        let written = ready!(Pin::new(&mut this.stream).poll_write_vectored(cx, parts))?;
+        let mut left = written;
+        for part in parts {
+            let taken = left.min(part.len());
+            this.outbound.advance(&part[..taken]);
+            left -= taken;
+        }
+        Poll::Ready(Ok(written))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_injected(cx))?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_injected(cx))?;
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

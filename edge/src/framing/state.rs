@@ -1,0 +1,100 @@
+//! State shared between a connection's framing layer and its request handlers.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+
+use tollgate_runtime::connections::{Connection, RequestGuard};
+
+use super::{FramingError, RefusedHead};
+
+/// Per-connection state. Only one thread uses it; the atomics exist because hyper's upgrades
+/// require `Send`.
+#[derive(Debug, Default)]
+pub(crate) struct FramingState {
+    /// Valid heads so far.
+    heads: AtomicU64,
+    /// Requests whose handling has started.
+    started: AtomicU64,
+    active: AtomicU32,
+    /// The one request that was refused, after which there is none.
+    refused: OnceLock<Refusal>,
+    is_tunnel: AtomicBool,
+    handle: Connection,
+}
+
+#[derive(Debug)]
+struct Refusal {
+    /// The request's sequence number.
+    number: u64,
+    refused: FramingError,
+    /// The salvaged head; `None` if the head was valid.
+    head: Option<Box<RefusedHead>>,
+}
+
+/// Marks a request as active until its response is written.
+#[derive(Debug)]
+pub(crate) struct ActiveRequest {
+    state: Arc<FramingState>,
+    number: u64,
+    _in_use: RequestGuard,
+}
+
+impl FramingState {
+    /// Creates the state of this connection.
+    pub(crate) fn new(handle: Connection) -> Self {
+        Self { handle, ..Self::default() }
+    }
+
+    pub(super) fn count_head(&self) {
+        self.heads.fetch_add(1, Relaxed);
+    }
+
+    /// Records the final refusal. Without a `head`, it applies to the last request's body.
+    pub(super) fn refuse(&self, refused: FramingError, head: Option<Box<RefusedHead>>) {
+        let heads = self.heads.load(Relaxed);
+        let number = if head.is_some() { heads } else { heads.saturating_sub(1) };
+        let _ = self.refused.set(Refusal { number, refused, head });
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.active.load(Relaxed) == 0
+    }
+
+    pub(super) fn is_tunnel(&self) -> bool {
+        self.is_tunnel.load(Relaxed)
+    }
+
+    /// Starts the next request, in the order in which they were read.
+    pub(crate) fn begin(self: &Arc<Self>) -> ActiveRequest {
+        self.active.fetch_add(1, Relaxed);
+        let number = self.started.fetch_add(1, Relaxed);
+        ActiveRequest { number, state: Arc::clone(self), _in_use: self.handle.start_request() }
+    }
+}
+
+impl ActiveRequest {
+    /// Why this request was refused, as far as it was read.
+    pub(crate) fn refused(&self) -> Option<FramingError> {
+        self.refusal().map(|refusal| refusal.refused)
+    }
+
+    /// What was read of this request's head, if that was refused.
+    pub(crate) fn refused_head(&self) -> Option<&RefusedHead> {
+        self.refusal()?.head.as_deref()
+    }
+
+    fn refusal(&self) -> Option<&Refusal> {
+        self.state.refused.get().filter(|refusal| refusal.number == self.number)
+    }
+
+    /// Switches the connection to tunnel mode after the response.
+    pub(crate) fn open_tunnel(&self) {
+        self.state.is_tunnel.store(true, Relaxed);
+    }
+}
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        self.state.active.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,77 @@
+//! The normalized request and its route match.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use http::header::HOST;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, Version};
+use tollgate_core::path::{NormalizedPath, PathError};
+use tollgate_core::route::Match;
+
+use crate::client::Downstream;
+use crate::failure::EdgeError;
+use crate::header_value::value;
+use crate::proxies::ClientSource;
+
+/// A request, and the route that it is on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RequestContext<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) path: &'a NormalizedPath<'a>,
+    /// As it was spelled, maybe with a port. Empty, if a client of HTTP/1.0 named none.
+    pub(crate) host: &'a str,
+    /// The host as a header value.
+    pub(crate) authority: &'a HeaderValue,
+    pub(crate) matches: &'a Match,
+    pub(crate) route_id: &'a Arc<str>,
+    /// The client address, resolved through trusted proxies.
+    pub(crate) client: Option<IpAddr>,
+    pub(crate) downstream: &'a Downstream,
+    /// Where `client` was taken from.
+    pub(crate) source: &'a ClientSource,
+    /// The request ID.
+    pub(crate) id: &'a HeaderValue,
+}
+
+pub(crate) const NO_HOST: EdgeError =
+    EdgeError::new(StatusCode::BAD_REQUEST, "host", "the request names no host, or several");
+
+pub(crate) const NO_ROUTE: EdgeError =
+    EdgeError::new(StatusCode::NOT_FOUND, "no_route", "there is nothing here");
+
+pub(crate) fn method_not_allowed(allow: Option<String>) -> EdgeError {
+    let message = "the route has no such method";
+    EdgeError { allow, ..EdgeError::new(StatusCode::METHOD_NOT_ALLOWED, "method", message) }
+}
+
+/// A path that is refused, and why.
+pub(crate) fn ambiguous_path(ambiguous: PathError) -> EdgeError {
+    let message = match ambiguous {
+        PathError::OtherRoute => {
+            "decoded once more or without empty segments, the path is on another route"
+        }
+        _ => "the path can be read in several ways",
+    };
+    EdgeError::new(StatusCode::BAD_REQUEST, ambiguous.reason(), message)
+}
+
+/// The request's authority. One in the target takes precedence over `Host` and must agree with it.
+/// Empty if an HTTP/1.0 request has none (RFC 9112 §3.2).
+pub(crate) fn authority(
+    uri: &Uri,
+    headers: &HeaderMap,
+    version: Version,
+) -> Result<HeaderValue, EdgeError> {
+    let mut hosts = headers.get_all(HOST).iter();
+    match (uri.authority(), hosts.next(), hosts.next()) {
+        (None, None, _) if version == Version::HTTP_10 => Ok(value("")),
+        (_, _, Some(_)) | (None, None, _) => Err(NO_HOST),
+        (None, Some(host), _) => Ok(host.clone()),
+        (Some(named), host, _) => {
+            let is_same = |host: &HeaderValue| {
+                host.as_bytes().eq_ignore_ascii_case(named.as_str().as_bytes())
+            };
+            if host.is_none_or(is_same) { Ok(value(named.as_str())) } else { Err(NO_HOST) }
+        }
+    }
+}

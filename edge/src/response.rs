@@ -1,0 +1,200 @@
+//! Responses to clients: relayed from an upstream, or local replies.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http::header::CONTENT_LENGTH;
+use http::{Method, Response, StatusCode, Version};
+use http_body::{Body, Frame, SizeHint};
+use http_body_util::Full;
+use tollgate_core::time::Clock;
+
+use crate::access_record::{AccessRecord, RequestObserver};
+use crate::failure::EdgeError;
+use crate::framing::ActiveRequest;
+use crate::grpc::grpc_status;
+use crate::upstream::{BreakerPermit, RouteCircuit, Upload, UpstreamBody};
+
+/// The logged status of a request cancelled before its response, as in nginx.
+const CANCELLED: u16 = 499;
+
+/// A response body.
+pub(crate) struct ResponseBody {
+    body: BodySource,
+    /// Until it is written, the connection is not idle.
+    active: Option<ActiveRequest>,
+    guard: Option<RecordGuard>,
+}
+
+#[derive(Debug)]
+enum BodySource {
+    Local(Full<Bytes>),
+    Upstream(Box<UpstreamBody>),
+}
+
+/// Reports a request on drop, when its response has finished or was abandoned.
+pub(crate) struct RecordGuard {
+    pub(crate) record: Box<AccessRecord>,
+    pub(crate) upload: Option<Upload>,
+    /// Whether the response has started.
+    pub(crate) has_response: bool,
+    pub(crate) observer: Rc<dyn RequestObserver>,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+/// The response's HTTP version, independent of the upstream's. An HTTP/1.0 client needs a length or
+/// a connection close to find the end of a body, and hyper closes after an HTTP/1.0 response.
+pub(crate) fn response_version(requested: Version, body: &ResponseBody) -> Version {
+    match requested {
+        Version::HTTP_10 if body.size_hint().exact().is_none() => Version::HTTP_10,
+        _ => Version::HTTP_11,
+    }
+}
+
+/// Drops the body but keeps its length in the head.
+pub(crate) fn without_body(response: Response<ResponseBody>) -> Response<ResponseBody> {
+    if response.body().is_end_stream() {
+        return response;
+    }
+    let (mut head, body) = response.into_parts();
+    if let Some(length) = body.size_hint().exact()
+        && !head.headers.contains_key(CONTENT_LENGTH)
+    {
+        head.headers.insert(CONTENT_LENGTH, length.into());
+    }
+    ResponseBody::local(Response::from_parts(head, Bytes::new()))
+}
+
+impl ResponseBody {
+    const fn new(body: BodySource) -> Self {
+        Self { body, active: None, guard: None }
+    }
+
+    pub(crate) fn local(response: Response<Bytes>) -> Response<Self> {
+        response.map(|body| Self::new(BodySource::Local(Full::new(body))))
+    }
+
+    pub(crate) fn relayed(response: Response<UpstreamBody>) -> Response<Self> {
+        response.map(|body| Self::new(BodySource::Upstream(Box::new(body))))
+    }
+
+    /// Records that the upstream body timed out.
+    pub(crate) fn time_out(&mut self) {
+        if let BodySource::Upstream(relayed) = &mut self.body {
+            relayed.time_out();
+        }
+    }
+
+    /// Whether the body comes from an upstream.
+    pub(crate) const fn is_relayed(&self) -> bool {
+        matches!(self.body, BodySource::Upstream(_))
+    }
+
+    /// Reports the body's outcome to a route's circuit breaker.
+    pub(crate) fn with_permit(mut self, permit: BreakerPermit<RouteCircuit>) -> Self {
+        if let BodySource::Upstream(relayed) = &mut self.body {
+            relayed.set_permit(permit);
+        }
+        self
+    }
+
+    /// Keeps the connection busy until the body is written, then reports the request.
+    pub(crate) fn with_guards(mut self, active: Option<ActiveRequest>, guard: RecordGuard) -> Self {
+        (self.active, self.guard) = (active, Some(guard));
+        self
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let this = self.get_mut();
+        let polled = match &mut this.body {
+            BodySource::Local(body) => {
+                Pin::new(body).poll_frame(cx).map_err(|never| match never {})
+            }
+            BodySource::Upstream(body) => Pin::new(&mut **body).poll_frame(cx),
+        };
+        if let Some(RecordGuard { record, .. }) = &mut this.guard {
+            match &polled {
+                Poll::Ready(None) => record.is_complete = true,
+                Poll::Ready(Some(Ok(frame))) => {
+                    record.sent += frame.data_ref().map_or(0, |data| data.len() as u64);
+                    let status = frame.trailers_ref().and_then(grpc_status);
+                    record.grpc_status = status.or(record.grpc_status);
+                }
+                Poll::Ready(Some(Err(_))) => record.is_truncated = true,
+                Poll::Pending => {}
+            }
+        }
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match &self.body {
+            BodySource::Local(body) => body.is_end_stream(),
+            BodySource::Upstream(body) => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match &self.body {
+            BodySource::Local(body) => body.size_hint(),
+            BodySource::Upstream(body) => body.size_hint(),
+        }
+    }
+}
+
+impl Drop for ResponseBody {
+    fn drop(&mut self) {
+        let is_complete = self.is_end_stream();
+        let Some(mut guard) = self.guard.take() else { return };
+        guard.record.is_complete |= is_complete;
+        drop(guard);
+        drop(self.active.take());
+    }
+}
+
+impl Drop for RecordGuard {
+    fn drop(&mut self) {
+        let Self { record, upload, has_response, observer, clock } = self;
+        if !*has_response {
+            record.status = StatusCode::from_u16(CANCELLED).unwrap_or(StatusCode::BAD_REQUEST);
+            record.reason = "cancelled";
+        }
+        record.received = upload.as_ref().map_or(0, Upload::received);
+        record.duration = clock.monotonic().since(record.started);
+        record.count_version(*has_response);
+        observer.on_complete(record);
+    }
+}
+
+impl AccessRecord {
+    /// Turns an error into a local reply and records it.
+    pub(crate) fn or_local_reply(
+        &mut self,
+        result: Result<Response<ResponseBody>, EdgeError>,
+    ) -> Response<ResponseBody> {
+        result.unwrap_or_else(|failure| {
+            (self.reason, self.status) = (failure.reason, failure.status);
+            ResponseBody::local(failure.to_response())
+        })
+    }
+}
+
+/// Answers a request whose target is `*` (RFC 9112 §3.2.4).
+pub(crate) fn asterisk_form(method: &Method) -> Result<Response<ResponseBody>, EdgeError> {
+    if method == Method::OPTIONS {
+        Ok(ResponseBody::local(Response::new(Bytes::new())))
+    } else {
+        Err(EdgeError::new(StatusCode::BAD_REQUEST, "not_a_path", "only OPTIONS asks for *"))
+    }
+}

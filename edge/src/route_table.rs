@@ -1,0 +1,323 @@
+//! The route table: one value, replaced atomically.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{HeaderValue, Method};
+use tollgate_core::path::PathOptions;
+use tollgate_core::route::Routes;
+use tollgate_json::Pointer;
+
+use crate::leg_template::LegTarget;
+use crate::traffic_split::EdgeRollout;
+use crate::transform::StatusMap;
+use crate::upstream::RouteBreaker;
+use crate::{
+    BodyEdits, Cors, DirectResponse, ErrorFormat, HeaderEdits, QueryEdits, Redirect, Rewrite,
+    Service, Transform, TrustedProxies, Versions,
+};
+
+/// All routes and their services.
+#[derive(Clone, Debug, Default)]
+pub struct RouteTable {
+    /// The same routes that the authorizer uses, including those that the edge does not forward.
+    pub routes: Routes<Route>,
+    /// Tolerated path forms.
+    pub tolerated: PathOptions,
+    /// The trusted proxies.
+    pub proxies: TrustedProxies,
+    /// All upstream services.
+    pub services: Vec<Arc<Service>>,
+    /// The decision service of a standalone edge. Not among `services` unless configured there.
+    pub decided_by: Option<Arc<Service>>,
+    /// All rollouts that routes take part in.
+    pub rollouts: Vec<EdgeRollout>,
+}
+
+impl RouteTable {
+    /// Carries over the state of services, breakers and rollouts from the previous table.
+    pub fn inherit(&self, previous: &Self) {
+        for service in &self.services {
+            let old = previous.services.iter().find(|old| old.name == service.name);
+            old.into_iter().for_each(|old| service.inherit(old));
+        }
+        // Cluster members are not among the services, and a service may share their name.
+        if let (Some(service), Some(old)) = (&self.decided_by, &previous.decided_by) {
+            service.inherit(old);
+        }
+        for rollout in &self.rollouts {
+            let old = previous.rollouts.iter().find(|old| old.name == rollout.name);
+            old.into_iter().for_each(|old| rollout.inherit(old));
+        }
+        let old: HashMap<_, _> = previous.breakers().map(|one| (one.key(), one)).collect();
+        for breaker in self.breakers() {
+            old.get(breaker.key()).into_iter().for_each(|old| breaker.inherit(old));
+        }
+    }
+
+    /// Breakers of routes.
+    pub fn breakers(&self) -> impl Iterator<Item = &RouteBreaker> {
+        let forwards = self.routes.iter().flat_map(|(_, route)| route.action.forwards());
+        forwards.flat_map(|forward| &*forward.breakers)
+    }
+}
+
+/// One route.
+#[derive(Clone, Debug, Default)]
+pub struct Route {
+    /// Its name.
+    pub id: Arc<str>,
+    /// A digest of its configuration, for a remote decider; empty if there is none.
+    pub hash: Arc<str>,
+    /// What to do with an allowed request.
+    pub action: Action,
+    /// Request header edits.
+    pub request_headers: HeaderEdits,
+    /// Response header edits; not applied to denials.
+    pub response_headers: HeaderEdits,
+    /// Whether requests pass when no node is reachable.
+    pub fails_open: bool,
+    /// Its CORS policy; `None` leaves CORS to the upstream.
+    pub cors: Option<Cors>,
+    /// The format of all its errors; `None` leaves them unchanged.
+    pub errors: Option<Box<ErrorFormat>>,
+    /// The identity attributes that its templates use.
+    pub identity: Box<[Arc<str>]>,
+}
+
+impl Route {
+    /// The identity attributes that its templates use, deduplicated.
+    pub fn identity_attributes(&self) -> Box<[Arc<str>]> {
+        let mut names = Vec::new();
+        if let Action::Compose(compose) = &self.action {
+            for leg in &compose.legs {
+                names.extend(leg.target.identity().cloned());
+                names.extend(leg.response.identity());
+            }
+        }
+        for forward in self.action.forwards() {
+            names.extend(forward.query.iter().flat_map(|edits| edits.identity()).cloned());
+            let transform = forward.transform.iter();
+            let bodies = transform.flat_map(|all| all.request.iter().chain(&all.response));
+            names.extend(bodies.flat_map(BodyEdits::identity));
+        }
+        names.sort_unstable();
+        names.dedup();
+        names.into()
+    }
+}
+
+/// What a route does with an allowed request.
+#[derive(Clone, Debug, Default)]
+pub enum Action {
+    /// Nothing: another proxy forwards this route.
+    #[default]
+    None,
+    /// Forward to an upstream.
+    Forward(Forward),
+    /// Call several upstreams and merge their responses.
+    Compose(Box<Composition>),
+    /// Redirect the client.
+    Redirect(Redirect),
+    /// Send a direct response.
+    Reply(DirectResponse),
+}
+
+impl Action {
+    /// The maximum request body size, if the body is forwarded.
+    pub(crate) fn body_bytes_max(&self) -> Option<u64> {
+        match self {
+            Self::Forward(forward) => Some(forward.body_bytes_max),
+            Self::Compose(compose) => Some(compose.body_bytes_max),
+            Self::None | Self::Redirect(_) | Self::Reply(_) => None,
+        }
+    }
+
+    /// Where it sends requests: one place, or one for each leg.
+    pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
+        let (forward, legs) = match self {
+            Self::Forward(forward) => (Some(forward), &[][..]),
+            Self::Compose(compose) => (None, &*compose.legs),
+            _ => (None, &[][..]),
+        };
+        forward.into_iter().chain(legs.iter().map(|leg| &leg.forward))
+    }
+
+    /// A readable description; `None` if another proxy forwards.
+    pub fn describe(&self) -> Option<String> {
+        match self {
+            Self::None => None,
+            Self::Forward(forward) => Some(forward.describe()),
+            Self::Compose(compose) => Some(compose.describe()),
+            Self::Redirect(redirect) => Some(format!("redirects ({})", redirect.status.as_u16())),
+            Self::Reply(reply) => Some(format!("answers itself ({})", reply.status.as_u16())),
+        }
+    }
+}
+
+/// Where requests of a route go.
+#[derive(Clone, Debug)]
+pub struct Forward {
+    /// The upstream service; with several versions, the first.
+    pub service: Arc<Service>,
+    /// Versions of it among which they are divided.
+    pub versions: Option<Box<Versions>>,
+    /// The route's circuit breakers: one per service, or none.
+    pub breakers: Box<[RouteBreaker]>,
+    /// The fallback for requests that cannot reach the service.
+    pub fallback: Option<Box<Fallback>>,
+    /// The path rewrite, if any.
+    pub target: Option<Rewrite>,
+    /// The method override, if any.
+    pub method: Option<Method>,
+    /// Changes to their query.
+    pub query: Option<Box<QueryEdits>>,
+    /// Request body and response transforms.
+    pub transform: Option<Box<Transform>>,
+    /// The host override, if any.
+    pub host: Option<HeaderValue>,
+    /// Bytes of a request's body, at most.
+    pub body_bytes_max: u64,
+    /// Timeout from the end of the request to the response head.
+    pub response_timeout: ResponseTimeout,
+}
+
+impl Forward {
+    /// Forwards everything unchanged to this service, with a body of at most `body_bytes_max`.
+    pub fn new(service: &Arc<Service>, body_bytes_max: u64) -> Self {
+        Self {
+            service: Arc::clone(service),
+            versions: None,
+            breakers: Box::default(),
+            fallback: None,
+            target: None,
+            method: None,
+            query: None,
+            transform: None,
+            host: None,
+            body_bytes_max,
+            response_timeout: ResponseTimeout::Inherit,
+        }
+    }
+
+    /// The breaker of this route for a service.
+    pub fn breaker_for(&self, service: &Service) -> Option<&RouteBreaker> {
+        self.breakers.iter().find(|breaker| breaker.service() == &*service.name)
+    }
+
+    fn describe(&self) -> String {
+        let name = |service: &Arc<Service>| service.name.to_string();
+        match &self.versions {
+            None => format!("asks the service {}", self.service.name),
+            Some(versions) => {
+                let names: Vec<_> = versions.services().into_iter().map(name).collect();
+                format!("asks one of the services {}", names.join(", "))
+            }
+        }
+    }
+}
+
+/// The fallback for requests that reach no endpoint.
+#[derive(Clone, Debug)]
+pub enum Fallback {
+    /// Another service.
+    Service(Arc<Service>),
+    /// The edge itself.
+    Reply(DirectResponse),
+}
+
+impl Fallback {
+    /// Whether it is this service, which has failed.
+    pub(crate) fn is(&self, failed: &Arc<Service>) -> bool {
+        matches!(self, Self::Service(service) if Arc::ptr_eq(service, failed))
+    }
+}
+
+/// A route's response timeout.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ResponseTimeout {
+    /// Use the service's timeout.
+    #[default]
+    Inherit,
+    /// Use this timeout.
+    After(Duration),
+    /// No timeout.
+    Off,
+}
+
+/// How the responses of several services are merged.
+#[derive(Clone, Debug)]
+pub struct Composition {
+    /// In the order in which they are put together.
+    pub legs: Box<[Leg]>,
+    /// How long all of them may take.
+    pub timeout: Duration,
+    /// Where the page lists failed legs, if anywhere.
+    pub errors: Option<Pointer>,
+    /// Bytes of a request's body, at most, where a leg sends it on.
+    pub body_bytes_max: u64,
+}
+
+/// A request for one service.
+#[derive(Clone, Debug)]
+pub struct Leg {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Who answers it.
+    pub forward: Forward,
+    /// How it asks.
+    pub method: Method,
+    /// What it asks for.
+    pub target: LegTarget,
+    /// Whether the client gets an error if it fails.
+    pub is_required: bool,
+    /// The JSON used if the leg is skipped, or is optional and fails.
+    pub default: Box<str>,
+    /// Where its response goes in the page.
+    pub at: Pointer,
+    /// How long it may take.
+    pub timeout: Duration,
+    /// Changes to the headers of its request, beside those of the route.
+    pub request_headers: HeaderEdits,
+    /// Edits to its response body.
+    pub response: BodyEdits,
+    /// Status remapping.
+    pub statuses: StatusMap,
+}
+
+impl Composition {
+    /// For people, whom it asks.
+    pub(crate) fn describe(&self) -> String {
+        let leg = |leg: &Leg| {
+            let optional = if leg.is_required { "" } else { ", optional" };
+            format!("{} (service {}{optional})", leg.name, leg.forward.service.name)
+        };
+        format!("composes {}", self.legs.iter().map(leg).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl Route {
+    /// Describes the route's transforms other than header edits.
+    pub fn changes(&self) -> Vec<String> {
+        let mut changes = Vec::new();
+        let mut add = |what: &str, text: String| {
+            if !text.is_empty() {
+                changes.push(format!("{what}: {text}"));
+            }
+        };
+        if let Action::Forward(Forward { method, query, transform, .. }) = &self.action {
+            add("request method", method.as_ref().map(ToString::to_string).unwrap_or_default());
+            add("request query", query.as_ref().map(|edits| edits.describe()).unwrap_or_default());
+            if let Some(transform) = transform {
+                let describe = |edits: &Option<BodyEdits>| edits.as_ref().map(BodyEdits::describe);
+                add("request body", describe(&transform.request).unwrap_or_default());
+                add("answer status", transform.statuses.describe());
+                add("answer body", describe(&transform.response).unwrap_or_default());
+            }
+        }
+        let form = self.errors.as_ref().and_then(|format| format.content_type.to_str().ok());
+        add("errors", form.map(|kind| format!("one form, {kind}")).unwrap_or_default());
+        changes
+    }
+}

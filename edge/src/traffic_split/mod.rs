@@ -1,0 +1,123 @@
+//! Traffic splitting between service versions, by fixed weights or by a rollout.
+
+mod rollout;
+mod sticky;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use tollgate_core::route::HeaderLookup;
+use tollgate_core::traffic::{Weight, choose};
+
+pub(crate) use self::rollout::VersionSample;
+pub use self::rollout::{Directive, EdgeRollout};
+pub use self::sticky::Sticky;
+use crate::Service;
+
+/// Versions of a service among which the requests of a route are divided.
+#[derive(Clone, Debug)]
+pub struct Versions {
+    /// The hash salt: another name assigns different senders to each version.
+    pub name: Arc<str>,
+    /// The session affinity key.
+    pub sticky: Sticky,
+    /// How traffic is divided.
+    pub mode: SplitMode,
+}
+
+/// How requests are divided.
+#[derive(Clone, Debug)]
+pub enum SplitMode {
+    /// By fixed weights. A version gets the part that its weight is of their sum.
+    Split(Box<[(Arc<Service>, u32)]>),
+    /// Between two, as a rollout goes.
+    Rollout {
+        /// The rollout.
+        rollout: EdgeRollout,
+        /// The stable version.
+        stable: Arc<Service>,
+        /// The new version.
+        canary: Arc<Service>,
+    },
+}
+
+/// Whom a request comes from, as far as its version depends on it.
+#[derive(Clone, Copy)]
+pub struct Sender<'a> {
+    /// The authenticated user, if any.
+    pub user: Option<&'a str>,
+    /// The application or customer that it acts for.
+    pub client: Option<&'a str>,
+    /// Its address.
+    pub address: Option<IpAddr>,
+    /// Its headers.
+    pub headers: &'a dyn HeaderLookup,
+    /// The service version to which it gets early access.
+    pub first: Option<&'a str>,
+}
+
+/// The version that a request gets.
+#[derive(Clone, Copy, Debug)]
+pub struct VersionChoice<'a> {
+    /// Its service.
+    pub service: &'a Arc<Service>,
+    /// Whether it was chosen by early access.
+    pub is_first: bool,
+    /// The rollout, and whether this is the new version.
+    pub rollout: Option<(&'a EdgeRollout, bool)>,
+}
+
+impl VersionChoice<'_> {
+    /// The sample to record for its rollout, if any.
+    pub(crate) fn sample(&self) -> Option<VersionSample> {
+        self.rollout.map(|(rollout, is_canary)| VersionSample::new(rollout, is_canary))
+    }
+}
+
+impl Versions {
+    /// The version of a request; `random` is another number for each.
+    pub fn choose<'a>(&'a self, sender: &Sender<'_>, random: u64) -> Option<VersionChoice<'a>> {
+        let key = || self.sticky.key(sender, random);
+        match &self.mode {
+            SplitMode::Split(services) => {
+                let is_first =
+                    |(service, _): &&(Arc<Service>, u32)| Some(&*service.name) == sender.first;
+                if let Some((service, _)) = services.iter().find(is_first) {
+                    return Some(VersionChoice { service, is_first: true, rollout: None });
+                }
+                let weights = services.iter().map(|(service, weight)| (&*service.name, *weight));
+                let (service, _) = services.get(choose(&self.name, &key(), weights)?)?;
+                Some(VersionChoice { service, is_first: false, rollout: None })
+            }
+            SplitMode::Rollout { rollout, stable, canary } => {
+                let Directive { weight, admits_first, .. } = rollout.directive();
+                let is_first = admits_first && sender.first == Some(&*canary.name);
+                let is_canary = is_first
+                    || match weight {
+                        Weight::NONE => false,
+                        Weight::ALL => true,
+                        _ => {
+                            let weights = [(&**stable, weight.rest()), (&**canary, weight)];
+                            let weights = weights.map(|(service, weight)| {
+                                (&*service.name, u32::from(weight.basis_points()))
+                            });
+                            choose(&self.name, &key(), weights) == Some(1)
+                        }
+                    };
+                let service = if is_canary { canary } else { stable };
+                Some(VersionChoice { service, is_first, rollout: Some((rollout, is_canary)) })
+            }
+        }
+    }
+
+    /// All that it may choose.
+    pub fn services(&self) -> Vec<&Arc<Service>> {
+        match &self.mode {
+            SplitMode::Split(services) => services.iter().map(|(service, _)| service).collect(),
+            SplitMode::Rollout { stable, canary, .. } => vec![stable, canary],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,64 @@
+//! Why an attempt got no response, and whether it is safe to retry.
+
+use std::error::Error;
+use std::io;
+
+use super::UpstreamError;
+
+/// Characters of a cause that go into logs.
+const CAUSE_MAX: usize = 256;
+
+/// An attempt that got no response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct AttemptError {
+    pub(super) failed: UpstreamError,
+    pub(super) delivery: Delivery,
+    /// The readable connection error.
+    pub(super) cause: Box<str>,
+}
+
+/// How far a request has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Delivery {
+    /// The server takes no connection.
+    Unconnected,
+    /// Nothing was written, or GOAWAY marked it as unprocessed (RFC 9113 §6.8).
+    Unwritten,
+    /// The server refused it unprocessed (REFUSED_STREAM, RFC 9113 §8.7).
+    Refused,
+    /// The server may have processed it.
+    Unknown,
+}
+
+impl AttemptError {
+    /// A response that cannot be relayed.
+    pub(super) fn broken(cause: &'static str) -> Self {
+        Self { failed: UpstreamError::Broken, delivery: Delivery::Unknown, cause: cause.into() }
+    }
+
+    /// No connection.
+    pub(super) fn unconnected(failed: UpstreamError, error: &io::Error) -> Self {
+        Self { failed, delivery: Delivery::Unconnected, cause: cause(error) }
+    }
+
+    /// Nothing came in time.
+    pub(super) fn timeout(failed: UpstreamError) -> Self {
+        Self { failed, delivery: Delivery::Unknown, cause: "no answer in time".into() }
+    }
+}
+
+/// An error's source chain, each part once: `connection error: invalid peer certificate: …`.
+pub(super) fn cause(error: &dyn Error) -> Box<str> {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(error) = source {
+        let inner = error.to_string();
+        if !text.contains(&inner) {
+            text.extend([": ", &inner]);
+        }
+        source = error.source();
+    }
+    let end = text.char_indices().nth(CAUSE_MAX).map_or(text.len(), |(end, _)| end);
+    text.truncate(end);
+    text.into()
+}

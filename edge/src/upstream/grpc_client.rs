@@ -1,0 +1,96 @@
+//! The node's own gRPC calls, over the same kind of connections as client requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use http::header::{CONTENT_TYPE, HOST, TE};
+use http::{HeaderMap, HeaderValue, Method, Uri};
+use http_body_util::{BodyExt as _, Limited};
+use tokio::time::timeout;
+use tollgate_core::time::Clock;
+
+use super::retry::{AttemptLog, Call};
+use super::{RequestHead, Service, Upload, UpstreamError, Upstreams};
+use crate::grpc::grpc_status;
+
+/// Maximum response size.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// The gRPC message prefix: compression flag and length.
+const PREFIX: usize = 5;
+
+/// Calls services over gRPC, on one core.
+pub struct GrpcClient(Upstreams);
+
+/// Why a call failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum GrpcError {
+    /// No endpoint responded.
+    #[error("no server has answered")]
+    Unavailable,
+    /// An endpoint responded with this gRPC status.
+    #[error("a server has answered with status {0}")]
+    Status(u16),
+    /// The response is malformed.
+    #[error("what a server has answered cannot be read")]
+    Unreadable,
+}
+
+impl GrpcClient {
+    /// One that has no connection yet.
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self(Upstreams::new(clock))
+    }
+
+    /// Makes a unary call within the given time. Retries only if no server processed it.
+    ///
+    /// # Errors
+    /// [`GrpcError`].
+    pub async fn call(
+        &self,
+        service: &Service,
+        path: &'static str,
+        message: &[u8],
+        time_max: Duration,
+    ) -> Result<Bytes, GrpcError> {
+        let result = self.unary(service, path, message, time_max);
+        timeout(time_max, result).await.unwrap_or(Err(GrpcError::Unavailable))
+    }
+
+    async fn unary(
+        &self,
+        service: &Service,
+        path: &'static str,
+        message: &[u8],
+        response_timeout: Duration,
+    ) -> Result<Bytes, GrpcError> {
+        let mut body = BytesMut::with_capacity(PREFIX + message.len());
+        body.put_u8(0);
+        body.put_u32(u32::try_from(message.len()).map_err(|_| GrpcError::Unreadable)?);
+        body.put_slice(message);
+        let headers = HeaderMap::from_iter([
+            (HOST, HeaderValue::from_str(&service.name).unwrap_or_else(|_| HOST.into())),
+            (CONTENT_TYPE, HeaderValue::from_static("application/grpc")),
+            (TE, HeaderValue::from_static("trailers")),
+        ]);
+        let head = RequestHead { method: Method::POST, uri: Uri::from_static(path), headers };
+        let response_timeout = Some(response_timeout);
+        let call =
+            Call { service, client: None, response_timeout, deadline: None, trailers: false };
+        let upload = Upload::from_bytes(body.freeze());
+        let result = self.0.send(call, &head, &upload, &mut AttemptLog::default()).await;
+        let response = result.map_err(|_: UpstreamError| GrpcError::Unavailable)?;
+        let early = grpc_status(response.headers());
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_err(|_| GrpcError::Unreadable)?;
+        match early.or_else(|| body.trailers().and_then(grpc_status)) {
+            Some(0) => {}
+            Some(status) => return Err(GrpcError::Status(status)),
+            None => return Err(GrpcError::Unreadable),
+        }
+        let reply = body.to_bytes();
+        let is_plain = reply.first() == Some(&0) && reply.len() >= PREFIX;
+        is_plain.then(|| reply.slice(PREFIX..)).ok_or(GrpcError::Unreadable)
+    }
+}

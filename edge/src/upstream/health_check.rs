@@ -1,0 +1,193 @@
+//! Active health checks, which find failed endpoints before clients do.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{join_all, join3};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::time::{sleep, timeout};
+use tollgate_core::time::Clock;
+
+use super::attempt_error::cause;
+use super::endpoint::Endpoint;
+use super::service::Service;
+use super::{dns, outlier_detection, transport};
+use crate::grpc::grpc_status;
+use crate::protocol::Protocol;
+
+/// Consecutive successes that mark an endpoint healthy.
+const HEALTHY_THRESHOLD: u32 = 2;
+
+/// Consecutive failures that mark it unhealthy.
+const UNHEALTHY_THRESHOLD: u32 = 3;
+
+/// Maximum response size.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024;
+
+/// `grpc.health.v1.HealthCheckRequest` for the server as a whole, as gRPC frames it.
+const GRPC_REQUEST: &[u8] = &[0, 0, 0, 0, 0];
+
+/// `SERVING`, in the same way.
+const GRPC_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
+
+/// Health check configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HealthCheck {
+    /// The kind of check.
+    pub kind: HealthCheckKind,
+    /// How often.
+    pub interval: Duration,
+    /// How long it may take.
+    pub timeout: Duration,
+}
+
+/// What an endpoint must do to be healthy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HealthCheckKind {
+    /// Take a connection.
+    Tcp,
+    /// Answer a `GET` for this path with a status below 400.
+    Http(Box<str>),
+    /// Say `SERVING` to `grpc.health.v1.Health/Check`.
+    Grpc,
+}
+
+/// Runs DNS refresh, active health checks and outlier detection for one service.
+pub(crate) async fn monitor(service: Arc<Service>, clock: Arc<dyn Clock>) {
+    let detection = outlier_detection::run(&service, &*clock);
+    join3(dns::refresh(&service), run_checks(&service, &*clock), detection).await;
+}
+
+async fn run_checks(service: &Service, clock: &dyn Clock) {
+    let Some(check) = &service.check else { return };
+    // Per endpoint, the consecutive results that contradict its current state.
+    let mut streaks = std::collections::HashMap::<Arc<str>, u32>::new();
+    for round in 0_u32.. {
+        let members = Arc::clone(&service.members());
+        streaks
+            .retain(|address, _| members.endpoints.iter().any(|one| one.addr.address == *address));
+        let probes = members.endpoints.iter().map(|endpoint| async move {
+            let response = timeout(check.timeout, probe(service, endpoint, &check.kind)).await;
+            (endpoint, response.unwrap_or_else(|_| Err("no answer in time".to_owned())))
+        });
+        for (endpoint, response) in join_all(probes).await {
+            let is_well = response.is_ok();
+            let count = streaks.entry(Arc::clone(&endpoint.addr.address)).or_default();
+            let was_healthy = !endpoint.is_down.load(Relaxed);
+            *count = if is_well == was_healthy { 0 } else { *count + 1 };
+            if *count >= if is_well { HEALTHY_THRESHOLD } else { UNHEALTHY_THRESHOLD } {
+                *count = 0;
+                endpoint.is_down.store(!is_well, Relaxed);
+                if is_well {
+                    // Otherwise it would stay ejected although it has recovered.
+                    endpoint.breaker.wake(clock.monotonic());
+                }
+                let (service, endpoint) = (&*service.name, &*endpoint.addr.address);
+                // The failed check's status or connection error.
+                let got = response.err();
+                tracing::warn!(event = "upstream_health", service, endpoint, is_well, got);
+            }
+        }
+        // Jitter, so that nodes started together do not check together.
+        let part = check.interval / 5;
+        sleep(check.interval - part / 2 + part * (round % 5) / 5).await;
+    }
+}
+
+/// Runs one health check.
+///
+/// # Errors
+/// A readable description of the failure.
+async fn probe(
+    service: &Service,
+    endpoint: &Endpoint,
+    kind: &HealthCheckKind,
+) -> Result<(), String> {
+    let stream = transport::open(&endpoint.addr, service.tls.as_ref()).await.map_err(text)?;
+    let (method, path, body) = match kind {
+        HealthCheckKind::Tcp => return Ok(()),
+        HealthCheckKind::Http(path) => (Method::GET, &**path, Bytes::new()),
+        HealthCheckKind::Grpc => {
+            (Method::POST, "/grpc.health.v1.Health/Check", Bytes::from_static(GRPC_REQUEST))
+        }
+    };
+    let is_h2 = service.protocol == Protocol::Http2;
+    let uri = match is_h2 {
+        true => format!("{}://{}{path}", service.scheme(), endpoint.addr.name),
+        false => path.to_owned(),
+    };
+    let mut request = Request::builder().method(method).uri(uri);
+    request = match kind {
+        HealthCheckKind::Grpc => {
+            request.header("content-type", "application/grpc").header("te", "trailers")
+        }
+        _ => request.header("user-agent", "tollgate-health"),
+    };
+    if !is_h2 {
+        request = request.header("host", &*endpoint.addr.name);
+    }
+    let request = request.body(Full::new(body)).map_err(text)?;
+    let stream = TokioIo::new(stream);
+    if is_h2 {
+        let opened = http2::handshake(TokioExecutor::new(), stream).await;
+        let (mut sender, connection) = opened.map_err(text)?;
+        drive(connection, async {
+            check_response(sender.send_request(request).await.map_err(text)?, kind).await
+        })
+        .await
+    } else {
+        let (mut sender, connection) = http1::handshake(stream).await.map_err(text)?;
+        drive(connection, async {
+            check_response(sender.send_request(request).await.map_err(text)?, kind).await
+        })
+        .await
+    }
+}
+
+fn text(error: impl std::error::Error) -> String {
+    cause(&error).into()
+}
+
+/// Awaits the response while driving the connection.
+async fn drive<C: Future, T>(connection: C, response: impl Future<Output = T>) -> T {
+    let (mut connection, mut response) = (std::pin::pin!(connection), std::pin::pin!(response));
+    tokio::select! {
+        biased;
+        response = &mut response => response,
+        _ = &mut connection => response.await,
+    }
+}
+
+async fn check_response(
+    response: Response<Incoming>,
+    kind: &HealthCheckKind,
+) -> Result<(), String> {
+    let status = response.status();
+    let is_healthy = match kind {
+        HealthCheckKind::Grpc => status == StatusCode::OK,
+        _ => status.is_success() || status.is_redirection(),
+    };
+    if !is_healthy {
+        return Err(format!("status {}", status.as_u16()));
+    }
+    if *kind != HealthCheckKind::Grpc {
+        return Ok(());
+    }
+    if let Some(status) = grpc_status(response.headers()).filter(|status| *status != 0) {
+        return Err(format!("gRPC status {status}"));
+    }
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+    let body = body.map_err(|error| error.to_string())?;
+    let status = body.trailers().and_then(grpc_status).unwrap_or(0);
+    match &*body.to_bytes() {
+        GRPC_SERVING => Ok(()),
+        _ if status != 0 => Err(format!("gRPC status {status}")),
+        _ => Err("it does not say SERVING".to_owned()),
+    }
+}

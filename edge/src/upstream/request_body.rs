@@ -1,0 +1,293 @@
+//! A replayable request body, streamed to an upstream.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+use tollgate_core::time::{Clock, Monotonic};
+use tollgate_runtime::poll_timer::PollTimer;
+
+use super::UpstreamError;
+
+/// Bytes of a body buffered for retries.
+const REPLAY_BYTES_MAX: usize = 64 * 1024;
+
+/// A client's body, streamed within its size bound and replayable for retries. Trailers are
+/// dropped, since they would bypass header checks.
+#[derive(Clone, Debug)]
+pub(crate) struct Upload(Option<Rc<RefCell<Source>>>);
+
+struct Source {
+    /// `None` if fully buffered.
+    incoming: Option<Incoming>,
+    size: SizeHint,
+    left: u64,
+    received: u64,
+    /// The data received so far, unless it exceeded the bound.
+    buffer: Vec<Bytes>,
+    is_replayable: bool,
+    /// Whether the last of it was handed to a connection.
+    is_sent: bool,
+    /// Why it ended before that.
+    error: Option<UpstreamError>,
+    timer: Option<IdleTimer>,
+    /// The task waiting for the end of the body.
+    waker: Option<Waker>,
+}
+
+/// Tracks the client's idle time.
+struct IdleTimer {
+    clock: Arc<dyn Clock>,
+    /// Since when it has sent nothing.
+    since: Option<Monotonic>,
+    /// The idle timeout; `None` if the connection enforces it or the stream may be idle.
+    max: Option<Duration>,
+    alarm: Option<PollTimer>,
+}
+
+/// One attempt's view of the body.
+#[derive(Debug)]
+pub(crate) struct ReplayBody {
+    upload: Upload,
+    /// Index of the next buffered chunk.
+    next: usize,
+}
+
+/// A body that was cut short. [`Upload::error`] says why: not every connection passes an error on.
+#[derive(Debug, thiserror::Error)]
+#[error("the client's body ended: {0}")]
+pub(crate) struct UploadError(&'static str);
+
+impl Upload {
+    /// Wraps a client's body with a size bound and an optional idle timeout.
+    pub(crate) fn new(
+        incoming: Incoming,
+        max: u64,
+        clock: &Arc<dyn Clock>,
+        timeout: Option<Duration>,
+    ) -> Self {
+        if incoming.is_end_stream() {
+            return Self(None);
+        }
+        let clock = Arc::clone(clock);
+        let timer = IdleTimer { clock, since: None, max: timeout, alarm: None };
+        let size = incoming.size_hint();
+        Self::with(Source {
+            incoming: Some(incoming),
+            left: max,
+            timer: Some(timer),
+            ..Source::new(size, Vec::new())
+        })
+    }
+
+    /// A locally built body.
+    pub(crate) fn from_bytes(bytes: Bytes) -> Self {
+        let size = SizeHint::with_exact(bytes.len() as u64);
+        Self::with(Source { is_sent: true, ..Source::new(size, vec![bytes]) })
+    }
+
+    fn with(source: Source) -> Self {
+        Self(Some(Rc::new(RefCell::new(source))))
+    }
+
+    pub(crate) const fn empty() -> Self {
+        Self(None)
+    }
+
+    /// Bytes that have come.
+    pub(crate) fn received(&self) -> u64 {
+        self.0.as_ref().map_or(0, |source| source.borrow().received)
+    }
+
+    /// Whether everything received can be replayed.
+    pub(crate) fn is_replayable(&self) -> bool {
+        self.0.as_ref().is_none_or(|source| source.borrow().is_replayable)
+    }
+
+    /// Whether all of it was sent once.
+    pub(super) fn is_sent(&self) -> bool {
+        self.0.as_ref().is_none_or(|source| source.borrow().is_sent)
+    }
+
+    /// Whether all of it was sent, or no more will be.
+    pub(super) fn has_ended(&self) -> bool {
+        self.0.as_ref().is_none_or(|source| source.borrow().has_ended())
+    }
+
+    /// The same; the task is woken then.
+    pub(super) fn poll_end(&self, cx: &Context<'_>) -> Poll<()> {
+        let Some(source) = &self.0 else { return Poll::Ready(()) };
+        let mut source = source.borrow_mut();
+        if source.has_ended() {
+            return Poll::Ready(());
+        }
+        if source.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
+            source.waker = Some(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    /// The client's fault, if any; it takes precedence over upstream connection errors.
+    pub(crate) fn error(&self) -> Option<UpstreamError> {
+        self.0.as_ref()?.borrow().error
+    }
+
+    /// How long its connection has been waiting for the client, if it does.
+    pub(super) fn idle_time(&self, now: Monotonic) -> Option<Duration> {
+        let source = self.0.as_ref()?.borrow();
+        let since = source.timer.as_ref()?.since?;
+        (!source.has_ended()).then(|| now.since(since))
+    }
+
+    pub(crate) fn body(&self) -> ReplayBody {
+        ReplayBody { upload: self.clone(), next: 0 }
+    }
+}
+
+impl Source {
+    const fn new(size: SizeHint, buffer: Vec<Bytes>) -> Self {
+        Self {
+            incoming: None,
+            size,
+            left: 0,
+            received: 0,
+            buffer,
+            is_replayable: true,
+            is_sent: false,
+            error: None,
+            timer: None,
+            waker: None,
+        }
+    }
+
+    fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        next: &mut usize,
+    ) -> Poll<Option<Result<Bytes, UploadError>>> {
+        if let Some(data) = self.buffer.get(*next) {
+            *next += 1;
+            return Poll::Ready(Some(Ok(data.clone())));
+        }
+        let Some(incoming) = &mut self.incoming else { return Poll::Ready(None) };
+        let polled = Pin::new(&mut *incoming).poll_frame(cx);
+        if let Some(timer) = &mut self.timer
+            && timer.is_expired(cx, polled.is_pending())
+        {
+            return Poll::Ready(Some(Err(
+                self.fail(UpstreamError::BodyTimeout, "nothing came for too long")
+            )));
+        }
+        let data = match ready!(polled) {
+            Some(Ok(frame)) => frame.into_data().ok(),
+            Some(Err(_)) => {
+                return Poll::Ready(Some(Err(
+                    self.fail(UpstreamError::BodyAborted, "it was not sent whole")
+                )));
+            }
+            None => None,
+        };
+        let Some(data) = data else {
+            self.end();
+            return Poll::Ready(None);
+        };
+        let length = data.len() as u64;
+        self.received += length;
+        match self.left.checked_sub(length) {
+            Some(left) => self.left = left,
+            None => {
+                return Poll::Ready(Some(Err(
+                    self.fail(UpstreamError::BodyTooLong, "it is too long")
+                )));
+            }
+        }
+        self.is_replayable &= self.received <= REPLAY_BYTES_MAX as u64;
+        if self.is_replayable {
+            self.buffer.push(data.clone());
+            *next += 1;
+        } else {
+            self.buffer = Vec::new();
+        }
+        if self.incoming.as_ref().is_some_and(Body::is_end_stream) {
+            self.end();
+        }
+        Poll::Ready(Some(Ok(data)))
+    }
+
+    const fn has_ended(&self) -> bool {
+        self.is_sent || self.error.is_some()
+    }
+
+    fn end(&mut self) {
+        self.is_sent = true;
+        self.waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    fn fail(&mut self, error: UpstreamError, reason: &'static str) -> UploadError {
+        self.error = Some(error);
+        self.waker.take().into_iter().for_each(Waker::wake);
+        UploadError(reason)
+    }
+}
+
+impl IdleTimer {
+    /// Whether the client has been idle too long. Reads the clock only while waiting.
+    fn is_expired(&mut self, cx: &mut Context<'_>, is_pending: bool) -> bool {
+        if !is_pending {
+            self.since = None;
+            return false;
+        }
+        let since = *self.since.get_or_insert_with(|| self.clock.monotonic());
+        let Some(max) = self.max else { return false };
+        let alarm = self.alarm.get_or_insert_with(|| PollTimer::after(max));
+        while alarm.poll_elapsed(cx) {
+            let left = max.saturating_sub(self.clock.monotonic().since(since));
+            if left.is_zero() {
+                return true;
+            }
+            alarm.reset_after(left);
+        }
+        false
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").field("received", &self.received).finish_non_exhaustive()
+    }
+}
+
+impl Body for ReplayBody {
+    type Data = Bytes;
+    type Error = UploadError;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
+        let Self { upload, next } = self.get_mut();
+        let Some(source) = &upload.0 else { return Poll::Ready(None) };
+        let polled = source.borrow_mut().poll(cx, next);
+        polled.map(|data| data.map(|data| data.map(Frame::data)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.upload.0.as_ref().is_none_or(|source| {
+            let source = source.borrow();
+            let is_over = source.incoming.as_ref().is_none_or(Body::is_end_stream);
+            is_over && self.next >= source.buffer.len()
+        })
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let source = self.upload.0.as_ref();
+        source.map_or_else(|| SizeHint::with_exact(0), |source| source.borrow().size)
+    }
+}

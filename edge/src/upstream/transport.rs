@@ -1,0 +1,30 @@
+//! Opens upstream connections, in cleartext or with TLS.
+
+use std::io;
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_util::either::Either;
+use tollgate_runtime::keepalive::configure;
+
+use super::endpoint::EndpointAddr;
+use super::service::UpstreamTls;
+
+/// A connection to a server.
+pub(crate) type Transport = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+/// Connects to a server.
+pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::Result<Transport> {
+    let stream = TcpStream::connect(&*addr.address).await?;
+    configure(&stream)?;
+    let Some(tls) = tls else { return Ok(Either::Left(stream)) };
+    let name = match &tls.name {
+        Some(name) => name.clone(),
+        None => ServerName::try_from(addr.host().to_owned()).map_err(io::Error::other)?,
+    };
+    let secured = TlsConnector::from(Arc::clone(&tls.config)).connect(name, stream).await?;
+    Ok(Either::Right(Box::new(secured)))
+}

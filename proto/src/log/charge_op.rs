@@ -1,0 +1,160 @@
+//! Codec for charges, holds and combiners.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use tollgate_core::command::{
+    Atomicity, ChargeOp, Combiner, DescriptorMatch, HashSlot, HoldOp, SLOTS,
+};
+use tollgate_core::decision::Modes;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::{DomainTag, Key};
+
+use super::bounds::{CHARGES_MAX, ITEMS_MAX};
+use super::error::MalformedError;
+use super::generated as wire;
+use super::primitives::{read_all, read_size, read_text, required, truncate};
+use wire::shown::Kind;
+
+impl From<&ChargeOp> for wire::Charging {
+    fn from(op: &ChargeOp) -> Self {
+        let (hits, refund) = match op.charge {
+            Charge::Hits(hits) => (hits, false),
+            Charge::Refund(hits) => (hits, true),
+        };
+        Self {
+            key_high: op.key.high(),
+            key_low: op.key.low(),
+            slot: op.slot.0.into(),
+            quota: Some((&op.quota).into()),
+            hits,
+            refund,
+            domain: op.domain.0,
+            text: truncate(&op.text).to_owned(),
+            shadow: op.shadow,
+            quota_mode: op.quota_mode,
+        }
+    }
+}
+
+impl TryFrom<wire::Charging> for ChargeOp {
+    type Error = MalformedError;
+
+    fn try_from(op: wire::Charging) -> Result<Self, MalformedError> {
+        let slot = u16::try_from(op.slot).ok().filter(|slot| *slot < SLOTS);
+        let found = op.slot.into();
+        let slot = slot.ok_or(MalformedError::OutOfRange { what: "slot of keys", found })?;
+        let hits = op.hits;
+        Ok(Self {
+            key: Key::from_halves(op.key_high, op.key_low),
+            slot: HashSlot(slot),
+            quota: required("the quota of a charge", op.quota)?.try_into()?,
+            charge: if op.refund { Charge::Refund(hits) } else { Charge::Hits(hits) },
+            domain: DomainTag(op.domain),
+            text: read_text(op.text)?,
+            shadow: op.shadow,
+            quota_mode: op.quota_mode,
+        })
+    }
+}
+
+impl From<&HoldOp> for wire::Holding {
+    fn from(hold: &HoldOp) -> Self {
+        Self {
+            charging: Some((&hold.op).into()),
+            is_fixed: hold.is_fixed,
+            name: write_name(hold.name.as_ref()),
+        }
+    }
+}
+
+impl TryFrom<wire::Holding> for HoldOp {
+    type Error = MalformedError;
+
+    fn try_from(hold: wire::Holding) -> Result<Self, MalformedError> {
+        Ok(Self {
+            op: required("what is held", hold.charging)?.try_into()?,
+            is_fixed: hold.is_fixed,
+            name: read_name(hold.name)?,
+        })
+    }
+}
+
+impl From<&Combiner> for wire::Combining {
+    fn from(combiner: &Combiner) -> Self {
+        let Modes { shadow, quota } = combiner.modes;
+        Self { items: combiner.items.iter().map(wire::Shown::from).collect(), shadow, quota }
+    }
+}
+
+impl TryFrom<wire::Combining> for Combiner {
+    type Error = MalformedError;
+
+    fn try_from(combiner: wire::Combining) -> Result<Self, MalformedError> {
+        let wire::Combining { items, shadow, quota } = combiner;
+        Ok(Self {
+            items: read_all(ITEMS_MAX, "descriptors", items)?,
+            modes: Modes { shadow, quota },
+        })
+    }
+}
+
+impl From<&DescriptorMatch> for wire::Shown {
+    fn from(item: &DescriptorMatch) -> Self {
+        let number = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
+        let (kind, range) = match item {
+            DescriptorMatch::Unmatched => (Kind::Unmatched, &(0..0)),
+            DescriptorMatch::Unlimited => (Kind::Unlimited, &(0..0)),
+            DescriptorMatch::Counted(range) => (Kind::Counted, range),
+        };
+        let Range { start, end } = *range;
+        Self { kind: kind.into(), start: number(start), end: number(end) }
+    }
+}
+
+impl TryFrom<wire::Shown> for DescriptorMatch {
+    type Error = MalformedError;
+
+    fn try_from(item: wire::Shown) -> Result<Self, MalformedError> {
+        let wire::Shown { kind, start, end } = item;
+        match Kind::try_from(kind) {
+            Ok(Kind::Unmatched) => Ok(Self::Unmatched),
+            Ok(Kind::Unlimited) => Ok(Self::Unlimited),
+            Ok(Kind::Counted) => {
+                let start = read_size("charge", start.into())?;
+                Ok(Self::Counted(start..read_size("charge", end.into())?))
+            }
+            Err(_) => Err(MalformedError::Unknown { what: "kind of descriptor", found: kind }),
+        }
+    }
+}
+
+/// Encodes charges with their atomicity.
+pub(super) fn write_charge(charges: &[ChargeOp], atomicity: &Atomicity) -> wire::Charge {
+    let all_or_none = match atomicity {
+        Atomicity::AllOrNone(combiner) => Some(combiner.into()),
+        Atomicity::Independent | Atomicity::All => None,
+    };
+    let charges = charges.iter().map(wire::Charging::from).collect();
+    wire::Charge { charges, all_or_none, all: *atomicity == Atomicity::All }
+}
+
+/// Decodes charges with their atomicity.
+pub(super) fn read_charge(
+    message: wire::Charge,
+) -> Result<(Vec<ChargeOp>, Atomicity), MalformedError> {
+    let atomicity = match (message.all_or_none, message.all) {
+        (Some(combiner), _) => Atomicity::AllOrNone(combiner.try_into()?),
+        (None, true) => Atomicity::All,
+        (None, false) => Atomicity::Independent,
+    };
+    Ok((read_all(CHARGES_MAX, "charges", message.charges)?, atomicity))
+}
+
+pub(super) fn write_name(value: Option<&Arc<str>>) -> Option<String> {
+    value.map(|name| truncate(name).to_owned())
+}
+
+pub(super) fn read_name(found: Option<String>) -> Result<Option<Arc<str>>, MalformedError> {
+    found.map(|name| read_text(name).map(Arc::from)).transpose()
+}

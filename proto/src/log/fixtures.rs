@@ -1,0 +1,171 @@
+//! Test fixtures: strategies for arbitrary batches.
+
+use std::time::Duration;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use tollgate_core::command::{
+    Atomicity, Bounds, Call, ChargeOp, Combiner, Command, DescriptorMatch, HashSlot, HoldOp,
+    Idempotency, SLOTS,
+};
+use tollgate_core::decision::Modes;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::replica::{Batch, Session};
+use tollgate_core::time::{LogTime, Now, Wall};
+
+pub(super) const SECOND: u64 = 1_000_000_000;
+pub(super) const BOUNDS: Bounds =
+    Bounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 20 };
+
+/// Both clocks at so many nanoseconds.
+pub(super) fn at(nanos: u64) -> Now {
+    Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
+}
+
+pub(super) fn call(command: Command) -> Call {
+    Call { idempotency: None, command }
+}
+
+pub(super) fn batch(nanos: u64, calls: Vec<Call>) -> Batch {
+    Batch { at: at(nanos), session: None, calls }
+}
+
+/// One hit on the key derived from `number`.
+pub(super) fn charge_op(number: u64, quota: Quota) -> ChargeOp {
+    ChargeOp {
+        key: Key::from_halves(number.wrapping_mul(0x9e37_79b9_7f4a_7c15), number),
+        slot: HashSlot(u16::try_from(number % u64::from(SLOTS)).unwrap()),
+        quota,
+        charge: Charge::Hits(1),
+        domain: DomainTag(0xdead_beef),
+        text: format!("edge\u{1e}client\u{1f}{number:026}").into(),
+        shadow: false,
+        quota_mode: false,
+    }
+}
+
+pub(super) fn hit(op: ChargeOp) -> Call {
+    call(Command::Charge { charges: vec![op], atomicity: Atomicity::Independent })
+}
+
+fn now() -> impl Strategy<Value = Now> {
+    (any::<u64>(), any::<u64>()).prop_map(|(log, epoch)| Now {
+        log: LogTime::from_nanos(log),
+        epoch: Wall::from_nanos(epoch),
+    })
+}
+
+/// Few keys, so that they collide; several algorithms, each of its own keys.
+pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
+    let numbers = (0..9_u64, 0..40_u64, 0..300_u32);
+    (numbers, any::<(u32, u16, bool, bool, bool)>(), "\\PC{0,20}").prop_map(
+        |((number, hits, limit), (domain, slot, refund, shadow, quota_mode), text)| {
+            let algorithm = match number % 3 {
+                0 => Algorithm::FixedWindow,
+                1 => Algorithm::SlidingWindow,
+                _ => Algorithm::TokenBucket { burst: limit / 2 },
+            };
+            let quota = Quota {
+                limit,
+                window: Window::from_duration(Duration::from_millis(700)).unwrap(),
+                algorithm,
+                counts_refused: shadow,
+                penalty_max: (number > 5).then_some(Duration::from_secs(9)),
+                cold_start: if number % 2 == 0 {
+                    ColdStartMode::Fresh
+                } else {
+                    ColdStartMode::Spent
+                },
+                tracks_last_request: quota_mode,
+            };
+            let charge = if refund && shadow { Charge::Refund(hits) } else { Charge::Hits(hits) };
+            let slot = HashSlot(slot % SLOTS);
+            let domain = DomainTag(domain % 3);
+            let text = text.into();
+            ChargeOp { charge, domain, slot, text, shadow, quota_mode, ..charge_op(number, quota) }
+        },
+    )
+}
+
+fn charges() -> impl Strategy<Value = Vec<ChargeOp>> {
+    vec(any_charge_op(), 0..4)
+}
+
+fn combiner() -> impl Strategy<Value = Combiner> {
+    let item = prop_oneof![
+        Just(DescriptorMatch::Unmatched),
+        Just(DescriptorMatch::Unlimited),
+        (0..3_usize, 0..4_usize).prop_map(|(start, end)| DescriptorMatch::Counted(start..end)),
+    ];
+    (vec(item, 0..4), any::<(bool, bool)>())
+        .prop_map(|(items, (shadow, quota))| Combiner { items, modes: Modes { shadow, quota } })
+}
+
+fn atomicity() -> impl Strategy<Value = Atomicity> {
+    prop_oneof![
+        Just(Atomicity::Independent),
+        Just(Atomicity::All),
+        combiner().prop_map(Atomicity::AllOrNone)
+    ]
+}
+
+fn id() -> impl Strategy<Value = ReservationId> {
+    (0..6_u64).prop_map(|number| ReservationId::from_halves(number << 60 | number, number))
+}
+
+fn hold_op() -> impl Strategy<Value = HoldOp> {
+    let name = prop_oneof![Just(None), "[a-z]{0,9}".prop_map(Some)];
+    (any_charge_op(), any::<bool>(), name).prop_map(|(op, is_fixed, name)| HoldOp {
+        op,
+        is_fixed,
+        name: name.map(|name| name.into()),
+    })
+}
+
+fn command() -> impl Strategy<Value = Command> {
+    let quotas = vec(any_charge_op().prop_map(|one| (one.key, one.quota)), 0..3);
+    let hold = (id(), 0..5 * SECOND, vec(hold_op(), 0..3), combiner());
+    prop_oneof![
+        6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
+        1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
+        1 => (charges(), now())
+            .prop_map(|(charges, charged_at)| Command::RollBack { charges, charged_at }),
+        1 => charges().prop_map(|charges| Command::Penalize { charges }),
+        4 => hold.prop_map(|(id, nanos, holds, combiner)| {
+            let hold_for = Duration::from_nanos(nanos);
+            Command::Hold { id, hold_for, holds, combiner }
+        }),
+        1 => id().prop_map(|id| Command::Describe { id }),
+        1 => (id(), 0..50_u64, quotas)
+            .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
+        1 => id().prop_map(|id| Command::Release { id }),
+        1 => charges().prop_map(|all| {
+            Command::Reset { keys: all.into_iter().map(|one| one.key).collect() }
+        }),
+        1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
+            Command::SetBounds(Bounds { keys_max, reservations_max, ..BOUNDS })
+        }),
+        1 => Just(Command::Tick),
+    ]
+}
+
+pub(super) fn any_call() -> impl Strategy<Value = Call> {
+    let idempotency = ("[ -~]{1,3}", 0..2_u64).prop_map(|(key, number)| Idempotency {
+        key: key.into(),
+        fingerprint: Fingerprint::from_halves(number, !number),
+    });
+    let idempotency = prop_oneof![3 => Just(None), 1 => idempotency.prop_map(Some)];
+    (idempotency, command()).prop_map(|(idempotency, command)| Call { idempotency, command })
+}
+
+pub(super) fn any_batch() -> impl Strategy<Value = Batch> {
+    let session = (0..3_u64, any::<u64>()).prop_map(|(node, seq)| Session { node, seq });
+    let session = prop_oneof![Just(None), session.prop_map(Some)];
+    (now(), session, vec(any_call(), 0..5)).prop_map(|(at, session, calls)| Batch {
+        at,
+        session,
+        calls,
+    })
+}

@@ -1,0 +1,201 @@
+//! Codec for a batch's replies.
+
+use std::time::Duration;
+
+use prost::Message as _;
+use prost::bytes::Bytes;
+use tollgate_core::bucket::{Bucket, Outcome};
+use tollgate_core::command::{CommandError, Reply};
+use tollgate_core::replica::CallResult;
+use tollgate_core::store::SettleOutcome;
+use tollgate_core::time::{Now, saturating_nanos};
+
+use super::bounds::{CALLS_MAX, CHARGES_MAX, REPLIES_BYTES_MAX, RESET_MAX};
+use super::error::MalformedError;
+use super::generated as wire;
+use super::primitives::{read_all, read_text, required, truncate};
+use wire::answer::Answer as Kind;
+
+/// Encodes a batch's replies, in call order.
+pub fn encode_replies(replies: &[CallResult]) -> Bytes {
+    let at = replies.iter().map(|result| result.at.log).max();
+    let at = replies.iter().find(|result| Some(result.at.log) == at).map(|latest| latest.at);
+    let at = at.unwrap_or_default();
+    let replies = replies.iter().map(|result| {
+        let own = (result.at != at).then(|| result.at.into());
+        wire::Answer { at: own, ..self::write_result(result) }
+    });
+    wire::Answers { at: Some(at.into()), answers: replies.collect() }.encode_to_vec().into()
+}
+
+/// Decodes a batch's replies.
+///
+/// # Errors
+/// [`MalformedError`].
+pub fn decode_replies(replies: Bytes) -> Result<Vec<CallResult>, MalformedError> {
+    MalformedError::check_max(REPLIES_BYTES_MAX, "bytes of answers", replies.len())?;
+    let wire::Answers { at, answers: replies } = wire::Answers::decode(replies)?;
+    MalformedError::check_max(CALLS_MAX, "answers", replies.len())?;
+    let at = required("the time of answers", at)?.into();
+    replies.into_iter().map(|message| read_result(message, at)).collect()
+}
+
+/// Encodes one result with its own time.
+pub(super) fn write_result(write_result: &CallResult) -> wire::Answer {
+    let CallResult { reply, at, is_repeated } = write_result;
+    wire::Answer { at: Some((*at).into()), answer: Some(reply.into()), is_repeated: *is_repeated }
+}
+
+/// Decodes one result; its time defaults to `at`.
+pub(super) fn read_result(message: wire::Answer, at: Now) -> Result<CallResult, MalformedError> {
+    let reply = required("an answer that is known", message.answer)?.try_into()?;
+    let at = message.at.map_or(at, Now::from);
+    Ok(CallResult { reply, at, is_repeated: message.is_repeated })
+}
+
+impl From<&Reply> for Kind {
+    fn from(reply: &Reply) -> Self {
+        match reply {
+            Reply::Outcomes(all) => Self::Outcomes(wire::Outcomes { outcomes: outcomes(all) }),
+            Reply::Previewed { peeked, outcomes: would_be } => Self::Previewed(wire::Previewed {
+                found: outcomes(peeked),
+                outcomes: outcomes(would_be),
+            }),
+            Reply::Held { id, outcomes: all, is_held } => Self::Held(wire::Held {
+                outcomes: outcomes(all),
+                is_held: *is_held,
+                id: Some((*id).into()),
+            }),
+            Reply::Described(parts) => {
+                Self::Described(wire::Parts { parts: parts.iter().map(wire::Part::from).collect() })
+            }
+            Reply::Settled { settled, reservation } => Self::Settled(wire::Settled {
+                charged: settled.charged,
+                uncharged: settled.uncharged,
+                outcomes: outcomes(&settled.outcomes),
+                reservation: Some((&**reservation).into()),
+            }),
+            Reply::Reset(all) => {
+                Self::Forgotten(wire::Forgotten { found: all.iter().map(write_bucket).collect() })
+            }
+            Reply::Done => Self::Done(wire::Done {}),
+            Reply::Failed(error) => Self::NotDone(write_error(*error).into()),
+        }
+    }
+}
+
+impl TryFrom<Kind> for Reply {
+    type Error = MalformedError;
+
+    fn try_from(reply: Kind) -> Result<Self, MalformedError> {
+        Ok(match reply {
+            Kind::Outcomes(all) => Self::Outcomes(read_outcomes(all.outcomes)?),
+            Kind::Previewed(all) => Self::Previewed {
+                peeked: read_outcomes(all.found)?,
+                outcomes: read_outcomes(all.outcomes)?,
+            },
+            Kind::Held(held) => Self::Held {
+                id: required("the name of a reservation", held.id)?.into(),
+                outcomes: read_outcomes(held.outcomes)?,
+                is_held: held.is_held,
+            },
+            Kind::Described(message) => {
+                Self::Described(read_all(CHARGES_MAX, "parts", message.parts)?)
+            }
+            Kind::Settled(message) => Self::Settled {
+                settled: SettleOutcome {
+                    charged: message.charged,
+                    uncharged: message.uncharged,
+                    outcomes: read_outcomes(message.outcomes)?,
+                },
+                reservation: Box::new(
+                    required("the reservation that was settled", message.reservation)?
+                        .try_into()?,
+                ),
+            },
+            Kind::Forgotten(all) => {
+                MalformedError::check_max(RESET_MAX, "buckets", all.found.len())?;
+                Self::Reset(all.found.into_iter().map(read_bucket).collect::<Result<_, _>>()?)
+            }
+            Kind::Done(wire::Done {}) => Self::Done,
+            Kind::NotDone(error) => Self::Failed(read_error(error)?),
+        })
+    }
+}
+
+fn outcomes(all: &[Outcome]) -> Vec<wire::Outcome> {
+    all.iter().map(wire::Outcome::from).collect()
+}
+
+fn read_outcomes(message: Vec<wire::Outcome>) -> Result<Vec<Outcome>, MalformedError> {
+    MalformedError::check_max(CHARGES_MAX, "outcomes", message.len())?;
+    Ok(message.into_iter().map(Outcome::from).collect())
+}
+
+impl From<&Outcome> for wire::Outcome {
+    fn from(outcome: &Outcome) -> Self {
+        Self {
+            over: outcome.over,
+            before: outcome.before,
+            after: outcome.after,
+            remaining: outcome.remaining,
+            reset_after: saturating_nanos(outcome.reset_after),
+            retry_after: outcome.retry_after.map(saturating_nanos),
+        }
+    }
+}
+
+impl From<wire::Outcome> for Outcome {
+    fn from(message: wire::Outcome) -> Self {
+        Self {
+            over: message.over,
+            before: message.before,
+            after: message.after,
+            remaining: message.remaining,
+            reset_after: Duration::from_nanos(message.reset_after),
+            retry_after: message.retry_after.map(Duration::from_nanos),
+        }
+    }
+}
+
+fn write_bucket(previous: &Option<(Bucket, Box<str>)>) -> wire::Found {
+    let Some((bucket, text)) = previous else { return wire::Found::default() };
+    wire::Found { bucket: Some(bucket.snapshot().into()), text: truncate(text).to_owned() }
+}
+
+fn read_bucket(message: wire::Found) -> Result<Option<(Bucket, Box<str>)>, MalformedError> {
+    let Some(snapshot) = message.bucket else { return Ok(None) };
+    let bucket = Bucket::from_snapshot(snapshot.try_into()?)?;
+    Ok(Some((bucket, read_text(message.text)?)))
+}
+
+fn write_error(error: CommandError) -> wire::NotDone {
+    match error {
+        CommandError::Full => wire::NotDone::Full,
+        CommandError::ReservationsFull => wire::NotDone::ReservationsFull,
+        CommandError::UnknownReservation => wire::NotDone::UnknownReservation,
+        CommandError::Conflict => wire::NotDone::Conflict,
+        CommandError::IdempotencyFull => wire::NotDone::OnceFull,
+        CommandError::NotReady => wire::NotDone::Unbounded,
+        CommandError::ReplyExpired => wire::NotDone::AnswerForgotten,
+        CommandError::Malformed => wire::NotDone::Malformed,
+        CommandError::RepliesFull => wire::NotDone::AnswersFull,
+    }
+}
+
+fn read_error(found: i32) -> Result<CommandError, MalformedError> {
+    Ok(match wire::NotDone::try_from(found) {
+        Ok(wire::NotDone::Full) => CommandError::Full,
+        Ok(wire::NotDone::ReservationsFull) => CommandError::ReservationsFull,
+        Ok(wire::NotDone::UnknownReservation) => CommandError::UnknownReservation,
+        Ok(wire::NotDone::Conflict) => CommandError::Conflict,
+        Ok(wire::NotDone::OnceFull) => CommandError::IdempotencyFull,
+        Ok(wire::NotDone::Unbounded) => CommandError::NotReady,
+        Ok(wire::NotDone::AnswerForgotten) => CommandError::ReplyExpired,
+        Ok(wire::NotDone::Malformed) => CommandError::Malformed,
+        Ok(wire::NotDone::AnswersFull) => CommandError::RepliesFull,
+        Ok(wire::NotDone::Unspecified) | Err(_) => {
+            return Err(MalformedError::Unknown { what: "reason", found });
+        }
+    })
+}

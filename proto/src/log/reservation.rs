@@ -1,0 +1,77 @@
+//! Codec for reservations and their parts.
+
+use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::reservation::Reservation;
+use tollgate_core::store::{Cost, Part};
+use tollgate_core::time::LogTime;
+
+use super::bounds::CHARGES_MAX;
+use super::charge_op::{read_name, write_name};
+use super::error::MalformedError;
+use super::generated as wire;
+use super::primitives::{read_all, read_text, required, truncate};
+
+impl From<&Part> for wire::Part {
+    fn from(part: &Part) -> Self {
+        let fixed_cost = match part.cost {
+            Cost::Variable => None,
+            Cost::Fixed(hits) => Some(hits),
+        };
+        Self {
+            key_high: part.key.high(),
+            key_low: part.key.low(),
+            quota: Some((&part.quota).into()),
+            domain: part.domain.0,
+            text: truncate(&part.text).to_owned(),
+            fixed_cost,
+            is_held: part.is_held,
+            is_enforced: part.is_enforced,
+            name: write_name(part.name.as_ref()),
+            shadow: part.shadow,
+            quota_mode: part.quota_mode,
+        }
+    }
+}
+
+impl TryFrom<wire::Part> for Part {
+    type Error = MalformedError;
+
+    fn try_from(part: wire::Part) -> Result<Self, MalformedError> {
+        Ok(Self {
+            key: Key::from_halves(part.key_high, part.key_low),
+            quota: required("the quota of a part", part.quota)?.try_into()?,
+            domain: DomainTag(part.domain),
+            text: read_text(part.text)?,
+            cost: part.fixed_cost.map_or(Cost::Variable, Cost::Fixed),
+            is_held: part.is_held,
+            is_enforced: part.is_enforced,
+            name: read_name(part.name)?,
+            shadow: part.shadow,
+            quota_mode: part.quota_mode,
+        })
+    }
+}
+
+impl From<&Reservation> for wire::Reservation {
+    fn from(reservation: &Reservation) -> Self {
+        Self {
+            id: Some(reservation.id.into()),
+            end: reservation.expiry.as_nanos(),
+            parts: reservation.parts.iter().map(wire::Part::from).collect(),
+            combining: Some((&reservation.combiner).into()),
+        }
+    }
+}
+
+impl TryFrom<wire::Reservation> for Reservation {
+    type Error = MalformedError;
+
+    fn try_from(message: wire::Reservation) -> Result<Self, MalformedError> {
+        Ok(Self {
+            id: required("the name of a reservation", message.id)?.into(),
+            expiry: LogTime::from_nanos(message.end),
+            parts: read_all(CHARGES_MAX, "parts", message.parts)?,
+            combiner: required("how parts combine", message.combining)?.try_into()?,
+        })
+    }
+}

@@ -1,0 +1,144 @@
+//! Validation errors of the native API, with the offending field.
+
+use std::time::Duration;
+
+/// Maximum bytes of caller input quoted in an error.
+const QUOTED_BYTES_MAX: usize = 80;
+
+/// Why a message of the native API is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// It is malformed, or beyond a bound.
+    #[error(transparent)]
+    Malformed(#[from] FieldError),
+    /// There is no named limit of this name.
+    #[error("there is no limit named {0}")]
+    UnknownLimit(String),
+}
+
+impl RequestError {
+    /// A limit that does not exist; its name is the caller's text.
+    pub fn unknown_limit(name: &str) -> Self {
+        Self::UnknownLimit(sanitize(name))
+    }
+}
+
+/// An invalid field.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {fault}")]
+pub struct FieldError {
+    /// Its path: `subject.descriptors.descriptors[0].entries`.
+    pub field: String,
+    /// What is wrong with it.
+    pub fault: FieldErrorKind,
+}
+
+/// What is wrong with a field.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FieldErrorKind {
+    /// It must be there.
+    #[error("is missing")]
+    Missing,
+    /// Not exactly one alternative is set.
+    #[error("must have exactly one of `limit`, `descriptors` and `inline`")]
+    NotExactlyOne,
+    /// More of it than is allowed.
+    #[error("{found} is more than the {max} that this server allows")]
+    TooMany {
+        /// How much there is.
+        found: usize,
+        /// How much is allowed.
+        max: usize,
+    },
+    /// A text that is too long.
+    #[error("{found} bytes are more than the {max} that this server allows")]
+    TooLong {
+        /// How long it is.
+        found: usize,
+        /// How long it may be.
+        max: usize,
+    },
+    /// A number that is too small or too large.
+    #[error("{found} is not from {min} to {max}")]
+    OutOfRange {
+        /// The number.
+        found: u64,
+        /// The least.
+        min: u64,
+        /// The most.
+        max: u64,
+    },
+    /// A duration that is too short or too long.
+    #[error("{found:?} is not from {min:?} to {max:?}")]
+    DurationOutOfRange {
+        /// The duration.
+        found: Duration,
+        /// The shortest.
+        min: Duration,
+        /// The longest.
+        max: Duration,
+    },
+    /// A duration that is negative or whose nanoseconds are out of range.
+    #[error("is no duration: it must not be negative, and its nanos be below a second")]
+    InvalidDuration,
+    /// A name with invalid characters.
+    #[error("a name is 1 to 64 of a-z, 0-9, _ and -")]
+    InvalidName,
+    /// An enum's number that does not exist.
+    #[error("{0} is no algorithm")]
+    UnknownAlgorithm(i32),
+    /// A burst for an algorithm that has none.
+    #[error("only a token bucket has a burst")]
+    UnexpectedBurst,
+    /// A named limit counts by a key that the request has no value for.
+    #[error("a value for `{0}` is missing: the limit counts by it")]
+    KeyMissing(String),
+    /// A named limit does not count by a key that the request has.
+    #[error("there is a value for `{0}`, by which the limit does not count")]
+    KeyUnknown(String),
+    /// An invalid idempotency key.
+    #[error("an idempotency key is 1 to 128 printable ASCII characters")]
+    InvalidKey,
+    /// An invalid reservation id.
+    #[error("a reservation is named by 32 hexadecimal digits, 0-9 and a-f")]
+    InvalidReservation,
+    /// An invalid counter key.
+    #[error("a counter's key has 32 hexadecimal digits")]
+    InvalidCounter,
+    /// An enum's number that does not exist.
+    #[error("{0} is nothing to order by")]
+    UnknownOrder(i32),
+}
+
+impl FieldErrorKind {
+    /// Attaches the field's path.
+    pub fn at(self, field: impl Into<String>) -> FieldError {
+        FieldError { field: field.into(), fault: self }
+    }
+
+    pub(super) fn key_missing(key: &str) -> Self {
+        Self::KeyMissing(sanitize(key))
+    }
+
+    pub(super) fn key_unknown(key: &str) -> Self {
+        Self::KeyUnknown(sanitize(key))
+    }
+
+    pub(super) fn check_count(max: usize, found: usize) -> Result<(), Self> {
+        if found > max { Err(Self::TooMany { found, max }) } else { Ok(()) }
+    }
+
+    pub(super) fn check_length(max: usize, found: usize) -> Result<(), Self> {
+        if found > max { Err(Self::TooLong { found, max }) } else { Ok(()) }
+    }
+}
+
+/// Truncates and cleans caller input for responses and logs.
+fn sanitize(text: &str) -> String {
+    let cut = &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)];
+    let mut quoted = cut.replace(tollgate_core::plan::is_unprintable, "\u{fffd}");
+    if cut.len() < text.len() {
+        quoted.push('…');
+    }
+    quoted
+}

@@ -1,0 +1,140 @@
+//! Recovers a group's current time after its log is loaded from disk.
+//!
+//! The log records when its last entry was written, not how long ago. A node that observed that
+//! entry's leader, or a later one, and has run since, knows the elapsed time. If there is none, all
+//! nodes were down and only wall clocks remain: time jumps forward once, to what a majority of them
+//! has reached, and never back.
+
+use std::time::Duration;
+
+use tollgate_core::time::{DRIFT_DIVISOR, Now, Wall};
+
+/// A node's latest observation of a group's time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ObservedTime {
+    /// The latest time that an entry carried.
+    pub(crate) at: Now,
+    /// Time since then.
+    pub(crate) elapsed: Duration,
+}
+
+/// The recovered time and its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecoveredTime {
+    /// From a node's observation.
+    Observed(Now),
+    /// From wall clocks, this far past the log's last time.
+    Jumped(Now, Duration),
+}
+
+impl RecoveredTime {
+    /// The time now.
+    pub(crate) fn now(self) -> Now {
+        match self {
+            Self::Observed(now) | Self::Jumped(now, _) => now,
+        }
+    }
+
+    /// How far time jumped.
+    pub(crate) fn jump(self) -> Duration {
+        match self {
+            Self::Observed(_) => Duration::ZERO,
+            Self::Jumped(_, by) => by,
+        }
+    }
+}
+
+/// Recovers the time of a group whose log ends at `last` from the members' wall clocks and
+/// observations, including this node's. Returns `None` unless a majority of `members` reported.
+pub(crate) fn recover_time(
+    last: Now,
+    reports: &[(Wall, Option<ObservedTime>)],
+    members: usize,
+) -> Option<RecoveredTime> {
+    let majority = members / 2 + 1;
+    if reports.len() < majority {
+        return None;
+    }
+    let observed = reports.iter().filter_map(|(_, observed)| *observed).map(extrapolate);
+    if let Some(observed) = observed.max_by_key(|now| now.log) {
+        return Some(RecoveredTime::Observed(if observed.log > last.log {
+            observed
+        } else {
+            last
+        }));
+    }
+    let mut walls: Vec<_> = reports.iter().map(|(wall, _)| *wall).collect();
+    walls.sort_unstable_by(|one, other| other.cmp(one));
+    // Use the time a majority has reached, so one fast clock has no effect.
+    let reached = *walls.get(majority - 1)?;
+    let by = reached.since(last.epoch);
+    Some(RecoveredTime::Jumped(Now { log: last.log.plus(by), epoch: last.epoch.plus(by) }, by))
+}
+
+/// As [`LogClock::resume`](tollgate_core::time::LogClock::resume) does: never faster than real
+/// time, despite clock drift between machines.
+fn extrapolate(ObservedTime { at, elapsed }: ObservedTime) -> Now {
+    let carried = elapsed.saturating_sub(elapsed / u32::try_from(DRIFT_DIVISOR).unwrap_or(1));
+    Now { log: at.log.plus(carried), epoch: at.epoch.plus(carried) }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::time::LogTime;
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    fn at(log: u64) -> Now {
+        // Epoch time is a second ahead of log time here.
+        Now { log: LogTime::from_nanos(log), epoch: wall(log).plus(Duration::from_secs(1)) }
+    }
+
+    fn wall(nanos: u64) -> Wall {
+        Wall::from_nanos(nanos)
+    }
+
+    const LAST: u64 = 1_700_000_000_000_000_000;
+
+    #[test]
+    fn minority_cannot_recover_time() {
+        assert_eq!(recover_time(at(LAST), &[(wall(LAST), None)], 3), None);
+        assert_eq!(recover_time(at(LAST), &[(wall(LAST), None); 2], 5), None);
+    }
+
+    #[test]
+    fn observed_time_overrides_wall_clocks() {
+        let observed = ObservedTime { at: at(LAST + 5), elapsed: HOUR };
+        let far = wall(LAST * 2);
+        let now =
+            recover_time(at(LAST), &[(far, None), (far, Some(observed)), (far, None)], 3).unwrap();
+        let RecoveredTime::Observed(now) = now else { panic!("{now:?}") };
+        let since = now.log.since(at(LAST).log);
+        assert!(since < HOUR && since > HOUR - Duration::from_secs(4), "{since:?}");
+        assert_eq!(now.epoch.since(at(LAST).epoch), since);
+        // Its own log may be newer than what others observed.
+        let old = ObservedTime { at: at(LAST - 7), elapsed: Duration::ZERO };
+        let now = recover_time(at(LAST), &[(far, None), (far, Some(old))], 3);
+        assert_eq!(now, Some(RecoveredTime::Observed(at(LAST))));
+    }
+
+    #[test]
+    fn full_stop_uses_majority_wall_clock() {
+        let later = at(LAST).epoch.plus(HOUR);
+        for (walls, by) in [
+            (vec![later, later.plus(HOUR * 9_000), later], HOUR),
+            (vec![later.plus(HOUR), later], HOUR),
+            (vec![wall(0), later, later.plus(HOUR)], HOUR),
+            (vec![wall(0), later, wall(5)], Duration::ZERO),
+        ] {
+            let reports: Vec<_> = walls.into_iter().map(|wall| (wall, None)).collect();
+            let now = Now { log: at(LAST).log.plus(by), epoch: at(LAST).epoch.plus(by) };
+            assert_eq!(
+                recover_time(at(LAST), &reports, 3),
+                Some(RecoveredTime::Jumped(now, by)),
+                "{reports:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Background maintenance of a group's files: periodic sync, snapshots and shutdown.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tollgate_core::time::{Clock, Monotonic};
+
+use super::segments::Segments;
+use super::snapshots::SnapshotFiles;
+use super::write_queue::CloseReceiver;
+use super::writer::SEGMENT_BYTES;
+use super::{Durability, StorageOptions};
+use crate::group::GroupId;
+use crate::machine::SharedState;
+use crate::meta::META_GROUP;
+use crate::snapshot::BlockingExecutor;
+
+/// Interval for syncing a [`Durability::Os`] log and for checking snapshot thresholds.
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// Wait after a snapshot that could not be written.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// How much log may accumulate on disk before a snapshot is written.
+///
+/// Disk use is thus at most two snapshots, plus log up to the threshold, plus what arrives during a
+/// snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SnapshotThresholds {
+    /// Log size that is always allowed: one or two seconds of replay.
+    pub log_bytes: u64,
+    /// The log may be as long as the state divided by this, so that states are not written much
+    /// faster than logs.
+    pub state_divisor: u64,
+    /// Partial segments allowed. Every process start opens one.
+    pub segments: usize,
+    /// Maximum age of the log replayed after a restart.
+    pub age: Duration,
+}
+
+impl Default for SnapshotThresholds {
+    fn default() -> Self {
+        let age = Duration::from_secs(3_600);
+        Self { log_bytes: 256 << 20, state_divisor: 1, segments: 16, age }
+    }
+}
+
+impl SnapshotThresholds {
+    /// Thresholds for a running group. Group 0's are lower: replaying a record needs a lookup among
+    /// millions, and loading one from a snapshot does not.
+    pub fn for_group(group: GroupId) -> Self {
+        match group {
+            META_GROUP => Self { log_bytes: 16 << 20, state_divisor: 8, ..Self::default() },
+            _ => Self::default(),
+        }
+    }
+
+    /// Thresholds for group 0 at shutdown, so that the next replay is fast.
+    fn at_shutdown() -> Self {
+        Self { log_bytes: 1 << 20, state_divisor: 16, ..Self::default() }
+    }
+
+    /// Whether a snapshot is due.
+    fn is_exceeded(&self, segments: usize, log: u64, state: u64, age: Duration) -> bool {
+        let full = usize::try_from(log / SEGMENT_BYTES).unwrap_or(usize::MAX);
+        log > self.log_bytes.max(state / self.state_divisor)
+            || segments > self.segments.saturating_add(full)
+            || age > self.age
+    }
+}
+
+/// Looks after the files of one group.
+pub struct Maintenance(Option<Inner>);
+
+struct Inner {
+    machine: SharedState,
+    segments: Arc<Segments>,
+    snapshots: Arc<SnapshotFiles>,
+    closed: CloseReceiver,
+    durability: Durability,
+    clock: Arc<dyn Clock>,
+    executor: BlockingExecutor,
+}
+
+impl Maintenance {
+    pub(super) fn noop() -> Self {
+        Self(None)
+    }
+
+    pub(super) fn new(
+        options: &StorageOptions,
+        machine: SharedState,
+        segments: Arc<Segments>,
+        snapshots: Arc<SnapshotFiles>,
+        closed: CloseReceiver,
+    ) -> Self {
+        let StorageOptions { durability, ref clock, executor, .. } = *options;
+        let clock = Arc::clone(clock);
+        Self(Some(Inner { machine, segments, snapshots, closed, durability, clock, executor }))
+    }
+
+    /// Syncs the log and writes snapshots until the group shuts down. Groups that share
+    /// `snapshot_lock` snapshot one at a time, because a view being written retains overwritten
+    /// data.
+    pub async fn run(&self, limits: SnapshotThresholds, snapshot_lock: &Mutex<()>) {
+        let Some(inner) = &self.0 else { return };
+        tokio::select! {
+            () = inner.wait_closed() => {}
+            () = inner.sync_loop() => {}
+            () = inner.snapshot_loop(limits, snapshot_lock) => {}
+        }
+    }
+
+    /// Snapshots group 0 if the next start would have a long replay. Call it after
+    /// [`Keeper::closed`]: whatever becomes of it, the log has everything.
+    ///
+    /// # Errors
+    ///
+    /// If it could not be written. The one before it is still there.
+    pub async fn compact(&self) -> io::Result<()> {
+        match &self.0 {
+            Some(inner)
+                if inner.is_due(SnapshotThresholds::at_shutdown(), inner.clock.monotonic()) =>
+            {
+                inner.write_snapshot().await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes a snapshot now, due or not: it loads faster than the log replays.
+    ///
+    /// # Errors
+    ///
+    /// If it could not be written. The one before it is still there.
+    pub async fn write_snapshot(&self) -> io::Result<()> {
+        match &self.0 {
+            Some(inner) => inner.write_snapshot().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Waits for the final sync, which starts when openraft drops the log after `Raft::shutdown`.
+    ///
+    /// # Errors
+    ///
+    /// If a write failed. The shutdown is then not clean.
+    pub async fn closed(&self) -> io::Result<()> {
+        let Some(inner) = &self.0 else { return Ok(()) };
+        inner.wait_closed().await;
+        match &*inner.closed.borrow() {
+            Some(Ok(())) => Ok(()),
+            Some(Err(reason)) => Err(io::Error::other(reason.clone())),
+            None => Err(io::Error::other("the log's thread is gone")),
+        }
+    }
+}
+
+impl Inner {
+    async fn wait_closed(&self) {
+        let _ = self.closed.clone().wait_for(Option::is_some).await;
+    }
+
+    async fn sync_loop(&self) {
+        if self.durability == Durability::Disk {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            let segments = Arc::clone(&self.segments);
+            if let Err(error) = self.executor.run(move || segments.sync()).await {
+                // The next change of the log fails, and openraft ends the group.
+                tracing::error!(event = "log_not_synced", %error);
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    async fn snapshot_loop(&self, limits: SnapshotThresholds, snapshot_lock: &Mutex<()>) {
+        let mut since = self.clock.monotonic();
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            if !self.is_due(limits, since) {
+                continue;
+            }
+            let _guard = snapshot_lock.lock().await;
+            since = self.clock.monotonic();
+            if let Err(error) = self.write_snapshot().await {
+                tracing::error!(event = "snapshot_not_written", %error);
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+
+    async fn write_snapshot(&self) -> io::Result<()> {
+        let snapshot = self.machine.snapshot();
+        match snapshot.meta.last_log_id {
+            Some(_) => self.snapshots.write(snapshot.meta, snapshot.snapshot).await,
+            None => Ok(()),
+        }
+    }
+
+    fn is_due(&self, limits: SnapshotThresholds, since: Monotonic) -> bool {
+        let latest = self.snapshots.latest();
+        let is_new =
+            self.machine.applied().map(|last| last.index) > latest.map(|file| file.last.index);
+        let state = latest.map_or(0, |file| file.bytes);
+        let age = self.clock.monotonic().since(since);
+        if !is_new {
+            return false;
+        }
+        let (segments, log_bytes) = self.segments.size();
+        limits.is_exceeded(segments, log_bytes, state, age)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use openraft::EntryPayload;
+    use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
+
+    use super::super::fixture::FaultyDir;
+    use super::*;
+    use crate::types::{Data, Entry, log_id};
+
+    /// Writes and commits this many entries, then closes the log.
+    async fn populate(dir: &FaultyDir, entries: u64) {
+        let mut storage = dir.open(Durability::Disk).expect("whole");
+        for index in 0..entries {
+            let payload = EntryPayload::Normal(Data(Bytes::from(vec![7; 400])));
+            let entry = Entry { log_id: log_id(1, index), payload };
+            storage.log.blocking_append([entry]).await.expect("appended");
+        }
+        storage.log.save_committed(Some(log_id(1, entries - 1))).await.expect("noted");
+        drop(storage.log);
+        storage.maintenance.closed().await.expect("closed");
+    }
+
+    fn bytes(dir: &FaultyDir) -> usize {
+        dir.names().iter().map(|name| dir.content(name).len()).sum()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn snapshot_replaces_a_long_log() {
+        let dir = FaultyDir::default();
+        populate(&dir, 100).await;
+        let storage = dir.open(Durability::Disk).expect("whole");
+        let long = bytes(&dir);
+        let (limits, snapshot_lock) = (
+            SnapshotThresholds { log_bytes: 20_000, ..SnapshotThresholds::default() },
+            Mutex::default(),
+        );
+        let is_short = async {
+            while !dir.names().iter().any(|name| name.ends_with(".snapshot")) {
+                tokio::time::sleep(PERIOD).await; // tidy: virtual time
+            }
+        };
+        tokio::select! {
+            () = storage.maintenance.run(limits, &snapshot_lock) => panic!("the group goes on"),
+            () = is_short => {}
+        }
+        assert!(bytes(&dir) < long / 2, "{} of {long}", bytes(&dir));
+        drop(storage);
+        let storage = dir.open(Durability::Disk).expect("whole");
+        assert_eq!(storage.machine.applied(), Some(log_id(1, 99)));
+    }
+
+    #[test]
+    fn size_age_or_segments_trigger_snapshot() {
+        let age = Duration::from_secs(60);
+        let limits = SnapshotThresholds { log_bytes: 100, state_divisor: 1, segments: 3, age };
+        let young = Duration::from_secs(60);
+        assert!(!limits.is_exceeded(3, 100, 0, young));
+        assert!(limits.is_exceeded(3, 101, 0, young));
+        assert!(!limits.is_exceeded(3, 101, 200, young));
+        assert!(limits.is_exceeded(3, 201, 200, young));
+        assert!(limits.is_exceeded(4, 1, 0, young));
+        assert!(limits.is_exceeded(1, 1, 0, Duration::from_secs(61)));
+        assert!(SnapshotThresholds { state_divisor: 2, ..limits }.is_exceeded(3, 101, 200, young));
+        // Full segments are not pieces.
+        assert!(!limits.is_exceeded(8, 5 * SEGMENT_BYTES, 6 * SEGMENT_BYTES, young));
+    }
+}

@@ -1,0 +1,294 @@
+//! Sends a call to one group and updates the denial cache from its response.
+
+use tokio::sync::oneshot;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, CommandError, Reply};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::replica;
+use tollgate_core::time::{Monotonic, Now};
+use tollgate_runtime::time_slice::Owner;
+use tollgate_runtime::wake_batch::batched_wake;
+
+use super::denial_cache::{DenialOrigin, InsertResult};
+use super::queue::{CallReply, CallResult, PendingCall};
+use super::split::{single_group, split};
+use super::traits::GroupId;
+use super::{CallError, CallResponse, Gateway, TIMEOUT_DEFAULT, wire};
+
+/// A call's start time and deadline.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CallTiming {
+    pub(super) started: Monotonic,
+    pub(super) deadline: Monotonic,
+}
+
+/// The answer of one group.
+#[derive(Clone, Debug)]
+pub(super) struct GroupReply {
+    pub(super) group: GroupId,
+    pub(super) response: Reply,
+    pub(super) at: Now,
+    pub(super) index: u64,
+    pub(super) may_be_duplicate: bool,
+    pub(super) is_repeated: bool,
+}
+
+impl From<GroupReply> for CallResponse {
+    fn from(reply: GroupReply) -> Self {
+        let GroupReply { response, at, index, is_repeated, .. } = reply;
+        Self { response, at, index, is_repeated }
+    }
+}
+
+impl CallResponse {
+    /// A response produced locally.
+    fn from_cache(outcomes: Vec<Outcome>, at: Now) -> Self {
+        Self { response: Reply::Outcomes(outcomes), at, index: 0, is_repeated: false }
+    }
+}
+
+impl GroupReply {
+    /// The outcomes of a charge.
+    pub(super) fn outcomes(&self, count: usize) -> Result<&[Outcome], CallError> {
+        match &self.response {
+            Reply::Outcomes(outcomes) if outcomes.len() == count => Ok(outcomes),
+            _ => Err(CommandError::Malformed.into()),
+        }
+    }
+}
+
+impl Gateway {
+    /// Calls a group and awaits its response.
+    pub(super) async fn call_group(
+        &self,
+        group: GroupId,
+        call: &Call,
+        timing: CallTiming,
+    ) -> Result<GroupReply, CallError> {
+        let (responder, receiver) = oneshot::channel();
+        self.enqueue(group, call, Some(responder), timing)?;
+        // A stopped batcher drops the sender.
+        let CallReply { executed, index, may_be_duplicate } =
+            batched_wake(receiver).await.unwrap_or(Err(CallError::TimedOut))?;
+        let replica::CallResult { reply: response, at, is_repeated } = executed;
+        match response {
+            Reply::Failed(CommandError::ReplyExpired) => Err(CallError::TimedOut),
+            Reply::Failed(reason) => Err(reason.into()),
+            response => {
+                Ok(GroupReply { group, response, at, index, may_be_duplicate, is_repeated })
+            }
+        }
+    }
+
+    /// Sends a fire-and-forget call, retried for a while. It is dropped if even the reserved queue
+    /// capacity is full, which all such commands tolerate.
+    pub(super) fn send_detached(&self, group: GroupId, call: &Call) {
+        self.send_with(group, call, None);
+    }
+
+    /// The same, but ordered after the connection's queued calls. It counts against that connection
+    /// and gets no reserved capacity.
+    pub(super) fn send_ordered(&self, owner: Owner, group: GroupId, call: &Call) {
+        let current = Owner::current();
+        owner.set_current();
+        self.send_with(group, call, Some(oneshot::channel().0));
+        current.set_current();
+    }
+
+    fn send_with(
+        &self,
+        group: GroupId,
+        call: &Call,
+        responder: Option<oneshot::Sender<CallResult>>,
+    ) {
+        let started = self.clock.monotonic();
+        let timing = CallTiming { started, deadline: started.plus(TIMEOUT_DEFAULT) };
+        if self.enqueue(group, call, responder, timing).is_err() {
+            self.stats.overloaded.inc();
+        }
+    }
+
+    fn enqueue(
+        &self,
+        group: GroupId,
+        call: &Call,
+        responder: Option<oneshot::Sender<CallResult>>,
+        timing: CallTiming,
+    ) -> Result<(), CallError> {
+        let client = self.client(group).ok_or(CommandError::Malformed)?;
+        let now = self.clock.monotonic();
+        if timing.deadline <= now {
+            return Err(CallError::NotExecuted);
+        }
+        let (call, deadline) = (wire::EncodedCall::new(call), timing.deadline);
+        if call.len() > wire::CALL_BYTES_MAX {
+            return Err(CommandError::Malformed.into());
+        }
+        let pending = PendingCall { call, responder, enqueued_at: now, deadline };
+        client.queue.push(pending).map_err(|_| CallError::Overloaded)?;
+        self.stats.calls.inc();
+        Ok(())
+    }
+
+    /// Charges, using the denial cache where possible. Calls with an idempotency key bypass the
+    /// cache, so that their response is stored where all nodes find it.
+    pub(super) async fn charge(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        if charges.is_empty() && call.idempotency.is_none() {
+            let at = self.groups.first().and_then(|client| client.group.last_stamp());
+            let at = at.map(|(at, _)| at).unwrap_or_default();
+            return Ok(CallResponse::from_cache(Vec::new(), at));
+        }
+        let cached = if call.idempotency.is_none() {
+            self.cached_denials(charges, timing.started)
+        } else {
+            Vec::new()
+        };
+        let Some(&(_, (_, at))) = cached.first() else {
+            return self.charge_uncached(call, charges, rule, timing).await;
+        };
+        if let Atomicity::AllOrNone(combining) = rule {
+            let Some(outcomes) = self.deny_from_cache(charges, combining, &cached) else {
+                return self.charge_uncached(call, charges, rule, timing).await;
+            };
+            self.stats.denied_locally.add(cached.len() as u64);
+            return Ok(CallResponse::from_cache(outcomes, at));
+        }
+        self.stats.denied_locally.add(cached.len() as u64);
+        let is_cached = |position: &usize| cached.iter().any(|(hit, _)| hit == position);
+        let positions: Vec<_> =
+            (0..charges.len()).filter(|position| !is_cached(position)).collect();
+        let from_cache = cached.iter().map(|(position, (outcome, _))| (*position, *outcome));
+        if positions.is_empty() {
+            return Ok(CallResponse::from_cache(
+                from_cache.map(|(_, outcome)| outcome).collect(),
+                at,
+            ));
+        }
+        let rest: Vec<_> =
+            positions.iter().filter_map(|position| charges.get(*position)).cloned().collect();
+        let command = Command::Charge { charges: rest.clone(), atomicity: rule.clone() };
+        let uncached_call = Call { idempotency: None, command };
+        let reply = self.charge_uncached(&uncached_call, &rest, rule, timing).await?;
+        let Reply::Outcomes(outcomes) = &reply.response else {
+            return Err(CommandError::Malformed.into());
+        };
+        let fetched = positions.into_iter().zip(outcomes.iter().copied());
+        let outcomes = super::split::in_order(charges.len(), from_cache.chain(fetched));
+        let outcomes = outcomes.ok_or(CommandError::Malformed)?;
+        Ok(CallResponse { response: Reply::Outcomes(outcomes), ..reply })
+    }
+
+    async fn charge_uncached(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        let slots = charges.iter().map(|charging| charging.slot);
+        let Some(group) = single_group(slots, self.groups.len()) else {
+            return self.charge_multi_group(call, charges, rule, timing).await;
+        };
+        let reply = self.call_group(group, call, timing).await?;
+        self.update_cache(call, charges, reply.outcomes(charges.len())?, &reply, timing);
+        Ok(reply.into())
+    }
+
+    fn cached_denials(&self, charges: &[ChargeOp], now: Monotonic) -> Vec<(usize, (Outcome, Now))> {
+        if self.denials.is_empty() {
+            return Vec::new();
+        }
+        let lookup = |(position, charging)| Some((position, self.denials.lookup(charging, now)?));
+        charges.iter().enumerate().filter_map(lookup).collect()
+    }
+
+    /// The outcomes of an atomic request that cached denials alone deny. Uncached charges are
+    /// previewed on the local replica, if possible.
+    fn deny_from_cache(
+        &self,
+        charges: &[ChargeOp],
+        combining: &tollgate_core::command::Combiner,
+        cached: &[(usize, (Outcome, Now))],
+    ) -> Option<Vec<Outcome>> {
+        let mut outcomes = vec![ADMITTED; charges.len()];
+        for &(position, (outcome, _)) in cached {
+            *outcomes.get_mut(position)? = outcome;
+        }
+        if combining.passes(charges, &outcomes) {
+            return None;
+        }
+        for part in split(charges.iter().map(|charging| charging.slot), self.groups.len()) {
+            let subset = part.positions.iter().filter_map(|position| charges.get(*position));
+            let subset: Vec<_> = subset.cloned().collect();
+            let previews = self.client(part.group).map(|client| client.group.preview(&subset));
+            let previews = previews.unwrap_or_default();
+            for (position, (found, previewed)) in part.positions.into_iter().zip(previews) {
+                let is_cached = cached.iter().any(|(hit, _)| *hit == position);
+                let Some(outcome) = outcomes.get_mut(position).filter(|_| !is_cached) else {
+                    continue;
+                };
+                let uncharged = Outcome { over: false, retry_after: None, ..found };
+                *outcome = if previewed.over { previewed } else { uncharged };
+            }
+        }
+        Some(outcomes)
+    }
+
+    /// Caches denials and invalidates refunded keys.
+    pub(super) fn update_cache(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        outcomes: &[Outcome],
+        reply: &GroupReply,
+        timing: CallTiming,
+    ) {
+        let is_refund = |charging: &&ChargeOp| matches!(charging.charge, Charge::Refund(_));
+        let refunded = charges.iter().filter(is_refund).map(|charging| charging.key);
+        self.invalidate(reply, refunded);
+        // After a resend or a caller's retry, the index of the original execution is unknown.
+        if reply.may_be_duplicate
+            || call.idempotency.is_some()
+            || outcomes.iter().all(|outcome| !outcome.over)
+        {
+            return;
+        }
+        let origin = DenialOrigin {
+            group: reply.group,
+            index: reply.index,
+            at: reply.at,
+            sent: timing.started,
+            received: self.clock.monotonic(),
+        };
+        for (charging, outcome) in charges.iter().zip(outcomes) {
+            match self.denials.insert(charging, outcome, &origin) {
+                InsertResult::Inserted => self.stats.denials_cached.inc(),
+                InsertResult::Full => self.stats.denials_dropped.inc(),
+                InsertResult::Skipped => {}
+            }
+        }
+    }
+
+    /// Invalidates keys at once, even if the local state machine has not applied the entry yet.
+    pub(super) fn invalidate(&self, reply: &GroupReply, keys: impl Iterator<Item = Key>) {
+        let keys: Vec<_> = keys.collect();
+        self.denials.invalidate(reply.group, reply.index, &keys);
+    }
+}
+
+/// The best possible outcome.
+const ADMITTED: Outcome = Outcome {
+    over: false,
+    before: 0,
+    after: 0,
+    remaining: 0,
+    reset_after: std::time::Duration::ZERO,
+    retry_after: None,
+};

@@ -1,0 +1,131 @@
+//! Adapts this node's Raft groups to the gateway's traits.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, FutureExt as _};
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::ChargeOp;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::replica::Replica;
+use tollgate_core::time::{Monotonic, Now};
+
+use super::denial_cache::DenialCache;
+use super::traits::{Committed, Forward, GroupHandle, GroupId, GroupSummary, ProposeError};
+use crate::group::Group;
+use crate::machine::ApplyWatcher;
+use crate::network::Forwarder;
+use crate::types::NodeId;
+
+/// A group of a cluster on this node.
+pub struct RaftGroupHandle(pub Arc<Group>);
+
+impl GroupHandle for RaftGroupHandle {
+    fn id(&self) -> GroupId {
+        self.0.id()
+    }
+
+    fn leader(&self) -> Option<(NodeId, u64)> {
+        self.0.leader()
+    }
+
+    fn leader_term(&self) -> Option<u64> {
+        self.0.is_leader()
+    }
+
+    fn propose(
+        &self,
+        term: u64,
+        data: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        let group = Arc::clone(&self.0);
+        Box::pin(async move { group.propose(term, data).await })
+    }
+
+    fn last_stamp(&self) -> Option<(Now, Monotonic)> {
+        // An empty log reports zeros.
+        Some(self.0.last_stamp()).filter(|(at, _)| *at != Now::default())
+    }
+
+    fn leader_changed(&self) -> BoxFuture<'static, ()> {
+        let group = Arc::clone(&self.0);
+        let mut changed = async move { group.changed().await }.boxed();
+        // The first poll records the current leader.
+        match (&mut changed).now_or_never() {
+            Some(()) => Box::pin(std::future::ready(())),
+            None => changed,
+        }
+    }
+
+    fn summary(&self) -> GroupSummary {
+        self.0.machine().read(|machine| machine.counters().map(summarize)).unwrap_or_default()
+    }
+
+    fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
+        let on_replica = |replica: &Replica| preview(replica, charges);
+        self.0.machine().read(|machine| machine.counters().map(on_replica)).unwrap_or_default()
+    }
+}
+
+impl std::fmt::Debug for RaftGroupHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("RaftGroupHandle").field(&self.0.id()).finish()
+    }
+}
+
+/// Summarizes a replica.
+pub(crate) fn summarize(replica: &Replica) -> GroupSummary {
+    GroupSummary {
+        is_bounded: replica.bounds().is_some(),
+        has_expirable: replica.has_expiring_state(),
+    }
+}
+
+/// For each charge, the current state and its outcome in isolation, at the replica's latest time.
+pub(crate) fn preview(replica: &Replica, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
+    let now = replica.latest();
+    let preview_one = |charging: &ChargeOp| {
+        let ChargeOp { key, quota, charge, .. } = charging;
+        let (mut bucket, held) = replica.inspect(*key, quota);
+        let found = held.charge(&mut bucket.clone(), quota, Charge::Hits(0), now);
+        (found, held.charge(&mut bucket, quota, *charge, now))
+    };
+    charges.iter().map(preview_one).collect()
+}
+
+/// Invalidates cached denials as a group's entries are applied.
+struct DenialInvalidator {
+    group: GroupId,
+    denials: Arc<DenialCache>,
+}
+
+impl ApplyWatcher for DenialInvalidator {
+    fn on_invalidated(&self, index: u64, keys: &[Key]) {
+        self.denials.invalidate(self.group, index, keys);
+    }
+
+    fn on_snapshot_installed(&self, index: u64) {
+        self.denials.on_snapshot_installed(self.group, index);
+    }
+}
+
+/// Creates each group's cache-invalidating watcher: see
+/// [`GatewayParts::watcher`](crate::node::NodeParts::watcher).
+pub fn watcher_factory(
+    denials: &Arc<DenialCache>,
+) -> Arc<dyn Fn(GroupId) -> Arc<dyn ApplyWatcher> + Send + Sync> {
+    let denials = Arc::clone(denials);
+    Arc::new(move |group| Arc::new(DenialInvalidator { group, denials: Arc::clone(&denials) }))
+}
+
+impl Forward for Forwarder {
+    fn forward(
+        &self,
+        to: NodeId,
+        group: GroupId,
+        batch: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>> {
+        Self::forward(self, to, group, batch)
+    }
+}

@@ -1,0 +1,302 @@
+//! Calls that span several groups.
+//!
+//! All groups are called concurrently. For an atomic request each group charges all of its part or
+//! none. If the request fails as a whole, charged parts are rolled back in the background, never
+//! freeing more capacity than if they had not been charged. So no limit is exceeded, but unused
+//! capacity may be briefly unavailable.
+
+use futures_util::future::join_all;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{
+    Atomicity, Call, ChargeOp, Command, CommandError, HashSlot, Idempotency, Reply,
+};
+use tollgate_core::idempotency::KEY_BYTES_MAX;
+use tollgate_core::key::Key;
+
+use super::dispatch::{CallTiming, GroupReply};
+use super::split::{
+    GroupPart, combining_for, group_of, in_order, rolled_back_outcome, spent, split,
+};
+use super::traits::GroupId;
+use super::{CallError, CallResponse, Gateway};
+
+/// Distinguishes a rollback's idempotency key from its call's.
+const ROLLBACK_SUFFIX: &str = "~undone";
+
+/// A part of a call, and its answer.
+pub(super) type PartResult = (GroupPart, Result<GroupReply, CallError>);
+
+impl Gateway {
+    /// Charges in several groups.
+    pub(super) async fn charge_multi_group(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        self.stats.multi_group.inc();
+        let command = |part: &GroupPart| Command::Charge {
+            charges: select_part(charges, part),
+            atomicity: rule_of(rule, charges, part),
+        };
+        let results = self.call_parts(call, self.parts_of(charges), command, timing).await;
+        for (part, reply) in &results {
+            if let Ok(reply) = reply {
+                let subset = select_part(charges, part);
+                let outcomes = reply.outcomes(subset.len())?;
+                self.update_cache(call, &subset, outcomes, reply, timing);
+            }
+        }
+        if let Some(error) = merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
+            // A retry with the same idempotency key resumes where this call stopped.
+            if *rule != Atomicity::Independent && call.idempotency.is_none() {
+                self.roll_back_all(call, charges, rule, &results);
+            }
+            return Err(error);
+        }
+        let mut outcomes = merge_outcomes(charges.len(), &results)?;
+        if let Atomicity::AllOrNone(combining) = rule
+            && !combining.passes(charges, &outcomes)
+        {
+            for part in self.roll_back_all(call, charges, rule, &results) {
+                for position in part {
+                    let pair = charges.get(position).zip(outcomes.get_mut(position));
+                    pair.into_iter().for_each(|(charge, outcome)| {
+                        *outcome = rolled_back_outcome(charge, outcome)
+                    });
+                }
+            }
+        }
+        Ok(merge_responses(Reply::Outcomes(outcomes), &results))
+    }
+
+    /// Rolls back the charged parts in the background and returns their positions.
+    fn roll_back_all(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        results: &[PartResult],
+    ) -> Vec<Vec<usize>> {
+        let mut rolled_back = Vec::new();
+        for (part, reply) in results {
+            let Ok(reply) = reply else { continue };
+            let subset = select_part(charges, part);
+            let Ok(outcomes) = reply.outcomes(subset.len()) else { continue };
+            let is_charged = match rule_of(rule, charges, part) {
+                Atomicity::Independent | Atomicity::All => true,
+                Atomicity::AllOrNone(combining) => combining.passes(&subset, outcomes),
+            };
+            if is_charged {
+                self.roll_back(call, reply, spent(&subset, outcomes).cloned().collect());
+                rolled_back.push(part.positions.clone());
+            }
+        }
+        rolled_back
+    }
+
+    /// Rolls back, in the background, the charges reported in `reply`.
+    pub(super) fn roll_back(&self, call: &Call, reply: &GroupReply, charges: Vec<ChargeOp>) {
+        if charges.is_empty() {
+            return;
+        }
+        self.stats.rolled_back.add(charges.len() as u64);
+        let command = Command::RollBack { charges, charged_at: reply.at };
+        self.send_detached(
+            reply.group,
+            &Call { idempotency: call.idempotency.as_ref().map(rollback_key), command },
+        );
+    }
+
+    /// Computes the outcomes without charging.
+    pub(super) async fn preview(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        let parts = self.parts_of(charges);
+        if parts.len() < 2 {
+            let group = parts.first().map_or(1, |part| part.group);
+            return Ok(self.call_group(group, call, timing).await?.into());
+        }
+        let part_rule = match rule {
+            Atomicity::Independent => Atomicity::Independent,
+            Atomicity::All | Atomicity::AllOrNone(_) => Atomicity::All,
+        };
+        let command = |part: &GroupPart| Command::Preview {
+            charges: select_part(charges, part),
+            atomicity: part_rule.clone(),
+        };
+        let results = self.call_parts(call, parts, command, timing).await;
+        if let Some(error) = merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
+            return Err(error);
+        }
+        let previewed = |(part, reply): &PartResult| match reply {
+            Ok(GroupReply { response: Reply::Previewed { peeked: found, outcomes }, .. }) => {
+                let pairs = found.iter().copied().zip(outcomes.iter().copied());
+                part.positions.iter().copied().zip(pairs).collect::<Vec<_>>()
+            }
+            _ => Vec::new(),
+        };
+        let pairs = in_order(charges.len(), results.iter().flat_map(previewed));
+        let (found, mut outcomes): (Vec<_>, Vec<_>) =
+            pairs.ok_or(CommandError::Malformed)?.into_iter().unzip();
+        if let Atomicity::AllOrNone(combining) = rule
+            && !combining.passes(charges, &outcomes)
+        {
+            for (outcome, found) in
+                outcomes.iter_mut().zip(&found).filter(|(outcome, _)| !outcome.over)
+            {
+                *outcome = Outcome { over: false, retry_after: None, ..*found };
+            }
+        }
+        Ok(merge_responses(Reply::Previewed { peeked: found, outcomes }, &results))
+    }
+
+    /// Sends each group its part of a command that returns no data.
+    pub(super) async fn fan_out(
+        &self,
+        call: &Call,
+        charges: &[ChargeOp],
+        command: impl Fn(Vec<ChargeOp>) -> Command,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        let is_rollback = matches!(call.command, Command::RollBack { .. });
+        let command = |part: &GroupPart| command(select_part(charges, part));
+        let results = self.call_parts(call, self.parts_of(charges), command, timing).await;
+        for (part, reply) in results.iter().filter(|_| is_rollback) {
+            if let Ok(reply) = reply {
+                self.invalidate(
+                    reply,
+                    select_part(charges, part).iter().map(|charging| charging.key),
+                );
+            }
+        }
+        match merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
+            Some(error) => Err(error),
+            None => Ok(merge_responses(Reply::Done, &results)),
+        }
+    }
+
+    /// Deletes buckets. A key does not identify its group, so every group gets all keys.
+    pub(super) async fn forget(
+        &self,
+        call: &Call,
+        keys: &[Key],
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
+        let all_groups = (1..).take(self.groups.len());
+        let parts = all_groups.map(|group| GroupPart { group, positions: Vec::new() }).collect();
+        let results = self.call_parts(call, parts, |_| call.command.clone(), timing).await;
+        let mut forgotten = vec![None; keys.len()];
+        for (_, reply) in &results {
+            let Ok(reply) = reply else { continue };
+            self.invalidate(reply, keys.iter().copied());
+            let Reply::Reset(found) = &reply.response else { continue };
+            for (all, found) in forgotten.iter_mut().zip(found) {
+                *all = all.take().or_else(|| found.clone());
+            }
+        }
+        match merge_errors(results.iter().map(|(_, reply)| reply.as_ref())) {
+            Some(error) => Err(error),
+            None => Ok(merge_responses(Reply::Reset(forgotten), &results)),
+        }
+    }
+
+    /// Calls all of a call's groups concurrently.
+    pub(super) async fn call_parts(
+        &self,
+        call: &Call,
+        parts: Vec<GroupPart>,
+        command: impl Fn(&GroupPart) -> Command,
+        timing: CallTiming,
+    ) -> Vec<PartResult> {
+        let send = async |part: GroupPart| {
+            let call = Call { idempotency: call.idempotency.clone(), command: command(&part) };
+            let reply = self.call_group(part.group, &call, timing).await;
+            (part, reply)
+        };
+        join_all(parts.into_iter().map(send)).await
+    }
+
+    fn parts_of(&self, charges: &[ChargeOp]) -> Vec<GroupPart> {
+        split(charges.iter().map(|charging| charging.slot), self.groups.len())
+    }
+
+    /// A bit for the group of each slot; for no slot, that of the first group.
+    pub(super) fn mask_of(&self, slots: impl Iterator<Item = HashSlot>) -> u8 {
+        let bit = |slot| bit_of(group_of(slot, self.groups.len()));
+        let mask = slots.map(bit).fold(0, |all, bit| all | bit);
+        if mask == 0 { 1 } else { mask }
+    }
+}
+
+/// The bit of a group from 1 on.
+fn bit_of(group: GroupId) -> u8 {
+    1_u8.checked_shl(group.saturating_sub(1)).unwrap_or(0)
+}
+
+pub(super) fn select_part<T: Clone>(all: &[T], part: &GroupPart) -> Vec<T> {
+    part.positions.iter().filter_map(|position| all.get(*position)).cloned().collect()
+}
+
+fn rule_of(rule: &Atomicity, charges: &[ChargeOp], part: &GroupPart) -> Atomicity {
+    match rule {
+        Atomicity::Independent => Atomicity::Independent,
+        Atomicity::All => Atomicity::All,
+        Atomicity::AllOrNone(combining) => {
+            Atomicity::AllOrNone(combining_for(combining, charges, &part.positions))
+        }
+    }
+}
+
+fn merge_outcomes(count: usize, results: &[PartResult]) -> Result<Vec<Outcome>, CallError> {
+    let outcomes = |(part, reply): &PartResult| {
+        let outcomes =
+            reply.as_ref().ok().and_then(|reply| reply.outcomes(part.positions.len()).ok());
+        let outcomes = outcomes.unwrap_or_default().to_vec();
+        part.positions.clone().into_iter().zip(outcomes)
+    };
+    in_order(count, results.iter().flat_map(outcomes)).ok_or(CommandError::Malformed.into())
+}
+
+/// Merges responses: the latest execution time wins, and the result is a repeat only if all are.
+pub(super) fn merge_responses(response: Reply, results: &[PartResult]) -> CallResponse {
+    let last = results
+        .iter()
+        .filter_map(|(_, reply)| reply.as_ref().ok())
+        .max_by_key(|reply| reply.at.log);
+    let (at, index) = last.map(|reply| (reply.at, reply.index)).unwrap_or_default();
+    let is_repeated = results.iter().flat_map(|(_, reply)| reply).all(|reply| reply.is_repeated);
+    CallResponse { response, at, index, is_repeated }
+}
+
+/// The error of a partly failed call. It says "nothing was executed" only if no part was.
+pub(super) fn merge_errors<'a>(
+    results: impl Iterator<Item = Result<&'a GroupReply, &'a CallError>>,
+) -> Option<CallError> {
+    let (mut first, mut refused, mut is_executed) = (None, None, false);
+    for result in results {
+        match result {
+            Ok(_) => is_executed = true,
+            Err(CallError::TimedOut) => return Some(CallError::TimedOut),
+            Err(error @ CallError::Rejected(_)) => refused = refused.or(Some(*error)),
+            Err(error) => first = first.or(Some(*error)),
+        }
+    }
+    let first = first.map(|first| if is_executed { CallError::TimedOut } else { first });
+    refused.or(first)
+}
+
+/// The idempotency key of a call's rollback.
+pub(super) fn rollback_key(original: &Idempotency) -> Idempotency {
+    let len_max = KEY_BYTES_MAX - ROLLBACK_SUFFIX.len();
+    let prefix = original.key.get(..original.key.floor_char_boundary(len_max)).unwrap_or_default();
+    Idempotency {
+        key: format!("{prefix}{ROLLBACK_SUFFIX}").into(),
+        fingerprint: original.fingerprint,
+    }
+}

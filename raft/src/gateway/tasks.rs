@@ -1,0 +1,89 @@
+//! The tasks that serve a gateway.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tollgate_core::time::Clock;
+
+use super::batcher::{BatchContext, Batcher};
+use super::denial_cache::DenialCache;
+use super::leaderless::LeaderlessTimer;
+use super::proposer::{ProposalSender, Proposer};
+use super::queue::CallQueue;
+use super::stats::GatewayStats;
+use super::traits::GroupHandle;
+use super::{GatewayOptions, GatewayParts, proposer};
+
+/// Interval for sweeping expired denials.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The tasks of a gateway: two for each group.
+pub struct GatewayTasks {
+    tasks: Vec<(Batcher, Proposer)>,
+    denials: Arc<DenialCache>,
+    clock: Arc<dyn Clock>,
+}
+
+impl GatewayTasks {
+    pub(super) fn new(denials: Arc<DenialCache>, clock: Arc<dyn Clock>) -> Self {
+        Self { tasks: Vec::new(), denials, clock }
+    }
+
+    pub(super) fn add(
+        &mut self,
+        parts: &GatewayParts,
+        group: &Arc<dyn GroupHandle>,
+        queue: &Arc<CallQueue>,
+        stats: &Arc<GatewayStats>,
+        options: GatewayOptions,
+    ) -> ProposalSender {
+        let (proposals, receiver) = proposer::ProposalSender::channel();
+        let context = BatchContext {
+            me: parts.me,
+            session: parts.session,
+            group: Arc::clone(group),
+            proposals: proposals.clone(),
+            forward: Arc::clone(&parts.forward),
+            clock: Arc::clone(&parts.clock),
+            stats: Arc::clone(stats),
+            leaderless: LeaderlessTimer::new(options.leaderless_max),
+        };
+        let proposer = Proposer {
+            group: Arc::clone(group),
+            clock: Arc::clone(&parts.clock),
+            bounds: parts.bounds,
+            stats: Arc::clone(stats),
+            queue: receiver,
+        };
+        self.tasks.push((Batcher::new(context, Arc::clone(queue)), proposer));
+        proposals
+    }
+
+    /// Runs the tasks on the current runtime; dropping the future aborts them. It returns only if a
+    /// task fails, which is a bug.
+    pub async fn run(self) {
+        let mut tasks = JoinSet::new();
+        for (batcher, proposer) in self.tasks {
+            tasks.spawn(batcher.run());
+            tasks.spawn(proposer.run());
+        }
+        let mut ticker = tokio::time::interval(SWEEP_INTERVAL);
+        loop {
+            tokio::select! {
+                Some(ended) = tasks.join_next() => {
+                    let error = ended.err().map(|error| error.to_string());
+                    tracing::error!(event = "gateway_ended", error, "a task of the gateway ended");
+                    return;
+                }
+                _ = ticker.tick() => self.denials.sweep(self.clock.monotonic()),
+            }
+        }
+    }
+}
+
+impl std::fmt::Debug for GatewayTasks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("GatewayTasks").field("groups", &self.tasks.len()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,65 @@
+//! The gateway's interfaces to the groups and to other nodes.
+//!
+//! They are traits so that tests can drive any order of events without a network.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tollgate_core::bucket::Outcome;
+use tollgate_core::command::ChargeOp;
+use tollgate_core::time::{Monotonic, Now};
+
+pub use crate::group::{Committed, GroupId, ProposeError};
+use crate::types::NodeId;
+
+/// A group on this node.
+pub trait GroupHandle: Send + Sync + 'static {
+    /// The group's id.
+    fn id(&self) -> GroupId;
+
+    /// The leader and its term; `None` without a leader that has a quorum.
+    fn leader(&self) -> Option<(NodeId, u64)>;
+
+    /// The term in which this node leads.
+    fn leader_term(&self) -> Option<u64>;
+
+    /// Appends `data` if this node still leads in `term`, and awaits the responses. Call it in log
+    /// order; the first poll fixes the position.
+    fn propose(
+        &self,
+        term: u64,
+        data: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
+
+    /// The latest timestamp in this node's log and when it arrived; `None` for an empty log.
+    fn last_stamp(&self) -> Option<(Now, Monotonic)>;
+
+    /// Waits until [`Self::leader`] differs from its value at the time of this call.
+    fn leader_changed(&self) -> BoxFuture<'static, ()>;
+
+    /// Summarizes the local replica.
+    fn summary(&self) -> GroupSummary;
+
+    /// For each charge, the local replica's current state and the charge's outcome in isolation.
+    /// Empty without local state.
+    fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)>;
+}
+
+/// A summary of a group's local replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GroupSummary {
+    /// Whether its bounds are set.
+    pub is_bounded: bool,
+    /// Whether it holds anything that expires.
+    pub has_expirable: bool,
+}
+
+/// Forwards batches to other nodes.
+pub trait Forward: Send + Sync + 'static {
+    /// Sends a batch to its group's leader. Batches from one sender to one node arrive in order.
+    fn forward(
+        &self,
+        to: NodeId,
+        group: GroupId,
+        batch: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
+}

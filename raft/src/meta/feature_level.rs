@@ -1,0 +1,35 @@
+//! Feature levels gate what nodes may write to the logs, so that a cluster can mix versions.
+//!
+//! An older version ignores unknown fields, and its state would diverge. So a level's features are
+//! written only once all members support it; group 0's leader detects that and raises the cluster's
+//! level. It never goes down.
+
+/// The newest level that this version knows.
+///
+/// | level | brought |
+/// |---|---|
+/// | 1 | everything that is not below |
+/// | 2 | limits that begin spent (`cold_start: spent`) |
+/// | 3 | records of group 0 |
+/// | 4 | some more records, for what must be written even when they are full |
+/// | 5 | noted requests; shares of limits in a full ledger; changes that name their sender |
+pub const LEVEL_MAX: u32 = 5;
+
+/// The first level.
+pub const LEVEL_MIN: u32 = 1;
+
+/// From here on limits may begin spent.
+pub const LEVEL_OF_COLD_STARTS: u32 = 2;
+
+/// From here on group 0 keeps records.
+pub const LEVEL_OF_RECORDS: u32 = 3;
+
+/// From here on there is room for more records than [`RECORDS_MAX`](super::RECORDS_MAX).
+pub const LEVEL_OF_SPARE_RECORDS: u32 = 4;
+
+/// From here on buckets note their last request, so that a raised limit acts at once, and limits
+/// have shares of their own in a full ledger, instead of domains.
+pub const LEVEL_OF_NOTED_REQUESTS: u32 = 5;
+
+/// From here on a cluster change request names the sender's incarnation.
+pub(crate) const LEVEL_OF_CHANGE_SENDERS: u32 = 5;

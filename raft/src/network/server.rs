@@ -1,0 +1,409 @@
+//! The peer gRPC service. It validates every message's route before openraft sees it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use openraft::alias::SnapshotOf;
+use openraft::vote::RaftLeaderId as _;
+use tokio_util::sync::CancellationToken;
+use tollgate_proto::peer as message;
+use tollgate_proto::peer::beat_request::Kind as RequestKind;
+use tollgate_proto::peer::beat_response::Kind as ResponseKind;
+use tollgate_proto::peer::peer_server::{self, PeerServer};
+use tollgate_proto::peer::snapshot_request::Part;
+use tonic::service::Interceptor;
+use tonic::transport::Server;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::convert;
+use super::forward_server;
+use super::peer::{
+    CONNECTION_WINDOW, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW,
+};
+use super::refusals::{NOT_A_MEMBER, Refusal, RefusalStats};
+use super::secret::{ClusterSecret, RejectedPeers};
+use super::transport::{AuthFlag, Incoming, bounded};
+use crate::codec::{self, MalformedError};
+use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::meta::ClusterId;
+use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
+use crate::types::{NodeId, TypeConfig};
+
+/// Streams of one connection, at most: a few for each group.
+const STREAMS_MAX: u32 = 128;
+
+/// Maximum calls reset before this node accepted them; beyond it the connection is closed. A
+/// briefly stalled node finds one per heartbeat and group. The default of 20 would close its
+/// connection, and a busy node's repeatedly.
+const RESET_STREAMS_MAX: usize = 4_096;
+
+/// Timeout for a unary call, or for a stream's first message.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Idle timeout while receiving a snapshot.
+const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest time for one snapshot to come.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The node behind the peer service.
+pub(crate) trait PeerHandler: Send + Sync + 'static {
+    /// The group that a message is for, if it is for this node at all.
+    fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status>;
+
+    /// Whether a message that is for no single group is for this node.
+    fn check_route(&self, route: &message::Route) -> Result<(), Status>;
+
+    /// Whether this incarnation may take part in a group, or in any, as far as this node knows.
+    fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool;
+
+    /// Describes this node to a peer.
+    fn hello(&self, request: message::HelloRequest) -> message::HelloResponse;
+
+    /// Becomes a member of a new cluster, or says why not.
+    fn bootstrap(
+        &self,
+        request: message::FoundRequest,
+    ) -> BoxFuture<'static, message::FoundResponse>;
+
+    /// Admits a member's new incarnation in place of the old one, if this node leads group 0.
+    fn join(
+        &self,
+        request: message::JoinRequest,
+    ) -> BoxFuture<'static, Result<message::JoinResponse, Status>>;
+
+    /// Makes an operator's change, if this node leads the affected group.
+    fn change(
+        &self,
+        request: message::ChangeRequest,
+    ) -> BoxFuture<'static, Result<message::ChangeResponse, Status>>;
+
+    /// Puts the batch of another node into the log of a group that this one leads.
+    fn forwarded(
+        &self,
+        from: NodeId,
+        group: u32,
+        batch: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
+}
+
+/// Serves until `shutdown`, then drains in-flight calls; streams end at once.
+pub(crate) async fn serve(
+    handler: Arc<dyn PeerHandler>,
+    secret: ClusterSecret,
+    refusals: Arc<RefusalStats>,
+    executor: BlockingExecutor,
+    incoming: Incoming,
+    shutdown: CancellationToken,
+) {
+    let incoming = bounded(incoming, Arc::clone(&refusals));
+    let auth = AuthInterceptor::new(secret, Arc::clone(&refusals));
+    let service =
+        PeerServer::new(PeerService { handler, refusals, executor, shutdown: shutdown.clone() })
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let service = tonic::service::interceptor::InterceptedService::new(service, auth);
+    let served = Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_concurrent_streams(STREAMS_MAX)
+        .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS_MAX))
+        .serve_with_incoming_shutdown(service, incoming, shutdown.cancelled_owned());
+    if let Err(error) = served.await {
+        tracing::error!(event = "peer_listener_ended", %error);
+    }
+}
+
+/// Checks the cluster secret before any of the message is read.
+#[derive(Clone)]
+struct AuthInterceptor {
+    secret: ClusterSecret,
+    rejected: Arc<RejectedPeers>,
+    refusals: Arc<RefusalStats>,
+}
+
+impl AuthInterceptor {
+    fn new(secret: ClusterSecret, refusals: Arc<RefusalStats>) -> Self {
+        Self { secret, rejected: Arc::default(), refusals }
+    }
+}
+
+impl Interceptor for AuthInterceptor {
+    fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
+        if !self.secret.verify(request.metadata()) {
+            let _ = self.refusals.count(Refusal::WrongSecret);
+            self.rejected.add(request.metadata());
+            return Err(Status::unauthenticated("not the secret of this cluster"));
+        }
+        self.rejected.remove(request.metadata());
+        if let Some(flag) = request.extensions().get::<AuthFlag>() {
+            flag.set();
+        }
+        Ok(request)
+    }
+}
+
+/// Why a message is not for this node.
+pub(crate) fn misrouted(reason: &'static str) -> Status {
+    Status::failed_precondition(reason)
+}
+
+impl From<MalformedError> for Status {
+    fn from(malformed: MalformedError) -> Self {
+        Self::invalid_argument(malformed.to_string())
+    }
+}
+
+struct PeerService {
+    handler: Arc<dyn PeerHandler>,
+    refusals: Arc<RefusalStats>,
+    executor: BlockingExecutor,
+    shutdown: CancellationToken,
+}
+
+type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
+
+impl PeerService {
+    /// The first message of a stream.
+    async fn first<T>(requests: &mut Streaming<T>) -> Result<T, Status> {
+        let first = tokio::time::timeout(CALL_TIMEOUT, requests.message()).await;
+        let first = first.map_err(|_| Status::deadline_exceeded("nothing came"))?;
+        first?.ok_or_else(|| MalformedError("an empty stream").into())
+    }
+
+    /// Ends with the node.
+    fn until_shutdown<T: 'static>(
+        &self,
+        responses: impl Stream<Item = Result<T, Status>> + Send + 'static,
+    ) -> Response<ResponseStream<T>> {
+        let shutdown = self.shutdown.clone();
+        Response::new(responses.take_until(shutdown.cancelled_owned()).boxed())
+    }
+
+    /// Refuses a non-member's vote request while there is a leader. openraft's own rule lasts only
+    /// for the leader's lease, and exempts candidates that claim a leadership transfer.
+    fn check_candidate(
+        &self,
+        group: &Group,
+        from: NodeId,
+        kind: Option<&RequestKind>,
+    ) -> Result<(), Status> {
+        let is_vote = matches!(kind, Some(RequestKind::Vote(_) | RequestKind::PreVote(_)));
+        if !is_vote || self.handler.is_member(Some(group.id()), from) || !group.has_leader() {
+            return Ok(());
+        }
+        Err(self.refuse_non_member(from))
+    }
+
+    fn refuse_non_member(&self, from: NodeId) -> Status {
+        self.refusals.count_non_member(from);
+        Status::permission_denied(NOT_A_MEMBER)
+    }
+}
+
+#[tonic::async_trait]
+impl peer_server::Peer for PeerService {
+    type AppendStream = ResponseStream<message::AppendResponse>;
+    type ForwardStream = ResponseStream<message::ForwardResponse>;
+
+    async fn append(
+        &self,
+        request: Request<Streaming<message::AppendRequest>>,
+    ) -> Result<Response<Self::AppendStream>, Status> {
+        let mut requests = request.into_inner();
+        let first = Self::first(&mut requests).await?;
+        let route = first.route.clone().ok_or(MalformedError("no route"))?;
+        let group = self.handler.group(&route)?;
+        let follower = Arc::clone(&group);
+        let requests = stream::unfold((Some(first), requests), move |(first, mut requests)| {
+            let follower = Arc::clone(&follower);
+            async move {
+                let request = match first {
+                    Some(first) => first,
+                    None => requests.message().await.ok()??,
+                };
+                match convert::read_append(route.from, request) {
+                    Ok(request) => {
+                        follower.record_contact(route.from);
+                        Some((request, (None, requests)))
+                    }
+                    Err(malformed) => {
+                        tracing::warn!(event = "peer_message_refused", %malformed, group = route.group);
+                        None
+                    }
+                }
+            }
+        });
+        let responses = group.raft().stream_append(requests).map(|result| match result {
+            Ok(result) => Ok(convert::append_response(&result)),
+            Err(fatal) => Err(Status::unavailable(fatal.to_string())),
+        });
+        Ok(self.until_shutdown(responses))
+    }
+
+    async fn beat(
+        &self,
+        request: Request<message::BeatRequest>,
+    ) -> Result<Response<message::BeatResponse>, Status> {
+        let message::BeatRequest { route, kind } = request.into_inner();
+        let route = route.ok_or(MalformedError("no route"))?;
+        let group = self.handler.group(&route)?;
+        self.check_candidate(&group, route.from, kind.as_ref())?;
+        let result =
+            tokio::time::timeout(CALL_TIMEOUT, handle_beat(&group, route.from, kind)).await;
+        let kind = result.map_err(|_| Status::deadline_exceeded("the group is busy"))??;
+        Ok(Response::new(message::BeatResponse { kind: Some(kind) }))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<message::SnapshotRequest>>,
+    ) -> Result<Response<message::SnapshotResponse>, Status> {
+        let mut requests = request.into_inner();
+        let Some(Part::Begin(begin)) = Self::first(&mut requests).await?.part else {
+            return Err(MalformedError("a snapshot without begin").into());
+        };
+        let message::SnapshotBegin { route, vote } = begin;
+        let route = route.ok_or(MalformedError("no route"))?;
+        let group = self.handler.group(&route)?;
+        let vote = codec::read_vote(vote)?;
+        if *vote.leader_id.node_id() != route.from {
+            return Err(MalformedError("a snapshot that does not come from its leader").into());
+        }
+        let Ok(_receiving) = Arc::clone(&group.receiving).try_acquire_owned() else {
+            return Err(Status::resource_exhausted("another snapshot is coming in"));
+        };
+        let cluster = ClusterId::from_bytes(&route.cluster).ok_or(MalformedError("no cluster"))?;
+        let owner = GroupRef { cluster, group: route.group };
+        let received = async {
+            let snapshot = receive(requests, owner, self.executor).await?;
+            let installed = group.raft().install_full_snapshot(vote, snapshot).await;
+            installed.map_err(|fatal| Status::unavailable(fatal.to_string()))
+        };
+        let installed = tokio::select! {
+            () = self.shutdown.cancelled() => return Err(Status::unavailable("the node is shutting down")),
+            installed = tokio::time::timeout(SNAPSHOT_TIMEOUT, received) => installed,
+        };
+        let installed = installed.map_err(|_| Status::deadline_exceeded("too slow"))??;
+        let vote = Some(codec::vote(&installed.vote));
+        Ok(Response::new(message::SnapshotResponse { vote }))
+    }
+
+    async fn forward(
+        &self,
+        request: Request<Streaming<message::ForwardRequest>>,
+    ) -> Result<Response<Self::ForwardStream>, Status> {
+        let mut requests = request.into_inner();
+        let route = Self::first(&mut requests).await?.route.ok_or(MalformedError("no route"))?;
+        self.handler.check_route(&route)?;
+        if !self.handler.is_member(None, route.from) {
+            return Err(self.refuse_non_member(route.from));
+        }
+        let (handler, refusals) = (Arc::clone(&self.handler), Arc::clone(&self.refusals));
+        let responses = forward_server::response_stream(handler, refusals, route.from, requests);
+        Ok(self.until_shutdown(responses.map(Ok)))
+    }
+
+    async fn hello(
+        &self,
+        request: Request<message::HelloRequest>,
+    ) -> Result<Response<message::HelloResponse>, Status> {
+        Ok(Response::new(self.handler.hello(request.into_inner())))
+    }
+
+    async fn found(
+        &self,
+        request: Request<message::FoundRequest>,
+    ) -> Result<Response<message::FoundResponse>, Status> {
+        let pending = self.handler.bootstrap(request.into_inner());
+        let result = tokio::time::timeout(CALL_TIMEOUT, pending).await;
+        result.map(Response::new).map_err(|_| Status::deadline_exceeded("bootstrap timed out"))
+    }
+
+    async fn join(
+        &self,
+        request: Request<message::JoinRequest>,
+    ) -> Result<Response<message::JoinResponse>, Status> {
+        let joined = tokio::time::timeout(CALL_TIMEOUT, self.handler.join(request.into_inner()));
+        let joined = joined.await.map_err(|_| Status::deadline_exceeded("not joined in time"))?;
+        joined.map(Response::new)
+    }
+
+    async fn change(
+        &self,
+        request: Request<message::ChangeRequest>,
+    ) -> Result<Response<message::ChangeResponse>, Status> {
+        let changed = tokio::time::timeout(CALL_TIMEOUT, self.handler.change(request.into_inner()));
+        let changed =
+            changed.await.map_err(|_| Status::deadline_exceeded("not changed in time"))?;
+        changed.map(Response::new)
+    }
+}
+
+async fn handle_beat(
+    group: &Group,
+    from: NodeId,
+    kind: Option<RequestKind>,
+) -> Result<ResponseKind, Status> {
+    let unavailable = |fatal: &dyn std::fmt::Display| Status::unavailable(fatal.to_string());
+    Ok(match kind.ok_or(MalformedError("a call without kind"))? {
+        RequestKind::Append(request) => {
+            let request = convert::read_append(from, request)?;
+            group.record_contact(from);
+            let (previous, last) = (request.prev_log_id, request.entries.last());
+            let last = last.map(|entry| entry.log_id).or(previous);
+            let response = group.raft().append_entries(request).await;
+            let response = response.map_err(|fatal| unavailable(&fatal))?;
+            if response.is_conflict() && previous.is_none() {
+                return Err(MalformedError("a conflict without a log id").into());
+            }
+            ResponseKind::Append(convert::append_response(
+                &response.into_stream_result(previous, last),
+            ))
+        }
+        RequestKind::Vote(request) => {
+            let request = convert::read_vote_request(from, request)?;
+            let response = group.raft().vote(request).await.map_err(|fatal| unavailable(&fatal))?;
+            ResponseKind::Vote(convert::vote_response(&response))
+        }
+        RequestKind::PreVote(request) => {
+            let request = convert::read_vote_request(from, request)?;
+            let response =
+                group.raft().pre_vote(request).await.map_err(|fatal| unavailable(&fatal))?;
+            ResponseKind::Vote(convert::vote_response(&response))
+        }
+        RequestKind::Transfer(request) => {
+            let request = convert::read_transfer(from, request)?;
+            let response = group.raft().handle_transfer_leader(request).await;
+            ResponseKind::Transfer(convert::transfer_response(
+                &response.map_err(|fatal| unavailable(&fatal))?,
+            ))
+        }
+    })
+}
+
+async fn receive(
+    mut requests: Streaming<message::SnapshotRequest>,
+    owner: GroupRef,
+    executor: BlockingExecutor,
+) -> Result<SnapshotOf<TypeConfig, SnapshotData>, Status> {
+    let invalid = |invalid: &dyn std::fmt::Display| Status::invalid_argument(invalid.to_string());
+    let mut receiver = SnapshotReceiver::new(owner, executor);
+    loop {
+        let next = tokio::time::timeout(SNAPSHOT_IDLE_TIMEOUT, requests.message()).await;
+        match next.map_err(|_| Status::deadline_exceeded("the snapshot stopped"))?? {
+            Some(message::SnapshotRequest { part: Some(Part::Frame(frame)) }) => {
+                receiver.push(frame).await.map_err(|error| invalid(&error))?;
+            }
+            Some(_) => return Err(MalformedError("a snapshot within a snapshot").into()),
+            None => break,
+        }
+    }
+    let (meta, snapshot) = receiver.finish().map_err(|error| invalid(&error))?;
+    Ok(SnapshotOf::<TypeConfig, SnapshotData> { meta, snapshot })
+}

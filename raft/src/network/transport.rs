@@ -1,0 +1,300 @@
+//! Connections between nodes: TCP, or a simulated transport.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Sleep;
+use tonic::transport::server::Connected;
+
+use super::refusals::{Refusal, RefusalStats};
+
+/// Maximum inbound connections; each peer normally opens three.
+pub const CONNECTIONS_MAX: usize = 128;
+
+/// How long a connection may stay open without presenting the cluster secret.
+pub const AUTH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// DNS timeout; shorter than the overall dial timeout.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Wait after an error of the listener that another connection cannot help (no descriptors).
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A bidirectional byte stream.
+pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
+
+/// A connection.
+pub type BoxIo = Box<dyn Io>;
+
+/// A stream of inbound connections.
+pub type Incoming = BoxStream<'static, io::Result<BoxIo>>;
+
+/// How a connection to a peer is made.
+pub trait Dial: Send + Sync + 'static {
+    /// Connects to `host:port`. The caller sets the timeout. The error is `NotFound` if the host
+    /// has no address.
+    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>>;
+}
+
+/// Over TCP.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TcpDial;
+
+impl Dial for TcpDial {
+    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        Box::pin(async move { Ok(Box::new(connect(&address).await?) as BoxIo) })
+    }
+}
+
+/// The connections that a listener accepts.
+pub fn incoming(listener: TcpListener) -> Incoming {
+    incoming_with(listener, |stream, _| Box::new(stream))
+}
+
+/// A listener's connections, each wrapped by `wrap`. Slow work must be deferred to the first read
+/// or write, which has a timeout.
+pub fn incoming_with(
+    listener: TcpListener,
+    wrap: impl Fn(TcpStream, SocketAddr) -> BoxIo + Send + 'static,
+) -> Incoming {
+    stream::unfold((listener, wrap), |(listener, wrap)| async {
+        let accepted = accept(&listener).await;
+        if accepted.is_err() {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
+        Some((accepted.map(|(stream, from)| wrap(stream, from)), (listener, wrap)))
+    })
+    .boxed()
+}
+
+async fn connect(address: &str) -> io::Result<TcpStream> {
+    let resolved = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host(address)).await;
+    let resolved = resolved.unwrap_or_else(|_| Err(io::Error::other("no name server answers")));
+    let resolved = resolved.map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
+    let resolved: Vec<_> = resolved.collect();
+    TcpStream::connect(resolved.as_slice()).await.map(with_nodelay)
+}
+
+async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
+    listener.accept().await.map(|(stream, from)| (with_nodelay(stream), from))
+}
+
+/// Small messages must not wait for the acknowledgement of the ones before: Nagle's algorithm and
+/// delayed acknowledgements together cost 40 ms. A socket that refuses works all the same.
+fn with_nodelay(stream: TcpStream) -> TcpStream {
+    let _ = stream.set_nodelay(true);
+    stream
+}
+
+/// An accepted connection: counted, and closed unless it authenticates.
+pub(super) struct PeerConnection {
+    io: BoxIo,
+    is_authenticated: Arc<AtomicBool>,
+    /// Cleared on authentication.
+    auth_deadline: Option<Pin<Box<Sleep>>>,
+    /// Counts it, once, if it does not show the secret in time.
+    refusals: Option<Arc<RefusalStats>>,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Set once a connection has presented the secret.
+#[derive(Clone, Debug)]
+pub(super) struct AuthFlag(Arc<AtomicBool>);
+
+impl AuthFlag {
+    pub(super) fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Bounds the connections: those beyond [`CONNECTIONS_MAX`] are closed at once.
+pub(super) fn bounded(
+    incoming: Incoming,
+    refusals: Arc<RefusalStats>,
+) -> BoxStream<'static, io::Result<PeerConnection>> {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    incoming
+        .filter_map(move |accepted| {
+            let permit = Arc::clone(&permits).try_acquire_owned().ok();
+            let accepted = match (accepted, permit) {
+                (Ok(io), Some(permit)) => Some(Ok(PeerConnection {
+                    io,
+                    is_authenticated: Arc::default(),
+                    auth_deadline: Some(Box::pin(tokio::time::sleep(AUTH_TIMEOUT))),
+                    refusals: Some(Arc::clone(&refusals)),
+                    _permit: permit,
+                })),
+                (Ok(_), None) => {
+                    if let Some(number) = refusals.count(Refusal::Connections) {
+                        tracing::warn!(
+                            event = "peer_connection_refused",
+                            number,
+                            "there are {CONNECTIONS_MAX} peer connections, which is the maximum"
+                        );
+                    }
+                    None
+                }
+                (Err(error), _) => {
+                    tracing::warn!(event = "peer_not_accepted", %error);
+                    None
+                }
+            };
+            futures_util::future::ready(accepted)
+        })
+        .boxed()
+}
+
+impl PeerConnection {
+    /// Ready with an error when the authentication deadline passes.
+    fn poll_auth_timeout(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+        let Some(until) = &mut self.auth_deadline else { return Poll::Pending };
+        if self.is_authenticated.load(Ordering::Relaxed) {
+            self.auth_deadline = None;
+            return Poll::Pending;
+        }
+        let expired = until.as_mut().poll(cx);
+        if expired.is_ready()
+            && let Some(refusals) = self.refusals.take()
+            && let Some(number) = refusals.count(Refusal::AuthTimeout)
+        {
+            tracing::info!(
+                event = "peer_stranger_closed",
+                number,
+                "a connection to cluster.listen did not present cluster.secret in time"
+            );
+        }
+        expired.map(|()| io::Error::from(io::ErrorKind::TimedOut))
+    }
+}
+
+impl Connected for PeerConnection {
+    type ConnectInfo = AuthFlag;
+
+    fn connect_info(&self) -> AuthFlag {
+        AuthFlag(Arc::clone(&self.is_authenticated))
+    }
+}
+
+impl AsyncRead for PeerConnection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if let Poll::Ready(error) = self.poll_auth_timeout(cx) {
+            return Poll::Ready(Err(error));
+        }
+        Pin::new(&mut self.io).poll_read(cx, buf)
+    }
+}
+
+impl AsyncWrite for PeerConnection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn both_ends_set_tcp_nodelay() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let (inbound, dialed) = tokio::join!(accept(&listener), connect(&address));
+        let ((inbound, _), dialed) = (inbound.unwrap(), dialed.unwrap());
+        assert!(inbound.nodelay().unwrap());
+        assert!(dialed.nodelay().unwrap());
+    }
+
+    #[tokio::test]
+    async fn dns_failure_differs_from_refusal() {
+        let held = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let closed = held.local_addr().unwrap().to_string();
+        drop(held);
+        // RFC 6761, 6.4: no name below `invalid` has an address.
+        for (address, kind) in [
+            ("nobody.invalid:1", io::ErrorKind::NotFound),
+            (closed.as_str(), io::ErrorKind::ConnectionRefused),
+        ] {
+            assert_eq!(connect(address).await.unwrap_err().kind(), kind, "{address}");
+        }
+    }
+
+    fn connections(count: usize) -> (Incoming, Vec<tokio::io::DuplexStream>) {
+        let (ours, theirs): (Vec<_>, Vec<_>) = (0..count).map(|_| tokio::io::duplex(64)).unzip();
+        (stream::iter(ours).map(|io| Ok(Box::new(io) as BoxIo)).boxed(), theirs)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unauthenticated_connection_times_out() {
+        let (incoming, _theirs) = connections(1);
+        let refusals = Arc::<RefusalStats>::default();
+        let mut accepted = bounded(incoming, Arc::clone(&refusals)).next().await.unwrap().unwrap();
+        for _ in 0..2 {
+            let ended = accepted.read(&mut [0; 1]).await.unwrap_err();
+            assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
+        }
+        assert!(refusals.totals().contains(&(Refusal::AuthTimeout, 1)), "{refusals:?}");
+
+        let (incoming, mut theirs) = connections(1);
+        let mut accepted = bounded(incoming, Arc::default()).next().await.unwrap().unwrap();
+        accepted.connect_info().set();
+        let later = async {
+            tokio::time::sleep(2 * AUTH_TIMEOUT).await; // tidy: virtual time
+            theirs[0].write_all(b"x").await.unwrap();
+        };
+        let mut byte = [0; 1];
+        let (read, ()) = tokio::join!(accepted.read(&mut byte), later);
+        assert_eq!(read.unwrap(), 1);
+    }
+
+    #[tokio::test]
+    async fn connections_beyond_their_bound_are_closed() {
+        let (incoming, mut theirs) = connections(CONNECTIONS_MAX + 1);
+        let refusals = Arc::<RefusalStats>::default();
+        let accepted: Vec<_> = bounded(incoming, Arc::clone(&refusals)).collect().await;
+        assert_eq!(accepted.len(), CONNECTIONS_MAX);
+        assert!(refusals.totals().contains(&(Refusal::Connections, 1)), "{refusals:?}");
+        assert_eq!(theirs[CONNECTIONS_MAX].read(&mut [0; 1]).await.unwrap(), 0);
+    }
+}

@@ -1,0 +1,282 @@
+//! Operator changes to a cluster's membership and leaders.
+//!
+//! The leader of the affected group makes the change; any other node forwards the request to its
+//! peers.
+
+use std::time::Duration;
+
+use tollgate_proto::peer as message;
+use tollgate_proto::peer::change_request::Kind;
+use tonic::Status;
+
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use crate::bootstrap;
+use crate::group::{Group, GroupId};
+use crate::meta::{
+    ClusterId, ClusterSpec, LEVEL_OF_CHANGE_SENDERS, META_GROUP, MetaState, NO_INCARNATION,
+};
+use crate::network::{NOT_A_MEMBER, NetworkFactory, misrouted};
+use crate::types::NodeId;
+
+/// Longest wait for a new leader.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Interval for polling the leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// What is to change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ClusterChange {
+    /// A node of this name may join, as one more member.
+    Invite(String),
+    /// The member of this name belongs to the cluster no more, or is no longer invited.
+    Remove(String),
+    /// A member is to lead a group.
+    Lead {
+        /// Which; 0 is the one that knows the members.
+        group: GroupId,
+        /// The member's name.
+        name: String,
+    },
+}
+
+/// Why nothing was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The change is invalid or unsafe.
+    #[error("{0}")]
+    Refused(String),
+    /// No leader was reached, or the outcome is unknown.
+    #[error("no leader answered: whether it was changed is not known")]
+    NoResponse,
+}
+
+impl ClusterChange {
+    /// Validates the change against this node's view of the cluster.
+    ///
+    /// # Errors
+    ///
+    /// Why not.
+    pub fn validate(&self, spec: &ClusterSpec) -> Result<(), String> {
+        let unknown = |name: &str| {
+            let names: Vec<_> = spec.members().iter().map(|one| one.member.name.as_str()).collect();
+            format!("no member is called {name}; there are {}", names.join(", "))
+        };
+        match self {
+            Self::Invite(name) if spec.by_name(name).is_some() => {
+                Err(format!("{name} is a member"))
+            }
+            Self::Invite(name) if spec.invited().contains(name) => {
+                Err(format!("{name} is invited already: start it"))
+            }
+            Self::Invite(name) if spec.with_invitation(name).is_none() => {
+                Err(format!("{name} cannot be a name, or the cluster is full"))
+            }
+            Self::Remove(name)
+                if spec.by_name(name).is_none() && !spec.invited().contains(name) =>
+            {
+                Err(unknown(name))
+            }
+            Self::Remove(name) if spec.without_member(name).is_none() => {
+                Err(format!("{name} is the last member"))
+            }
+            Self::Lead { group, .. } if *group > spec.groups() => {
+                Err(format!("there is no group {group}: they are 0 to {}", spec.groups()))
+            }
+            Self::Lead { name, .. } if spec.by_name(name).is_none() => Err(unknown(name)),
+            Self::Invite(_) | Self::Remove(_) | Self::Lead { .. } => Ok(()),
+        }
+    }
+
+    /// The group whose leader makes it.
+    fn group(&self) -> GroupId {
+        match self {
+            Self::Invite(_) | Self::Remove(_) => META_GROUP,
+            Self::Lead { group, .. } => *group,
+        }
+    }
+
+    pub(super) fn to_message(&self, cluster: ClusterId, from: NodeId) -> message::ChangeRequest {
+        let kind = match self.clone() {
+            Self::Invite(name) => Kind::Invite(name),
+            Self::Remove(name) => Kind::Remove(name),
+            Self::Lead { group, name } => Kind::Lead(message::Lead { group, name }),
+        };
+        let cluster = cluster.to_bytes().to_vec().into();
+        message::ChangeRequest { cluster, from, kind: Some(kind) }
+    }
+
+    fn from_message(kind: Kind) -> Self {
+        match kind {
+            Kind::Invite(name) => Self::Invite(name),
+            Kind::Remove(name) => Self::Remove(name),
+            Kind::Lead(message::Lead { group, name }) => Self::Lead { group, name },
+        }
+    }
+}
+
+/// Makes a change locally, or forwards it to the leader.
+pub(super) async fn submit_change(
+    node: &NodeInner,
+    submit_change: ClusterChange,
+) -> Result<(), ChangeError> {
+    if node.is_removed() {
+        return Err(ChangeError::Refused(node.removal_message()));
+    }
+    let running = node.running().ok_or(ChangeError::NoResponse)?;
+    if let Ok(result) = apply(&running, &submit_change).await {
+        return result.map_err(ChangeError::Refused);
+    }
+    let request = submit_change.to_message(running.cluster, running.id);
+    match bootstrap::request_change(&node.peers, &node.local(), &request).await {
+        Some(refused) if refused.is_empty() => Ok(()),
+        Some(refused) => Err(ChangeError::Refused(refused)),
+        None => Err(ChangeError::NoResponse),
+    }
+}
+
+/// Handles a change forwarded by another node.
+///
+/// # Errors
+///
+/// If this node does not lead the affected group: another one may answer.
+pub(super) async fn handle_change(
+    node: &NodeInner,
+    request: message::ChangeRequest,
+) -> Result<message::ChangeResponse, Status> {
+    let running = node.running().ok_or_else(|| misrouted("a member of no cluster"))?;
+    if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
+        return Err(misrouted("another cluster"));
+    }
+    let kind = request.kind.ok_or_else(|| Status::invalid_argument("no change"))?;
+    let change = ClusterChange::from_message(kind);
+    if !may_change(&running, request.from) {
+        // Only the leader is sure to know all members.
+        require_leader(&running, &change)?;
+        node.peers.refusals.count_non_member(request.from);
+        return Ok(message::ChangeResponse { refused: NOT_A_MEMBER.to_owned() });
+    }
+    let result = apply(&running, &change).await?;
+    Ok(message::ChangeResponse { refused: result.err().unwrap_or_default() })
+}
+
+/// Whether this incarnation may request changes. Older feature levels do not name the sender.
+fn may_change(running: &RunningGroups, from: NodeId) -> bool {
+    let is_old = running.membership.spec().level() < LEVEL_OF_CHANGE_SENDERS;
+    from == NO_INCARNATION && is_old || running.is_listed(from)
+}
+
+/// The group that a change affects, and the term in which this node leads it.
+fn require_leader<'a>(
+    running: &'a RunningGroups,
+    change: &ClusterChange,
+) -> Result<(&'a Group, u64), Status> {
+    let group = running.group(change.group());
+    let group: &Group = group.ok_or_else(|| misrouted("no such group"))?;
+    let term = group.is_leader().ok_or_else(|| misrouted("another node leads"))?;
+    Ok((group, term))
+}
+
+async fn apply(
+    running: &RunningGroups,
+    change: &ClusterChange,
+) -> Result<Result<(), String>, Status> {
+    let spec = running.membership.spec();
+    if let Err(refused) = change.validate(&spec) {
+        return Ok(Err(refused));
+    }
+    let (group, term) = require_leader(running, change)?;
+    let entry = match change {
+        ClusterChange::Invite(name) => MetaState::invite_entry(name),
+        ClusterChange::Remove(name) => {
+            if let Err(refused) = check_quorum(running, &spec, name) {
+                return Ok(Err(refused));
+            }
+            MetaState::remove_entry(name)
+        }
+        ClusterChange::Lead { name, .. } => {
+            return Ok(transfer_leader(group, &running.factory, &spec, name).await);
+        }
+    };
+    group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))?;
+    tracing::info!(event = "members_changed", change = ?change);
+    Ok(Ok(()))
+}
+
+/// Requires a live majority without the member: a lost quorum could not be restored.
+fn check_quorum(running: &RunningGroups, spec: &ClusterSpec, name: &str) -> Result<(), String> {
+    let Some(target) = spec.by_name(name) else { return Ok(()) };
+    let others = spec.members().len() - 1;
+    for group in &running.groups {
+        // Only a group's leader sees its progress; this node leads at least group 0.
+        let Some(progress) = group.leader_view() else { continue };
+        let local = *group.raft().node_id();
+        let is_up = |id: u64| id != target.id && (id == local || progress.caught_up.contains(&id));
+        let up = spec.members().iter().filter(|member| is_up(member.id)).count();
+        if up <= others / 2 {
+            return Err(format!(
+                "without {name}, only {up} of {others} members would be there, which is no majority"
+            ));
+        }
+    }
+    Ok(())
+}
+
+async fn transfer_leader(
+    group: &Group,
+    factory: &NetworkFactory,
+    spec: &ClusterSpec,
+    name: &str,
+) -> Result<(), String> {
+    let Some(target) = spec.by_name(name) else {
+        return Err(format!("no member is called {name}"));
+    };
+    if target.id == *group.raft().node_id() {
+        return Ok(());
+    }
+    let is_ready =
+        || group.leader_view().is_some_and(|progress| progress.caught_up.contains(&target.id));
+    let transfer = async {
+        // Retry: a busy member may briefly lag, or need longer than proposals are paused.
+        while group.leader().map(|(leader, _)| leader) != Some(target.id) {
+            if !is_ready() || group.transfer_to(target.id, factory).await.is_err() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    let transfer = tokio::time::timeout(TRANSFER_TIMEOUT, transfer).await;
+    transfer.map_err(|_| match is_ready() {
+        true => format!("{name} did not take the lead in time"),
+        false => format!("{name} does not answer, or does not have all entries yet"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::tests::three_members;
+
+    #[test]
+    fn invalid_changes_explain_the_reason() {
+        let spec = three_members(1);
+        let lead = |group, name: &str| ClusterChange::Lead { group, name: name.into() };
+        for (change, expected) in [
+            (ClusterChange::Invite("b".into()), "b is a member"),
+            (ClusterChange::Invite("two words".into()), "cannot be a name"),
+            (ClusterChange::Remove("d".into()), "there are a, b, c"),
+            (lead(4, "a"), "no group 4"),
+            (lead(1, "d"), "there are a, b, c"),
+        ] {
+            let refused = change.validate(&spec).unwrap_err();
+            assert!(refused.contains(expected), "{refused}");
+        }
+        for change in
+            [ClusterChange::Invite("d".into()), ClusterChange::Remove("a".into()), lead(0, "c")]
+        {
+            assert_eq!(change.validate(&spec), Ok(()));
+            let Some(kind) = change.to_message(ClusterId(1), 1).kind else { panic!("no kind") };
+            assert_eq!(ClusterChange::from_message(kind), change);
+        }
+    }
+}

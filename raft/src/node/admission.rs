@@ -1,0 +1,148 @@
+//! Admission of a member's new incarnation by the leader of group 0.
+//!
+//! It only records the incarnation; `reconcile.rs` makes it a voter in every group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tollgate_proto::peer as message;
+use tonic::Status;
+
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use crate::bootstrap;
+use crate::group::ProposeError;
+use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState, NO_INCARNATION};
+use crate::network::misrouted;
+use crate::types::{Member, NodeId};
+
+/// Timeout for probing the incarnation that would be replaced.
+const ALIVE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// An incarnation that became a member without operator action.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Admission {
+    /// The member's name.
+    pub name: String,
+    /// Where it is reached.
+    pub address: String,
+    /// The incarnation's id.
+    pub id: NodeId,
+    /// The incarnation it replaced; `None` if it was invited.
+    pub replaces: Option<NodeId>,
+    /// Whether its entry is known to be committed; else it may be.
+    pub is_committed: bool,
+}
+
+/// Called for every incarnation that this node admits.
+pub(super) type OnAdmitted = Arc<dyn Fn(&Admission) + Send + Sync>;
+
+/// Reports an admission when dropped, so also if its caller has gone meanwhile.
+struct AdmissionReporter {
+    on_admitted: Option<OnAdmitted>,
+    admission: Admission,
+}
+
+impl AdmissionReporter {
+    fn new(node: &NodeInner, joiner: &Incarnation, previous: NodeId) -> Self {
+        let Member { name, address } = joiner.member.clone();
+        let replaces = (previous != NO_INCARNATION).then_some(previous);
+        let admission = Admission { name, address, id: joiner.id, replaces, is_committed: false };
+        Self { on_admitted: node.on_admitted.get().cloned(), admission }
+    }
+}
+
+impl Drop for AdmissionReporter {
+    fn drop(&mut self) {
+        if let Some(callback) = &self.on_admitted {
+            callback(&self.admission);
+        }
+    }
+}
+
+/// Handles a join request.
+///
+/// # Errors
+///
+/// If this node does not lead group 0, or does not any more: another one may answer.
+pub(super) async fn admit(
+    node: &NodeInner,
+    request: message::JoinRequest,
+) -> Result<message::JoinResponse, Status> {
+    let running = node.running().ok_or_else(|| misrouted("a member of no cluster"))?;
+    if ClusterId::from_bytes(&request.cluster) != Some(running.cluster) {
+        return Err(misrouted("another cluster"));
+    }
+    let member = request.member.ok_or_else(|| Status::invalid_argument("no member"))?;
+    let (level, supported) = (running.membership.spec().level(), request.level.max(LEVEL_MIN));
+    if level > supported {
+        let refused = format!(
+            "the cluster is at feature level {level}, and this node agrees to {supported}: start a newer \
+             version, or raise cluster.feature_level_max"
+        );
+        return Ok(message::JoinResponse { spec: None, refused });
+    }
+    let response = match assign_slot(node, &running, &Incarnation::from_message(member)).await? {
+        Ok(spec) => message::JoinResponse { spec: Some(spec.to_message()), refused: String::new() },
+        Err(refused) => message::JoinResponse { spec: None, refused },
+    };
+    Ok(response)
+}
+
+async fn assign_slot(
+    node: &NodeInner,
+    running: &RunningGroups,
+    joiner: &Incarnation,
+) -> Result<Result<Arc<ClusterSpec>, String>, Status> {
+    let not_leader = || misrouted("another node leads");
+    let meta = running.groups.first().ok_or_else(not_leader)?;
+    let term = meta.is_leader().ok_or_else(not_leader)?;
+    let name = &joiner.member.name;
+    let spec = running.membership.spec();
+    let previous = match spec.by_name(name) {
+        Some(previous) if previous.id == joiner.id => return Ok(Ok(spec)),
+        Some(previous) => {
+            let address = &previous.member.address;
+            if is_alive(node, previous, joiner).await {
+                return Ok(Err(format!(
+                    "{name} lives, at {address}: two processes have its name; end one of them, or give it a \
+                     name of its own"
+                )));
+            }
+            previous.id
+        }
+        None if spec.invited().contains(name) => NO_INCARNATION,
+        None => {
+            let cluster = running.cluster;
+            return Ok(Err(format!(
+                "no member of the cluster {cluster} is called {name}: `tollgate cluster add {name}` \
+                 lets it in"
+            )));
+        }
+    };
+    let entry = MetaState::join_entry(joiner, previous);
+    let mut report = AdmissionReporter::new(node, joiner, previous);
+    let proposed = meta.propose(term, entry).await;
+    if matches!(proposed, Err(ProposeError::NotLeader(_))) {
+        report.on_admitted = None;
+    }
+    proposed.map_err(|error| Status::unavailable(error.to_string()))?;
+    let spec = running.membership.spec();
+    if spec.member(joiner.id).is_none() {
+        report.on_admitted = None;
+        return Ok(Err(format!("another process took the place of {name} meanwhile")));
+    }
+    report.admission.is_committed = true;
+    tracing::info!(event = "member_replaced", name, id = joiner.id, instead_of = previous);
+    Ok(Ok(spec))
+}
+
+/// Whether this exact incarnation responds; the probe also names its rival. A partitioned one may
+/// be replaced, and then loses its vote.
+async fn is_alive(node: &NodeInner, previous: &Incarnation, rival: &Incarnation) -> bool {
+    let (local, Member { name, address }) = (node.local(), &previous.member);
+    let result =
+        bootstrap::hello_one(&node.peers, &local, name.as_str(), address.as_str(), Some(rival));
+    let result = tokio::time::timeout(ALIVE_TIMEOUT, result).await;
+    matches!(result, Ok(Ok(response)) if response.id == previous.id)
+}

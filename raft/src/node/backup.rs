@@ -1,0 +1,141 @@
+//! Backup and restore: a backup is taken from a running node, and restored when a cluster has
+//! permanently lost its majority.
+//!
+//! A backup has the layout of a data directory, but cannot be resumed as the node that wrote it.
+//! Restoring creates a new single-node cluster, which the others join as new nodes.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use openraft::Config;
+use tollgate_core::time::Clock;
+
+use super::data_dir::{DataDir, DataOptions};
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use crate::bootstrap;
+use crate::durable::{self, Durability, GroupStorage, NodeIdentity, SalvagedGroup};
+use crate::group::GroupId;
+use crate::log::Retention;
+use crate::machine::{NoopWatcher, StateView};
+use crate::meta::{ClusterId, ClusterSpec, Incarnation, META_GROUP};
+use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
+use crate::types::{Member, Membership, SnapshotMeta};
+
+/// Writes the state of every group into `dir`, which must be empty or not there.
+pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), String> {
+    let running = node.running().ok_or("this node is a member of no cluster")?;
+    if dir.read_dir().is_ok_and(|mut files| files.next().is_some()) {
+        return Err(format!("{} is not empty", dir.display()));
+    }
+    // This durability prevents resuming from the backup under this node's id.
+    let files = DataDir::open(&DataOptions { dir, durability: Durability::Memory }, None);
+    let files = files.map_err(|error| error.to_string())?;
+    for group in &running.groups {
+        let snapshot = group.machine().snapshot();
+        let owner = GroupRef { cluster: running.cluster, group: group.id() };
+        let mut storage =
+            open(&files.group_dir(group.id()), owner, &node.clock, node.executor).await?;
+        let seeded = storage.seed(snapshot.meta, snapshot.snapshot, running.id).await;
+        seeded.map_err(|error| error.to_string())?;
+        close_storage(storage).await?;
+    }
+    let name = &node.options.name;
+    files.write_identity(running.cluster, name, running.id, true).map_err(|error| error.to_string())
+}
+
+impl NodeInner {
+    /// Bootstraps a single-node cluster from the backup in `from`. The old members' names may join
+    /// it.
+    pub(super) async fn recover(&self, from: &Path) -> Result<Arc<RunningGroups>, String> {
+        let responses = bootstrap::hello_all(&self.peers, &self.local()).await;
+        if let Some(other) = responses.values().find(|peer| peer.cluster.is_some()) {
+            return Err(format!(
+                "{} is a member of a cluster: nothing is recovered beside it. End it first, if it cannot \
+                 go on",
+                other.name
+            ));
+        }
+        let at = from.display();
+        let identity = NodeIdentity::read(from).map_err(|error| format!("{at}: {error}"))?;
+        let identity = identity.ok_or_else(|| format!("{at} has no backup of a cluster"))?;
+        let id = self.state.lock().id;
+        let mut cluster = [0; 16];
+        (self.random)(&mut cluster).map_err(|error| error.to_string())?;
+        let cluster = ClusterId(u128::from_be_bytes(cluster));
+        let address = self.options.peers.get(&self.options.name).cloned().unwrap_or_default();
+        let local = Incarnation { id, member: Member { name: self.options.name.clone(), address } };
+        let (mut states, mut spec) = (Vec::new(), None);
+        while spec.as_ref().is_none_or(|spec: &ClusterSpec| states.len() <= spec.groups() as usize)
+        {
+            let group = GroupId::try_from(states.len()).unwrap_or(GroupId::MAX);
+            let dir = from.join(DataDir::relative_group_dir(group));
+            if !dir.exists() {
+                return Err(format!("{at} lacks group {group}"));
+            }
+            let salvaged = durable::salvage(&dir, &self.clock, self.executor).await;
+            let salvaged = salvaged.map_err(|error| error.to_string())?;
+            let SalvagedGroup { owner, last, view } =
+                salvaged.ok_or_else(|| format!("{at}: group {group} is empty"))?;
+            if owner != (GroupRef { cluster: identity.cluster, group }) {
+                return Err(format!("{at}: group {group} is another's: {}", owner.cluster));
+            }
+            let view = match view {
+                StateView::Meta(old) => {
+                    let old_spec = old.spec().ok_or_else(|| format!("{at} knows of no cluster"))?;
+                    let recovered = old_spec.recovered(cluster, local.clone());
+                    let meta = old.inherited(&recovered);
+                    spec = Some(recovered);
+                    StateView::Meta(meta)
+                }
+                counters => counters,
+            };
+            states.push((last, view));
+        }
+        let spec = spec.ok_or("no group 0")?;
+        self.load_inherited().await?;
+        self.prepare_data_dir(cluster, id).await?;
+        let mut storage = Vec::new();
+        for (group, (last, view)) in (META_GROUP..).zip(states) {
+            let mut next =
+                self.open_group(cluster, group).await.map_err(|error| error.to_string())?;
+            let members = BTreeMap::from([(id, local.member.clone())]);
+            let last_membership = Membership::new(Some(last), members.into());
+            let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
+            let seeded = next.seed(meta, SnapshotData::new(view), id).await;
+            seeded.map_err(|error| error.to_string())?;
+            storage.push(next);
+        }
+        let config = Config { enable_elect: false, ..Config::clone(&self.config) };
+        let running =
+            RunningGroups::start(self, id, spec, None, storage, &Arc::new(config)).await?;
+        self.state.lock().running = Some(Arc::clone(&running));
+        tracing::warn!(event = "cluster_recovered", %cluster, from = %at);
+        Ok(running)
+    }
+}
+
+async fn open(
+    dir: &Path,
+    owner: GroupRef,
+    clock: &Arc<dyn Clock>,
+    executor: BlockingExecutor,
+) -> Result<GroupStorage, String> {
+    let options = durable::StorageOptions {
+        owner,
+        durability: Durability::Disk,
+        retention: Retention::default(),
+        clock: Arc::clone(clock),
+        watcher: Arc::new(NoopWatcher),
+        executor,
+    };
+    durable::open(dir, options).await.map_err(|error| error.to_string())
+}
+
+/// Closes a group's storage and waits for the final sync.
+pub(super) async fn close_storage(storage: GroupStorage) -> Result<(), String> {
+    let GroupStorage { log, store, maintenance, .. } = storage;
+    drop((log, store));
+    maintenance.closed().await.map_err(|error| error.to_string())
+}

@@ -1,0 +1,295 @@
+//! How a node becomes a member: it discovers its peers, then bootstraps a cluster, accepts a
+//! bootstrap, or joins.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::Phase;
+use super::freshness::freshness_loop;
+use super::groups::RunningGroups;
+use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
+use super::inner::{InitialState, NodeInner};
+use super::log_positions::track_log_positions;
+use super::options::StartError;
+use super::removal::{retire, wait_removed};
+use super::resume::rejoin;
+use crate::bootstrap::{
+    self, BootstrapAction, BootstrapOutcome, JoinOutcome, LocalNode, PeerInfo, next_action,
+    survivors_of,
+};
+use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState};
+#[cfg(test)]
+use crate::sim::bugs;
+use crate::types::{Member, NodeId};
+
+/// The initial state of a node that joins an existing cluster.
+const FROM_LEADER: InitialState = InitialState::FromLeader(None);
+
+/// Interval between hello rounds while bootstrap is possible.
+pub(super) const HELLO_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Interval between hello rounds while operator action is needed.
+const REFUSED_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often the bootstrapper tries unresponsive peers.
+const BOOTSTRAP_ATTEMPTS: u32 = 5;
+
+/// Longest wait for an entry of group 0.
+pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Interval for checking whether the feature level can be raised.
+const LEVEL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How a node got its groups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StartRole {
+    Bootstrapper,
+    InitialMember,
+    /// It joined an existing cluster.
+    Joiner,
+}
+
+/// Makes this node a member of a running cluster, then runs its background work. Peers are served
+/// once the previous identity is loaded.
+pub(super) async fn run_lifecycle(node: Arc<NodeInner>, identity_loaded: CancellationToken) {
+    let resumed = match &node.options.recover_from {
+        Some(from) => node.recover(from).await.map(Some),
+        None => node.resume().await,
+    };
+    let resumed = match resumed {
+        // The next bootstrapper must learn of the inherited state.
+        Ok(None) => node.load_inherited().await.map(|()| None),
+        resumed => resumed,
+    };
+    if resumed.is_ok() {
+        identity_loaded.cancel();
+    }
+    match resumed {
+        Ok(Some(running)) => match rejoin(&node, &running).await {
+            Ok(true) => return run_member(&node).await,
+            Ok(false) if !abandon(&node, &running).await => return,
+            Ok(_) => {}
+            Err(reason) => return set_phase(&node, Phase::Refused(reason)),
+        },
+        Ok(None) => {}
+        Err(reason) => return set_phase(&node, Phase::Refused(reason)),
+    }
+    loop {
+        let (running, role) = discover(&node).await;
+        let is_member = match role {
+            StartRole::Joiner => finish_join(&node, &running).await,
+            StartRole::Bootstrapper | StartRole::InitialMember => {
+                finish_bootstrap(&node, &running, role == StartRole::Bootstrapper).await
+            }
+        };
+        if is_member {
+            // Concurrently: an absent node's groups start late, and must not delay the rest.
+            tokio::join!(init_counter_groups(&running), run_member(&node));
+            return;
+        }
+        if !abandon(&node, &running).await {
+            return;
+        }
+    }
+}
+
+/// Runs a member's background work until it is removed.
+async fn run_member(node: &NodeInner) {
+    // A majority now has the inherited state. Millions of records are slow to free.
+    let inheritance = std::mem::take(&mut node.state.lock().inheritance);
+    node.executor.dispose(inheritance);
+    let background = async {
+        tokio::join!(level_loop(node), freshness_loop(node), track_log_positions(node));
+    };
+    tokio::select! {
+        biased;
+        () = wait_removed(node) => retire(node).await,
+        () = background => {}
+    }
+}
+
+/// The highest feature level that all responders support.
+fn common_level<'a>(responses: impl IntoIterator<Item = (&'a String, &'a PeerInfo)>) -> u32 {
+    responses.into_iter().map(|(_, peer)| peer.level).min().unwrap_or(LEVEL_MIN)
+}
+
+/// Raises the cluster's feature level when all members know a newer one, where this node leads
+/// group 0. Runs as long as the node.
+async fn level_loop(node: &NodeInner) {
+    loop {
+        tokio::time::sleep(LEVEL_INTERVAL).await;
+        let Some(running) = node.running() else { return };
+        let Some(meta) = running.groups.first() else { return };
+        let (spec, Some(term)) = (running.membership.spec(), meta.is_leader()) else { continue };
+        if spec.level() >= node.options.level() {
+            continue;
+        }
+        let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
+        let responds = |id| responses.values().any(|peer| peer.id == id);
+        let level = common_level(&responses);
+        if level > spec.level() && spec.members().iter().all(|member| responds(member.id)) {
+            let raised = meta.propose(term, MetaState::raise_level_entry(level));
+            if let Ok(Ok(_)) = tokio::time::timeout(PROPOSE_TIMEOUT, raised).await {
+                tracing::info!(event = "feature_level_raised", level);
+            }
+        }
+    }
+}
+
+async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
+    tracing::warn!(event = "membership_given_up", cluster = %running.cluster);
+    match node.abandon(running).await {
+        Ok(()) => {
+            let others = node.local().peers.into_keys();
+            let missing = others.filter(|name| *name != node.options.name).collect();
+            node.phase.send_replace(Phase::Waiting { missing });
+            true
+        }
+        Err(error) => {
+            tracing::error!(event = "membership_not_given_up", %error);
+            false
+        }
+    }
+}
+
+/// Runs hello rounds until this node has groups.
+async fn discover(node: &Arc<NodeInner>) -> (Arc<RunningGroups>, StartRole) {
+    loop {
+        let local = node.local();
+        let responses = bootstrap::hello_all(&node.peers, &local).await;
+        #[cfg(test)]
+        let (local, responses) = bugs::restrict_to_responders(local, responses);
+        // A peer may have bootstrapped meanwhile.
+        if let Some(running) = node.running() {
+            return (running, StartRole::InitialMember);
+        }
+        let action = next_action(&local, &responses);
+        let wait = match &action {
+            BootstrapAction::Refused(_) => REFUSED_INTERVAL,
+            _ => HELLO_INTERVAL,
+        };
+        let phase = match action {
+            BootstrapAction::Wait { missing } => Phase::Waiting { missing },
+            BootstrapAction::Await { bootstrapper } => {
+                Phase::Waiting { missing: vec![bootstrapper] }
+            }
+            BootstrapAction::Join { cluster, reported_by } => {
+                let level = node.options.level();
+                match bootstrap::request_join(&node.peers, &local, cluster, level).await {
+                    JoinOutcome::Admitted(spec) => {
+                        match node.become_member(spec, FROM_LEADER).await {
+                            Ok(running) => return (running, StartRole::Joiner),
+                            Err(reason) => Phase::Refused(reason),
+                        }
+                    }
+                    JoinOutcome::NoLeader => {
+                        let survivors = survivors_of(cluster, &local, &responses);
+                        Phase::Joining { cluster, reported_by, survivors }
+                    }
+                    JoinOutcome::Refused(reason) => Phase::Refused(reason),
+                }
+            }
+            BootstrapAction::Refused(reason) => Phase::Refused(reason),
+            BootstrapAction::Bootstrap(ids) => {
+                match bootstrap_cluster(node, &local, ids, common_level(&responses)).await {
+                    Ok(Some(running)) => return (running, StartRole::Bootstrapper),
+                    Ok(None) => continue,
+                    Err(reason) => Phase::Refused(reason),
+                }
+            }
+        };
+        set_phase(node, phase);
+        let mut phases = node.phase.subscribe();
+        let bootstrapped = phases.wait_for(|phase| *phase == Phase::Bootstrapped);
+        let _ = tokio::time::timeout(wait, bootstrapped).await;
+    }
+}
+
+/// Bootstraps a cluster once all peers accept. `None` if it turns out that another node must
+/// bootstrap.
+async fn bootstrap_cluster(
+    node: &Arc<NodeInner>,
+    local: &LocalNode,
+    ids: BTreeMap<String, NodeId>,
+    level: u32,
+) -> Result<Option<Arc<RunningGroups>>, String> {
+    let inherited = node.state.lock().inheritance.inherited.clone();
+    let after = inherited.map(|inherited| inherited.position);
+    let spec = new_spec(node, local, ids).map_err(|error| error.to_string())?;
+    let spec = spec.ok_or("the nodes that answered make no cluster")?;
+    let spec = spec.with_level(level).unwrap_or(spec);
+    let mut unreachable = String::new();
+    for _ in 0..BOOTSTRAP_ATTEMPTS {
+        match bootstrap::request_bootstrap(&node.peers, local, &spec, after).await {
+            BootstrapOutcome::Accepted => {
+                return node.become_member(spec, InitialState::Inherited).await.map(Some);
+            }
+            BootstrapOutcome::Outdated => {
+                tokio::time::sleep(HELLO_INTERVAL).await;
+                return Ok(None);
+            }
+            BootstrapOutcome::Refused { name, reason } => {
+                return Err(format!("{name} refused: {reason}"));
+            }
+            BootstrapOutcome::Unreachable(name) => unreachable = name,
+        }
+        tokio::time::sleep(HELLO_INTERVAL).await;
+    }
+    Err(format!("{unreachable} did not answer when the cluster was bootstrapped"))
+}
+
+fn new_spec(
+    node: &NodeInner,
+    local: &LocalNode,
+    ids: BTreeMap<String, NodeId>,
+) -> Result<Option<ClusterSpec>, StartError> {
+    let (mut cluster, mut key_secret) = ([0; 16], [0; 16]);
+    (node.random)(&mut cluster)?;
+    (node.random)(&mut key_secret)?;
+    let incarnation = |(name, id): (String, NodeId)| {
+        let address = local.peers.get(&name)?.clone();
+        Some(Incarnation { id, member: Member { name, address } })
+    };
+    let members = ids.into_iter().filter_map(incarnation).collect();
+    let cluster = ClusterId(u128::from_be_bytes(cluster));
+    let options = &node.options;
+    Ok(ClusterSpec::new(cluster, key_secret, options.groups, options.bounds, members))
+}
+
+/// Sets the phase and logs changes.
+pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
+    let is_new = node.phase.send_if_modified(|before| {
+        // A stale hello round must not revert a bootstrapped node.
+        let is_new = *before != phase && *before != Phase::Bootstrapped;
+        if is_new {
+            before.clone_from(&phase);
+        }
+        is_new
+    });
+    if !is_new {
+        return;
+    }
+    let name = &node.options.name;
+    match phase {
+        Phase::Waiting { missing } => {
+            let missing = missing.join(", ");
+            tracing::info!(event = "cluster_awaited", missing);
+        }
+        Phase::Joining { cluster, reported_by, .. } => tracing::info!(
+            event = "cluster_joining",
+            %cluster,
+            told_by = reported_by,
+            "node {name} waits for a majority of this cluster to admit it"
+        ),
+        Phase::Resuming { missing } if missing.is_empty() => {}
+        Phase::Resuming { missing } => {
+            let missing = missing.join(", ");
+            tracing::info!(event = "cluster_resuming", missing);
+        }
+        Phase::Refused(reason) => tracing::error!(event = "cluster_refused", reason),
+        Phase::Bootstrapped | Phase::Member | Phase::Removed(_) => {}
+    }
+}

@@ -1,0 +1,124 @@
+//! Name and address conflicts revealed by other nodes' hellos: logged once, and shown to operators
+//! for a while.
+//!
+//! The refused node reports its own error. This is the report on the healthy side.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tollgate_core::time::Monotonic;
+use tollgate_proto::peer as message;
+
+use crate::bootstrap::LocalNode;
+use crate::meta::{MEMBERS_MAX, is_valid_name};
+
+/// How long after its last occurrence a conflict is displayed and not logged again.
+const RETENTION: Duration = Duration::from_secs(600);
+
+/// Maximum reported address length; no node accepts a longer one.
+const ADDRESS_CHARS_MAX: usize = 300;
+
+/// Conflict messages and when each was last seen, capped at the member limit.
+#[derive(Debug, Default)]
+pub(super) struct IdentityConflicts(Mutex<BTreeMap<String, Monotonic>>);
+
+impl IdentityConflicts {
+    /// Records any conflict between `request` and the node `local`.
+    pub(super) fn observe(
+        &self,
+        local: &LocalNode,
+        request: &message::HelloRequest,
+        now: Monotonic,
+    ) {
+        let Some(text) = detect_conflict(local, request) else { return };
+        let mut all = self.0.lock();
+        all.retain(|_, last_seen| now.since(*last_seen) < RETENTION);
+        if let Some(last_seen) = all.get_mut(&text) {
+            *last_seen = now;
+        } else if all.len() < MEMBERS_MAX {
+            tracing::warn!(event = "peer_complains", "{text}");
+            all.insert(text, now);
+        }
+    }
+
+    /// The recent conflicts.
+    pub(super) fn recent(&self, now: Monotonic) -> Vec<String> {
+        let all = self.0.lock();
+        let active = all.iter().filter(|(_, last_seen)| now.since(**last_seen) < RETENTION);
+        active.map(|(text, _)| text.clone()).collect()
+    }
+}
+
+fn detect_conflict(local: &LocalNode, request: &message::HelloRequest) -> Option<String> {
+    let (name, caller) = (&local.name, &request.name);
+    if let Some(rival) = &request.rival {
+        // Another node may now have an earlier incarnation's address.
+        let is_rival = rival.name == *name && rival.id != local.id;
+        let address = rival.address.chars().filter(|c| !c.is_control());
+        let address: String = address.take(ADDRESS_CHARS_MAX).collect();
+        return is_rival.then(|| {
+            format!(
+                "another process has the name of this node, {name}, and wants to be reached at {address}: \
+                 it is refused; end it, or give it a name of its own"
+            )
+        });
+    }
+    if caller == name && request.expects == *name && request.id != local.id {
+        return Some(format!(
+            "another process has the name of this node, {name}: it is refused; end it, or give it a name of \
+             its own"
+        ));
+    }
+    (request.expects != *name && is_valid_name(caller) && is_valid_name(&request.expects)).then(|| {
+        format!(
+            "{caller} looks for {} at the address of this node, which is {name}: correct cluster.members \
+             there",
+            request.expects
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn own() -> LocalNode {
+        let peers = ["a", "b"].map(|name| (name.to_owned(), format!("{name}:7600")));
+        LocalNode { name: "b".to_owned(), id: 2, peers: peers.into() }
+    }
+
+    fn hello(name: &str, id: u64, expects: &str) -> message::HelloRequest {
+        let (name, expects) = (name.to_owned(), expects.to_owned());
+        message::HelloRequest { name, id, expects, ..message::HelloRequest::default() }
+    }
+
+    #[test]
+    fn duplicate_node_name_is_reported() {
+        let rival = |id| message::Member { id, name: "b".to_owned(), address: "c:1".to_owned() };
+        let with_rival =
+            |id| message::HelloRequest { rival: Some(rival(id)), ..hello("a", 1, "b") };
+        assert!(detect_conflict(&own(), &with_rival(3)).unwrap().contains("at c:1"));
+        assert!(detect_conflict(&own(), &hello("b", 3, "b")).unwrap().contains("another process"));
+        assert!(detect_conflict(&own(), &hello("a", 1, "c")).unwrap().contains("a looks for c"));
+        // This node itself, and correctly addressed callers.
+        let elsewhere = message::HelloRequest { expects: "a".to_owned(), ..with_rival(2) };
+        for fine in [with_rival(2), elsewhere, hello("b", 2, "b"), hello("a", 1, "b")] {
+            assert_eq!(detect_conflict(&own(), &fine), None);
+        }
+    }
+
+    #[test]
+    fn conflicts_expire_and_are_bounded() {
+        let (conflicts, request) = (IdentityConflicts::default(), hello("a", 1, "c"));
+        let at = |seconds| Monotonic::default().plus(Duration::from_secs(seconds));
+        conflicts.observe(&own(), &request, at(0));
+        conflicts.observe(&own(), &request, at(300));
+        assert_eq!(conflicts.recent(at(899)).len(), 1);
+        assert!(conflicts.recent(at(900)).is_empty());
+        for caller in 0..100 {
+            conflicts.observe(&own(), &hello(&format!("x{caller}"), 1, "c"), at(900));
+        }
+        assert_eq!(conflicts.recent(at(900)).len(), MEMBERS_MAX);
+    }
+}

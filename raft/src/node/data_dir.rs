@@ -1,0 +1,228 @@
+//! A node's data directory: its identity and its groups' files.
+//!
+//! ```text
+//! FOLDER/lock         held by the process that runs here
+//! FOLDER/identity     who ran here last
+//! FOLDER/groups/0     what each group keeps: see `durable`
+//! FOLDER/lost         groups of an earlier start that this node could not go on with
+//! FOLDER/unborn       groups of a start of which nothing came, while `lost` has what a cluster kept
+//! ```
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use tokio::sync::Mutex;
+
+use super::options::StartError;
+use super::permissions::restrict_permissions;
+use crate::durable::{self, DirLock, Durability, FEATURE_LEVEL, IdentityError, NodeIdentity};
+use crate::group::GroupId;
+use crate::meta::{ClusterId, META_GROUP};
+#[cfg(test)]
+use crate::sim::bugs::{self, InjectedBug};
+use crate::types::NodeId;
+
+pub(super) const GROUPS: &str = "groups";
+pub(super) const LOST: &str = "lost";
+pub(super) const UNBORN: &str = "unborn";
+
+/// Where a node persists its state, and how durably.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataOptions {
+    /// The folder; it is made if there is none.
+    pub dir: PathBuf,
+    /// The counters' durability. Group 0 always survives a power loss.
+    pub durability: Durability,
+}
+
+/// What the identity file says about the previous process.
+pub(super) enum PreviousRun {
+    /// Nothing to resume from; with the reason, if there was state.
+    Unusable(Option<String>),
+    /// The node may resume if its groups are complete.
+    Resumable(NodeIdentity),
+}
+
+/// The folder of this node, which no other process uses meanwhile.
+pub(super) struct DataDir {
+    data: DataOptions,
+    /// The kernel boot id.
+    boot: Option<String>,
+    _lock: DirLock,
+    /// Held while a group's snapshot is written.
+    pub(super) snapshot_lock: Mutex<()>,
+}
+
+impl DataDir {
+    /// Locks the directory for this process.
+    ///
+    /// # Errors
+    ///
+    /// If another one has it, or it cannot be used.
+    pub(super) fn open(data: &DataOptions, boot: Option<String>) -> Result<Self, StartError> {
+        let at = || data.dir.display().to_string();
+        let lock = DirLock::try_acquire(&data.dir).map_err(|error| StartError::Dir(at(), error))?;
+        let lock = lock.ok_or_else(|| StartError::InUse(at()))?;
+        restrict_permissions(&data.dir);
+        Ok(Self { data: data.clone(), boot, _lock: lock, snapshot_lock: Mutex::default() })
+    }
+
+    /// A group's durability.
+    pub(super) fn durability_of(&self, group: GroupId) -> Durability {
+        if group == META_GROUP { Durability::Disk } else { self.data.durability }
+    }
+
+    /// Where a group's files are in a folder like this one.
+    pub(super) fn relative_group_dir(group: GroupId) -> PathBuf {
+        Path::new(GROUPS).join(group.to_string())
+    }
+
+    /// Where a group's files are.
+    pub(super) fn group_dir(&self, group_dir: GroupId) -> PathBuf {
+        self.data.dir.join(Self::relative_group_dir(group_dir))
+    }
+
+    /// Where a group's files are that were put aside.
+    pub(super) fn lost_dir(&self, group: GroupId) -> PathBuf {
+        self.data.dir.join(LOST).join(group.to_string())
+    }
+
+    /// Reads the previous identity and checks whether it can be resumed.
+    ///
+    /// # Errors
+    ///
+    /// If an operator must decide what to do with the directory.
+    pub(super) fn previous_run(&self, name: &str) -> Result<PreviousRun, String> {
+        let at = self.data.dir.display();
+        let identity = match NodeIdentity::read(&self.data.dir) {
+            Ok(None) => return Ok(PreviousRun::Unusable(None)),
+            Ok(Some(identity)) => identity,
+            Err(corrupt @ IdentityError::Corrupt) => {
+                return Ok(PreviousRun::Unusable(Some(corrupt.to_string())));
+            }
+            Err(error @ (IdentityError::Newer { .. } | IdentityError::Io(_))) => {
+                return Err(format!("{at}: {error}"));
+            }
+        };
+        if identity.name != name {
+            let other = &identity.name;
+            return Err(format!("{at} is the folder of node {other}, and this one is {name}"));
+        }
+        let can_resume = identity.can_resume(true, self.data.durability, self.boot.as_deref());
+        #[cfg(test)]
+        let can_resume = can_resume
+            || identity.durability == Durability::Os
+                && bugs::is_active(InjectedBug::IgnoredIdentity);
+        if !can_resume {
+            let reason = match identity.durability {
+                Durability::Memory => "its counters were in memory",
+                Durability::Os | Durability::Disk => {
+                    "the machine went down before everything was synced to disk"
+                }
+            };
+            return Ok(PreviousRun::Unusable(Some(reason.into())));
+        }
+        Ok(PreviousRun::Resumable(identity))
+    }
+
+    /// Writes the identity file, at startup or clean shutdown.
+    pub(super) fn write_identity(
+        &self,
+        cluster: ClusterId,
+        name: &str,
+        node: NodeId,
+        is_clean: bool,
+    ) -> io::Result<()> {
+        let identity = NodeIdentity {
+            cluster,
+            name: name.into(),
+            node,
+            durability: self.data.durability,
+            boot: self.boot.clone(),
+            is_clean,
+            feature_level: FEATURE_LEVEL,
+        };
+        identity.write(&self.data.dir)
+    }
+
+    /// Moves an earlier incarnation's groups aside, replacing those moved before or, if they must
+    /// be kept, next to them.
+    pub(super) fn set_aside(&self, keep_lost: bool) -> io::Result<()> {
+        let groups = self.data.dir.join(GROUPS);
+        if !groups.exists() {
+            return Ok(());
+        }
+        let aside = self.data.dir.join(if keep_lost { UNBORN } else { LOST });
+        // If the process ends in between, the groups are still where they were.
+        durable::remove(&aside)?;
+        fs::rename(groups, aside)
+    }
+
+    /// Whether all groups up to this one have a directory; deleting one by hand loses the node's
+    /// state.
+    pub(super) fn has_groups(&self, last: GroupId) -> bool {
+        (META_GROUP..=last).all(|group| is_nonempty(&self.group_dir(group)))
+    }
+}
+
+fn is_nonempty(dir: &Path) -> bool {
+    fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn data_dir(dir: &Path, durability: Durability) -> DataDir {
+        DataDir::open(&DataOptions { dir: dir.join("data"), durability }, None).unwrap()
+    }
+
+    #[test]
+    fn data_dir_refuses_other_nodes() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = data_dir(dir.path(), Durability::Disk);
+        assert!(matches!(DataDir::open(&data_dir.data, None), Err(StartError::InUse(_))));
+        assert!(matches!(data_dir.previous_run("a"), Ok(PreviousRun::Unusable(None))));
+        data_dir.write_identity(ClusterId(7), "a", 5, false).unwrap();
+        assert!(matches!(
+            data_dir.previous_run("a"),
+            Ok(PreviousRun::Resumable(NodeIdentity { node: 5, .. }))
+        ));
+        let refused = data_dir.previous_run("b").err().unwrap();
+        assert!(refused.contains("node a") && refused.contains("data"), "{refused}");
+    }
+
+    #[test]
+    fn memory_durability_is_not_resumable() {
+        let dir = tempfile::tempdir().unwrap();
+        data_dir(dir.path(), Durability::Memory)
+            .write_identity(ClusterId(7), "a", 5, true)
+            .unwrap();
+        let previous_run = data_dir(dir.path(), Durability::Disk).previous_run("a");
+        assert!(matches!(previous_run, Ok(PreviousRun::Unusable(Some(_)))));
+    }
+
+    #[test]
+    fn set_aside_replaces_previous_groups() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = data_dir(dir.path(), Durability::Disk);
+        data_dir.set_aside(false).unwrap();
+        for round in ["first", "second"] {
+            fs::create_dir_all(data_dir.group_dir(0)).unwrap();
+            assert!(!data_dir.has_groups(0));
+            fs::write(data_dir.group_dir(0).join(round), "").unwrap();
+            assert!(data_dir.has_groups(0) && !data_dir.has_groups(1));
+            data_dir.set_aside(false).unwrap();
+            assert!(!data_dir.has_groups(0));
+        }
+        let lost = data_dir.lost_dir(0);
+        assert!(lost.join("second").exists() && !lost.join("first").exists());
+        // A cluster's state survives any later failed bootstraps.
+        for _ in 0..2 {
+            fs::create_dir_all(data_dir.group_dir(0)).unwrap();
+            data_dir.set_aside(true).unwrap();
+        }
+        assert!(lost.join("second").exists() && !data_dir.group_dir(0).exists());
+    }
+}

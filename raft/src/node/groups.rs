@@ -1,0 +1,260 @@
+//! A member's groups, from startup to shutdown.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::{Config, Raft};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use tollgate_core::time::{Clock, Monotonic, saturating_nanos};
+use tollgate_proto::peer as message;
+
+use super::inner::NodeInner;
+use super::reconcile::reconcile_loop;
+use crate::durable::{self, Durability, GroupStorage, Maintenance, OpenError, SnapshotThresholds};
+use crate::group::{Group, GroupId};
+use crate::log::Retention;
+use crate::machine::{ClusterMembership, run_compaction};
+use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
+use crate::network::{Forwarder, NetworkFactory};
+use crate::runtime::seeded;
+use crate::snapshot::GroupRef;
+use crate::types::{LogId, Member, NodeId};
+
+/// Longest wait for the groups' tasks to end.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Longest wait for what they wrote to be on the disk.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A member's groups.
+pub(super) struct RunningGroups {
+    pub(super) id: NodeId,
+    pub(super) cluster: ClusterId,
+    pub(super) membership: ClusterMembership,
+    /// By their numbers.
+    pub(super) groups: Vec<Arc<Group>>,
+    pub(super) forwarder: Arc<Forwarder>,
+    /// The network to the other members.
+    pub(super) factory: NetworkFactory,
+    /// The last entry that group 0 had before this cluster, if it goes on from another one.
+    pub(super) starts_after: Option<LogId>,
+    /// When this node last had all of group 0, as far as it knows.
+    pub(super) fresh: Mutex<Option<Freshness>>,
+    /// Whether peers reach its groups.
+    is_open: AtomicBool,
+    /// One per group.
+    maintenance_tasks: Vec<Arc<Maintenance>>,
+    shutdown: CancellationToken,
+}
+
+/// The latest moment at which a node was provably up to date.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Freshness {
+    /// When the leader was queried.
+    pub(super) requested_at: Monotonic,
+    /// The moment is at most this long before that.
+    pub(super) quorum_age: Duration,
+}
+
+impl NodeInner {
+    /// Opens a group's log and state from the data directory.
+    pub(super) async fn open_group(
+        &self,
+        cluster: ClusterId,
+        group: GroupId,
+    ) -> Result<GroupStorage, OpenError> {
+        let files = self.data_dir.as_ref();
+        let options = durable::StorageOptions {
+            owner: GroupRef { cluster, group },
+            durability: files.map_or(Durability::Memory, |files| files.durability_of(group)),
+            retention: Retention::default(),
+            clock: Arc::clone(&self.clock),
+            watcher: (self.watcher)(group),
+            executor: self.executor,
+        };
+        match files {
+            Some(files) => durable::open(&files.group_dir(group), options).await,
+            None => durable::open(Path::new(""), options).await,
+        }
+    }
+}
+
+impl RunningGroups {
+    /// Starts the groups of the member `id`, which were opened. Peers cannot reach them before
+    /// [`RunningGroups::open`].
+    pub(super) async fn start(
+        node: &NodeInner,
+        id: NodeId,
+        spec: ClusterSpec,
+        starts_after: Option<LogId>,
+        opened: Vec<GroupStorage>,
+        config: &Arc<Config>,
+    ) -> Result<Arc<Self>, String> {
+        let (cluster, spec) = (spec.cluster(), Arc::new(spec));
+        let shutdown = node.shutdown.child_token();
+        let (mut groups, mut maintenance_tasks) = (Vec::new(), Vec::new());
+        let factory = NetworkFactory {
+            peers: Arc::clone(&node.peers),
+            cluster,
+            group: META_GROUP,
+            from: id,
+            executor: node.executor,
+        };
+        for (group, opened) in (0..).zip(opened) {
+            let factory = factory.for_group(group);
+            let started = start_group(node, factory, opened, Arc::clone(config), &shutdown).await;
+            let (group, maintenance) = started.inspect_err(|_| shutdown.cancel())?;
+            groups.push(group);
+            maintenance_tasks.push(maintenance);
+        }
+        let meta = groups.first().ok_or("no group 0")?;
+        let membership = ClusterMembership::new(spec, meta.machine().clone());
+        for group in &groups {
+            let task = reconcile_loop(Arc::clone(group), membership.clone(), factory.clone());
+            let shutdown = shutdown.clone();
+            node.tasks.spawn(async move { shutdown.run_until_cancelled(task).await });
+        }
+        let forwarder = Forwarder::new(
+            Arc::clone(&node.peers),
+            membership.clone(),
+            id,
+            node.tasks.clone(),
+            shutdown.clone(),
+        );
+        let forwarder = Arc::new(forwarder);
+        let (fresh, is_open) = (Mutex::default(), AtomicBool::new(false));
+        Ok(Arc::new(Self {
+            id,
+            cluster,
+            membership,
+            groups,
+            forwarder,
+            factory,
+            starts_after,
+            fresh,
+            is_open,
+            maintenance_tasks,
+            shutdown,
+        }))
+    }
+
+    /// Lets peers reach the groups: from now on they vote and acknowledge.
+    pub(super) fn open(&self) {
+        self.is_open.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Acquire)
+    }
+
+    /// A group, by its number.
+    pub(super) fn group(&self, id: GroupId) -> Option<&Arc<Group>> {
+        self.groups.get(usize::try_from(id).ok()?)
+    }
+
+    /// Whether group 0 lists this incarnation, as far as this node knows.
+    pub(super) fn is_listed(&self, id: NodeId) -> bool {
+        self.membership.spec().member(id).is_some()
+    }
+
+    /// Whether this incarnation may take part in a group, or in any. A counter group may have made
+    /// it a voter before this node has its join entry in group 0.
+    pub(super) fn has_member(&self, group: Option<GroupId>, id: NodeId) -> bool {
+        let matches =
+            |other: GroupId| other != META_GROUP && group.is_none_or(|group| other == group);
+        self.is_listed(id)
+            || self.groups.iter().any(|other| matches(other.id()) && other.has_voter(id))
+    }
+
+    /// Whether some group has no leader that this node knows of.
+    pub(super) fn is_leaderless(&self) -> bool {
+        !self.groups.iter().all(|group| group.has_leader())
+    }
+
+    /// The members at bootstrap, in openraft's form. Every node initializes groups with these,
+    /// whoever joined since.
+    pub(super) fn initial_members(&self) -> BTreeMap<NodeId, Member> {
+        let meta = self.groups.first().map(|meta| meta.machine());
+        let stored = meta.and_then(|meta| {
+            meta.read(|machine| machine.meta().map(|meta| Arc::clone(meta.initial_members())))
+        });
+        let stored = stored.filter(|stored| !stored.is_empty());
+        let initial_members =
+            stored.as_deref().unwrap_or_else(|| self.membership.initial().members());
+        initial_members.iter().map(|start| (start.id, start.member.clone())).collect()
+    }
+
+    /// The time that this node last observed in each group.
+    pub(super) fn times(&self, clock: &dyn Clock) -> Vec<message::GroupTime> {
+        let now = clock.monotonic();
+        let observed = |group: &Arc<Group>| {
+            let stamp = group.log().observed_stamp()?;
+            Some(message::GroupTime {
+                group: group.id(),
+                log: stamp.at.log.as_nanos(),
+                epoch: stamp.at.epoch.as_nanos(),
+                elapsed: saturating_nanos(now.since(stamp.received)),
+            })
+        };
+        self.groups.iter().filter_map(observed).collect()
+    }
+
+    /// Stops the groups. True if everything they acknowledged is durable.
+    pub(super) async fn stop(&self) -> bool {
+        self.shutdown.cancel();
+        let stopped = join_all(self.groups.iter().map(|group| group.raft().shutdown()));
+        if tokio::time::timeout(STOP_TIMEOUT, stopped).await.is_err() {
+            tracing::warn!(event = "groups_not_stopped");
+            return false;
+        }
+        let closed =
+            join_all(self.maintenance_tasks.iter().map(|maintenance| maintenance.closed()));
+        match tokio::time::timeout(CLOSE_TIMEOUT, closed).await {
+            Ok(closed) => closed.iter().all(Result::is_ok),
+            Err(_) => false,
+        }
+    }
+
+    /// Snapshots group 0 if the next start would be slow otherwise. After [`RunningGroups::stop`].
+    pub(super) async fn compact(&self) {
+        let Some(meta) = self.maintenance_tasks.first() else { return };
+        if let Err(error) = meta.compact().await {
+            tracing::warn!(event = "snapshot_not_written", %error);
+        }
+    }
+}
+
+async fn start_group(
+    node: &NodeInner,
+    factory: NetworkFactory,
+    opened: GroupStorage,
+    config: Arc<Config>,
+    shutdown: &CancellationToken,
+) -> Result<(Arc<Group>, Arc<Maintenance>), String> {
+    let GroupStorage { log, store, memory, machine, maintenance } = opened;
+    let (id, group) = (factory.from, factory.group);
+    let raft = Raft::new(id, config, factory, log, store);
+    let raft = match node.seed {
+        Some(seed) => seeded(seed.wrapping_add(u64::from(group)), raft).await,
+        None => raft.await,
+    };
+    let raft = raft.map_err(|fatal| format!("group {group} does not start: {fatal}"))?;
+    let compaction = run_compaction(raft.clone(), memory.clone(), Retention::default());
+    let until = shutdown.clone();
+    node.tasks.spawn(async move { until.run_until_cancelled(compaction).await });
+    let maintenance = Arc::new(maintenance);
+    if let Some(files) = node.data_dir.clone() {
+        let (task, until) = (Arc::clone(&maintenance), shutdown.clone());
+        let task = async move {
+            task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock).await
+        };
+        node.tasks.spawn(async move { until.run_until_cancelled(task).await });
+    }
+    let lease = node.options.timers.election_max;
+    Ok((Arc::new(Group::new(group, raft, machine, memory, lease)), maintenance))
+}

@@ -1,0 +1,156 @@
+//! Completes a bootstrap or join: every group gets its members, or the attempt is abandoned.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Phase;
+use super::bootstrap::PROPOSE_TIMEOUT;
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use super::resume::is_replaced;
+use crate::bootstrap::{self, LocalNode, PeerInfo};
+use crate::group::Group;
+use crate::meta::{META_GROUP, MetaState};
+
+/// Interval for checking whether bootstrap has completed.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Polls after which a member with an empty group 0 starts over, as its bootstrapper is gone: 30 s.
+const POLLS_MAX: u32 = 600;
+
+/// How long to wait for the member assigned to initialize a group.
+const INIT_GRACE: Duration = Duration::from_secs(2);
+
+/// Polls between checks that the cluster still exists: 3 s.
+const HELLO_POLLS: u32 = 60;
+
+/// Gets the spec committed in group 0. False if the bootstrap failed.
+pub(super) async fn finish_bootstrap(
+    node: &Arc<NodeInner>,
+    running: &RunningGroups,
+    is_bootstrapper: bool,
+) -> bool {
+    let Some(meta) = running.groups.first() else { return false };
+    if is_bootstrapper {
+        initialize(running, meta).await;
+    }
+    let mut polls = 0;
+    while !is_bootstrapped(running, meta) {
+        if let Some(term) = meta.is_leader().filter(|_| !has_spec(meta)) {
+            let proposed =
+                meta.propose(term, MetaState::bootstrap_entry(running.membership.initial()));
+            let _ = tokio::time::timeout(PROPOSE_TIMEOUT, proposed).await;
+        }
+        let _ = tokio::time::timeout(POLL_INTERVAL, meta.changed()).await;
+        // No timeout while there is a leader: it may be sending a large state.
+        polls = if meta.leader().is_some() { 0 } else { polls + 1 };
+        let is_empty = || async { matches!(meta.is_initialized().await, Ok(false)) };
+        if polls > POLLS_MAX && is_empty().await {
+            return false;
+        }
+        if polls > 0 && polls % HELLO_POLLS == 0 {
+            let local = node.local();
+            let responses = bootstrap::hello_all(&node.peers, &local).await;
+            let is_lost = is_any_restarted(running, &responses) && is_empty().await;
+            if is_lost || is_cluster_gone(running, &local, &responses) {
+                return false;
+            }
+        }
+    }
+    // A single node does not log about clusters.
+    if node.options.peers.len() > 1 {
+        tracing::info!(event = "cluster_bootstrapped", cluster = %running.cluster);
+    }
+    node.phase.send_replace(Phase::Member);
+    true
+}
+
+/// Waits until this node votes in every group. False if it was removed meanwhile, or if the cluster
+/// is gone: all other nodes respond and none belongs to it. Keeping its state would then block a
+/// new bootstrap.
+pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) -> bool {
+    let mut polls = 0;
+    while !running.groups.iter().all(|group| group.is_voter()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        polls += 1;
+        if polls % HELLO_POLLS == 0 {
+            let local = node.local();
+            let responses = bootstrap::hello_all(&node.peers, &local).await;
+            if is_replaced(running, responses.values())
+                || is_cluster_gone(running, &local, &responses)
+            {
+                return false;
+            }
+        }
+    }
+    tracing::info!(event = "cluster_joined", cluster = %running.cluster);
+    node.phase.send_replace(Phase::Member);
+    true
+}
+
+/// Whether an initial member has a new incarnation. It may have been the bootstrapper, the only
+/// source of group 0's initial state.
+fn is_any_restarted(running: &RunningGroups, responses: &BTreeMap<String, PeerInfo>) -> bool {
+    let mut members = running.membership.initial().members().iter();
+    members.any(|initial| {
+        responses.get(&initial.member.name).is_some_and(|peer| peer.id != initial.id)
+    })
+}
+
+/// Whether everybody answers, and nobody else belongs to this node's cluster.
+pub(super) fn is_cluster_gone(
+    running: &RunningGroups,
+    local: &LocalNode,
+    responses: &BTreeMap<String, PeerInfo>,
+) -> bool {
+    let is_other = |name: &str| name != local.name;
+    let mut others = responses.iter().filter(|(name, _)| is_other(name));
+    responses.len() == local.peers.len()
+        && others.all(|(_, peer)| peer.cluster != Some(running.cluster))
+}
+
+/// Whether the bootstrap is on a majority's disks. Only an entry after the inherited state proves
+/// that.
+fn is_bootstrapped(running: &RunningGroups, meta: &Group) -> bool {
+    has_spec(meta) && meta.machine().applied() > running.starts_after
+}
+
+fn has_spec(meta: &Group) -> bool {
+    meta.machine().read(|machine| machine.meta().is_some_and(|meta| meta.spec().is_some()))
+}
+
+/// Each member initializes its share of the groups, which spreads the first leaders; others cover
+/// for an absent member. Initializing twice is harmless: the entry is the same.
+pub(super) async fn init_counter_groups(running: &RunningGroups) {
+    let mut waiting = Vec::new();
+    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+        if matches!(group.is_initialized().await, Ok(false)) {
+            waiting.push(group);
+        }
+    }
+    if waiting.is_empty() {
+        return;
+    }
+    let members = running.membership.initial().members();
+    let local = members.iter().position(|incarnation| incarnation.id == running.id);
+    let counters = || waiting.iter().copied();
+    let is_assigned = |group: &&Arc<Group>| {
+        usize::try_from(group.id() - 1).is_ok_and(|group| Some(group % members.len()) == local)
+    };
+    for group in counters().filter(is_assigned) {
+        initialize(running, group).await;
+    }
+    tokio::time::sleep(INIT_GRACE).await;
+    for group in counters() {
+        if matches!(group.is_initialized().await, Ok(false)) {
+            initialize(running, group).await;
+        }
+    }
+}
+
+async fn initialize(running: &RunningGroups, group: &Group) {
+    if let Err(error) = group.initialize(running.initial_members()).await {
+        tracing::error!(event = "group_not_started", group = group.id(), %error);
+    }
+}

@@ -1,0 +1,124 @@
+//! Record writes: any node forwards them to group 0's leader, which appends them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::freshness::wait_applied;
+use super::groups::RunningGroups;
+use super::inner::NodeInner;
+use crate::group::{Committed, ProposeError};
+use crate::meta::{
+    LEVEL_OF_RECORDS, META_GROUP, MetaState, RecordWrite, WriteRejection, decode_result,
+};
+
+/// Longest wait for a leader and its answer.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One-second waits for the write to be applied locally.
+const APPLY_WAITS: usize = 5;
+
+/// Retry interval while there is no leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Why writes were not made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WriteError {
+    /// A precondition failed: the record changed meanwhile.
+    #[error("record {which} is of revision {revision}, which was not expected")]
+    Conflict {
+        /// The zero-based index of the failed write.
+        which: usize,
+        /// The record's revision; zero if there is none.
+        revision: u64,
+    },
+    /// A key, a value or all of them together are beyond their bounds, or a key is duplicated.
+    #[error("a key, a value or all of them together are too long, or a key appears twice")]
+    TooLong,
+    /// Not all members know of records yet.
+    #[error("not all nodes of the cluster know of records yet: upgrade them")]
+    LevelTooLow,
+    /// There is no room for more records.
+    #[error("the record store is full")]
+    Full,
+    /// This node is no member of its cluster any more.
+    #[error("this node is no member of its cluster any more: `tollgate status` says what helps")]
+    Removed,
+    /// No leader was reached, or the outcome is unknown.
+    #[error("no leader answered: whether it was written is not known")]
+    NoResponse,
+}
+
+/// Makes these writes, here or at the leader.
+pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
+    if !RecordWrite::are_valid(&writes) {
+        return Err(WriteError::TooLong);
+    }
+    if node.is_removed() {
+        return Err(WriteError::Removed);
+    }
+    let running = node.running().ok_or(WriteError::NoResponse)?;
+    if running.membership.spec().level() < LEVEL_OF_RECORDS {
+        return Err(WriteError::LevelTooLow);
+    }
+    let committed =
+        tokio::time::timeout(WRITE_TIMEOUT, commit(&running, MetaState::write_entry(&writes)));
+    let Ok(Some(Committed { index, reply })) = committed.await else {
+        return Err(WriteError::NoResponse);
+    };
+    // Read your writes: the caller sees its write, or the record it conflicted with.
+    let meta = running.groups.first().ok_or(WriteError::NoResponse)?;
+    let mut is_applied = false;
+    for _ in 0..APPLY_WAITS {
+        is_applied = is_applied || wait_applied(meta, index).await;
+    }
+    let revision = parse_write_reply(&reply)?;
+    is_applied.then_some(revision).ok_or(WriteError::NoResponse)
+}
+
+/// Decodes the group's reply to a write entry into the new revision.
+///
+/// # Errors
+///
+/// [`WriteError`].
+pub fn parse_write_reply(reply: &[u8]) -> Result<u64, WriteError> {
+    decode_result(reply).ok_or(WriteError::LevelTooLow)?.map_err(|refused| match refused {
+        WriteRejection::Conflict { which, revision } => WriteError::Conflict { which, revision },
+        WriteRejection::Full => WriteError::Full,
+    })
+}
+
+/// Commits an entry through the leader; `None` if the outcome is unknown.
+async fn commit(running: &RunningGroups, entry: Bytes) -> Option<Committed> {
+    let meta = running.groups.first()?;
+    loop {
+        let committed = match meta.leader() {
+            Some((leader, term)) if leader == running.id => meta.propose(term, entry.clone()).await,
+            Some((leader, _)) => running.forwarder.forward(leader, META_GROUP, entry.clone()).await,
+            None => Err(ProposeError::NotLeader(None)),
+        };
+        match committed {
+            Ok(committed) => return Some(committed),
+            Err(ProposeError::Unknown) => return None,
+            // Definitely not appended, so it is safe to retry.
+            Err(ProposeError::NotLeader(_)) => tokio::time::sleep(RETRY_INTERVAL).await,
+        }
+    }
+}
+
+/// Handles writes forwarded by another node.
+///
+/// # Errors
+///
+/// If this node does not lead group 0, or it is no entry of writes.
+pub(super) async fn handle_forwarded(
+    node: &NodeInner,
+    entry: Bytes,
+) -> Result<Committed, ProposeError> {
+    let not_leader = ProposeError::NotLeader(None);
+    let running = node.running().ok_or(not_leader)?;
+    let meta = running.groups.first().ok_or(not_leader)?;
+    let term =
+        meta.is_leader().filter(|_| MetaState::is_write_entry(entry.clone())).ok_or(not_leader)?;
+    meta.propose(term, entry).await
+}

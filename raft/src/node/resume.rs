@@ -1,0 +1,318 @@
+//! Resumes a node under the identity stored in its data directory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::{Config, EntryPayload};
+use tollgate_core::time::Now;
+
+use super::Phase;
+use super::backup::close_storage;
+use super::bootstrap::{HELLO_INTERVAL, set_phase};
+use super::data_dir::{DataDir, PreviousRun};
+use super::groups::RunningGroups;
+use super::init_groups::{init_counter_groups, is_cluster_gone};
+use super::inner::NodeInner;
+use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
+use crate::durable::{Durability, GroupStorage, NodeIdentity, OpenError, RecoveryError};
+use crate::group::{Group, GroupId};
+use crate::meta::{ClusterSpec, META_GROUP};
+#[cfg(test)]
+use crate::sim::bugs::{self, InjectedBug};
+
+/// Interval for checking that every group has a leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Polls between membership checks with the peers: 2 s.
+const HELLO_POLLS: u32 = 100;
+
+/// Retries of unresponsive peers once a majority has responded: 1 s.
+const HELLO_RETRIES: u32 = 5;
+
+/// The smallest time jump that is logged.
+const JUMP_WARN_MIN: Duration = Duration::from_secs(2);
+
+/// The complete state of the previous process.
+struct ResumableState {
+    identity: NodeIdentity,
+    spec: ClusterSpec,
+    opened: Vec<GroupStorage>,
+}
+
+impl NodeInner {
+    /// Starts the stored groups under their previous id. `None` if they are absent or may lack
+    /// acknowledged data: the node is then a new one.
+    ///
+    /// # Errors
+    ///
+    /// If an operator must decide what to do with the directory.
+    pub(super) async fn resume(&self) -> Result<Option<Arc<RunningGroups>>, String> {
+        let Some(files) = &self.data_dir else { return Ok(None) };
+        let resumable = match files.previous_run(&self.options.name)? {
+            PreviousRun::Unusable(None) => return Ok(None),
+            PreviousRun::Unusable(Some(why)) => Err(why),
+            PreviousRun::Resumable(identity) => {
+                let mut opened = Vec::new();
+                let spec = self.open_all(files, &identity, &mut opened).await?;
+                if spec.is_err() {
+                    // Group 0 is read again, for another bootstrap.
+                    for group in opened.drain(..) {
+                        close_storage(group).await?;
+                    }
+                }
+                spec.map(|spec| ResumableState { identity, spec, opened })
+            }
+        };
+        let ResumableState { identity, spec, opened } = match resumable {
+            Ok(resumable) => resumable,
+            Err(why) if files.durability_of(GroupId::MAX) == Durability::Memory => {
+                tracing::info!(event = "data_not_resumed", why);
+                return Ok(None);
+            }
+            Err(why) => {
+                tracing::warn!(
+                    event = "data_not_resumed",
+                    why,
+                    "this is a new node, which gets its counters from the others"
+                );
+                return Ok(None);
+            }
+        };
+        let (id, cluster) = (identity.node, identity.cluster);
+        let (data_dir, name) = (Arc::clone(files), identity.name);
+        let written =
+            self.executor.run(move || data_dir.write_identity(cluster, &name, id, false)).await;
+        written.map_err(|error| format!("the data folder cannot be written: {error}"))?;
+        // Leaders stamp entries, so time must be recovered before any election.
+        let config = Config { enable_elect: false, ..Config::clone(&self.config) };
+        let running = RunningGroups::start(self, id, spec, None, opened, &Arc::new(config)).await?;
+        let mut state = self.state.lock();
+        state.id = id;
+        state.running = Some(Arc::clone(&running));
+        Ok(Some(running))
+    }
+
+    /// Opens everything that the node of `identity` had, or says what is missing.
+    async fn open_all(
+        &self,
+        files: &DataDir,
+        identity: &NodeIdentity,
+        opened: &mut Vec<GroupStorage>,
+    ) -> Result<Result<ClusterSpec, String>, String> {
+        if !files.has_groups(META_GROUP) {
+            return Ok(Err("its groups are gone".into()));
+        }
+        let mut spec: Option<ClusterSpec> = None;
+        while spec.as_ref().is_none_or(|spec| opened.len() <= spec.groups() as usize) {
+            let group = u32::try_from(opened.len()).unwrap_or(u32::MAX);
+            let next = match self.open_group(identity.cluster, group).await {
+                Ok(next) => next,
+                Err(
+                    error @ OpenError {
+                        reason: RecoveryError::Io(_) | RecoveryError::InUse, ..
+                    },
+                ) => {
+                    return Err(error.to_string());
+                }
+                Err(error) => return Ok(Err(error.to_string())),
+            };
+            if group == META_GROUP {
+                let stored = stored_spec(&next);
+                opened.push(next);
+                let stored = stored.filter(|stored| stored.member(identity.node).is_some());
+                let Some(stored) = stored else {
+                    return Ok(Err("it was not yet a member when it stopped".into()));
+                };
+                if stored.level() > self.options.level() {
+                    return Err(format!(
+                        "the cluster is at feature level {}, and this node agrees to {}: start a newer \
+                         version, or raise cluster.feature_level_max",
+                        stored.level(),
+                        self.options.level()
+                    ));
+                }
+                if !files.has_groups(stored.groups()) {
+                    return Ok(Err("one of its groups is gone".into()));
+                }
+                spec = Some(ClusterSpec::clone(&stored));
+            } else {
+                opened.push(next);
+            }
+        }
+        Ok(Ok(spec.ok_or("no group 0")?))
+    }
+}
+
+/// The spec in a loaded group 0. The bootstrap entry's commit may be on no disk, but a cluster has
+/// only one such entry and this node accepted it.
+fn stored_spec(opened: &GroupStorage) -> Option<Arc<ClusterSpec>> {
+    let mut meta = opened.machine.read(|machine| machine.meta().cloned())?;
+    for entry in opened.memory.range(..) {
+        if meta.spec().is_some() {
+            break;
+        }
+        if let EntryPayload::Normal(data) = entry.payload {
+            meta.apply(&data.0);
+        }
+    }
+    meta.spec().cloned()
+}
+
+/// Waits for a majority, recovers the time, and waits for leaders. False if another incarnation has
+/// replaced this node.
+///
+/// # Errors
+///
+/// If an operator must choose between two clusters.
+pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Result<bool, String> {
+    let local = node.local();
+    let others = local.peers.keys().filter(|name| **name != local.name).cloned();
+    set_phase(node, Phase::Resuming { missing: others.collect() });
+    let mut retries = 0;
+    loop {
+        let local = node.local();
+        let responses = bootstrap::hello_all(&node.peers, &local).await;
+        let is_same_cluster = |peer: &&PeerInfo| peer.cluster == Some(running.cluster);
+        let members: Vec<_> = responses.values().filter(is_same_cluster).collect();
+        if is_replaced(running, members.iter().copied())
+            || is_stale_copy(running, &members)
+            || is_failed_bootstrap(running, &local, &responses).await
+        {
+            return Ok(false);
+        }
+        let other = |peer: &&PeerInfo| peer.cluster.is_some_and(|of| of != running.cluster);
+        if let Some(PeerInfo { name, cluster: Some(other), .. }) = responses.values().find(other) {
+            return Err(format!(
+                "{name} is a member of another cluster, {other}, than this node, {}: remove the data \
+                 folder of the one that is to end",
+                running.cluster
+            ));
+        }
+        // A late responder may reveal that this directory is a stale copy.
+        let are_all = responses.len() == local.peers.len();
+        let is_majority = members.len() > running.membership.spec().members().len() / 2;
+        retries += u32::from(is_majority);
+        if (are_all || retries > HELLO_RETRIES) && restore_time(running, &members) {
+            break;
+        }
+        let missing = local.peers.into_keys();
+        let missing = missing.filter(|name| !members.iter().any(|member| member.name == *name));
+        set_phase(node, Phase::Resuming { missing: missing.collect() });
+        tokio::time::sleep(HELLO_INTERVAL).await;
+    }
+    running.open();
+    for group in &running.groups {
+        group.raft().runtime_config().elect(true);
+    }
+    let (is_member, ()) =
+        tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
+    if is_member {
+        if node.options.peers.len() > 1 {
+            tracing::info!(event = "cluster_resumed", cluster = %running.cluster);
+        }
+        node.phase.send_replace(Phase::Member);
+    }
+    Ok(is_member)
+}
+
+async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
+    let mut polls = 0;
+    let is_led = |group: &Arc<Group>| group.leader().is_some() && group.is_voter();
+    while !running.groups.iter().all(is_led) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        polls += 1;
+        if polls % HELLO_POLLS == 0 {
+            let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
+            if is_replaced(running, responses.values()) {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Whether a member with a newer spec no longer lists this node.
+pub(super) fn is_replaced<'a>(
+    running: &RunningGroups,
+    responses: impl IntoIterator<Item = &'a PeerInfo>,
+) -> bool {
+    let revision = running.membership.spec().revision();
+    responses.into_iter().any(|peer| {
+        peer.cluster == Some(running.cluster)
+            && peer.revision > revision
+            && !peer.members.contains(&running.id)
+    })
+}
+
+/// Whether a member saw this node have an entry that its log lacks: the folder is an old copy, and
+/// a vote by it could elect a leader without what was acknowledged since. Nothing changes the log
+/// before peers reach the groups.
+fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
+    #[cfg(test)]
+    if bugs::is_active(InjectedBug::IgnoredIdentity) {
+        return false;
+    }
+    running.groups.iter().any(|group| {
+        let last = group.log().stats().last;
+        let observed = members.iter().filter_map(|member| Some((member, *member.observed_logs.get(&group.id())?)));
+        let Some((member, observed)) = observed.max_by_key(|(_, observed)| *observed) else { return false };
+        let is_old = Some(observed) > last;
+        if is_old {
+            tracing::error!(
+                event = "data_is_an_old_copy",
+                group = group.id(),
+                last = last.map_or(0, |last| last.index),
+                had = observed.index,
+                term = last.map_or(0, |last| last.leader_id.term),
+                had_term = observed.leader_id.term,
+                told_by = member.name,
+                "the data folder lacks what this node had: it is a new node, which gets its counters from \
+                 the others. Never start a node from a copy of its folder"
+            );
+        }
+        is_old
+    })
+}
+
+/// Whether this cluster's bootstrap failed: it has no counters yet, all nodes respond, and no other
+/// belongs to it. The next bootstrap inherits its group 0.
+async fn is_failed_bootstrap(
+    running: &RunningGroups,
+    local: &LocalNode,
+    responses: &BTreeMap<String, PeerInfo>,
+) -> bool {
+    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+        if !matches!(group.is_initialized().await, Ok(false)) {
+            return false;
+        }
+    }
+    is_cluster_gone(running, local, responses)
+}
+
+/// Sets every group's time from the members' reports. False without a majority.
+fn restore_time(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
+    let count = running.membership.spec().members().len();
+    let mut jumped = Duration::ZERO;
+    for group in running.groups.iter().filter(|group| group.id() != META_GROUP) {
+        let reports: Vec<_> = members
+            .iter()
+            .map(|member| (member.wall, member.times.get(&group.id()).copied()))
+            .collect();
+        let last = group.log().last_stamp().at;
+        let Some(recovered) = recover_time(last, &reports, count) else { return false };
+        // A log without a stamp begins at its first leader's clock.
+        if last != Now::default() {
+            group.log().set_recovered_time(recovered.now());
+            jumped = jumped.max(recovered.jump());
+        }
+    }
+    if jumped >= JUMP_WARN_MIN {
+        tracing::warn!(
+            event = "time_jumped",
+            seconds = jumped.as_secs(),
+            "all nodes were down: the wall clocks of a majority tell for how long"
+        );
+    }
+    true
+}

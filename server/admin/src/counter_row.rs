@@ -1,0 +1,106 @@
+//! Builds a counter's row by finding the limit it belongs to.
+//!
+//! A counter keeps neither its limit nor its number, so that a reload keeps counts:
+//! [`ActiveConfig::with_operation`] finds them anew.
+
+use tollgate_api::view::{CounterRow, EntryView, LimitRow};
+use tollgate_core::bucket::{Bucket, FixedWindow, Kind, Outcome, PlainBucket};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::{Domain, Quota, Unit};
+use tollgate_core::plan::Label;
+use tollgate_core::store::{FULL, Slot};
+use tollgate_core::time::Now;
+use tollgate_service::decide::ActiveConfig;
+use tollgate_telemetry::time_format;
+
+use super::{limits, quotas};
+
+/// A counter's current row; reservations hold `held` hits, and `quotas` are its candidates: see
+/// [`quotas::candidates`].
+pub(super) fn row(
+    active: &ActiveConfig,
+    slot: &Slot<'_>,
+    held: u64,
+    quotas: &[Quota],
+    now: Now,
+) -> CounterRow {
+    let parsed = Label::parse(slot.text);
+    let matched = active.with_operation(slot.key, slot.text, |operation| {
+        let quota = quotas::effective(slot, &operation.quota, quotas);
+        let row: Option<LimitRow> = operation.limit.map(|limit| {
+            let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
+            limits::row_with_quota(domain, limit, &quota)
+        });
+        (row, peek(slot.bucket, &quota, now))
+    });
+    let (limit, outcome) = matched.map_or((None, None), |(limit, outcome)| (limit, Some(outcome)));
+    let domain = parsed.as_ref().map(|(domain, _)| (*domain).to_owned());
+    let has_prefix = |domain: &&Domain| Label::is_in_domain(slot.text, domain.name());
+    let by_prefix = || active.limits.domains().find(has_prefix);
+    CounterRow {
+        key: format_key(slot.key),
+        label: Label::printable(slot.text),
+        domain: domain.or_else(|| by_prefix().map(|domain| domain.name().to_string())),
+        entries: parsed.map(|(_, entries)| entries.into_iter().map(EntryView::from).collect()),
+        limit,
+        hits: outcome.map(|outcome| outcome.before),
+        remaining: outcome.map(|outcome| {
+            // What does not fit into 32 bits is more than any limit has.
+            outcome.remaining.saturating_sub(u32::try_from(held).unwrap_or(u32::MAX))
+        }),
+        held,
+        reservations: Vec::new(),
+        reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.reset_after)),
+        fill_percent: percent(slot.fill),
+    }
+}
+
+/// The current hits. A fixed window needs no limit for this, which saves matching during scans;
+/// other algorithms need the quota.
+pub(super) fn hits(active: &ActiveConfig, slot: &Slot<'_>, now: Now) -> Option<u64> {
+    if let Bucket::PlainBucket(PlainBucket::Compact(compact)) = slot.bucket
+        && compact.kind == Kind::FixedWindow
+    {
+        let any = Quota::per_unit(u32::MAX, Unit::Second);
+        return Some(FixedWindow::from(*compact).charge(&any, Charge::Hits(0), now).before);
+    }
+    active.with_operation(slot.key, slot.text, |operation| {
+        peek(slot.bucket, &operation.quota, now).before
+    })
+}
+
+/// The key as 32 hexadecimal digits.
+pub(super) fn format_key(key: Key) -> String {
+    format!("{:016x}{:016x}", key.high(), key.low())
+}
+
+fn peek(bucket: &Bucket, quota: &Quota, now: Now) -> Outcome {
+    bucket.clone().charge(quota, Charge::Hits(0), now)
+}
+
+fn percent(fill: u8) -> u8 {
+    if fill == FULL { 100 } else { u8::try_from(u16::from(fill) * 100 / 255).unwrap_or(99) }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::query::parse_key;
+
+    use super::*;
+
+    #[test]
+    fn key_round_trips_through_hex() {
+        let key = Key::from_halves(0x1f, u64::MAX);
+        assert_eq!(format_key(key), "000000000000001fffffffffffffffff");
+        assert_eq!(parse_key(&format_key(key)), Some(key));
+        for text in ["", "1f", "+00000000000001fffffffffffffffff", &"g".repeat(32)] {
+            assert_eq!(parse_key(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_spent_limit_is_full() {
+        assert_eq!((percent(0), percent(127), percent(254), percent(FULL)), (0, 49, 99, 100));
+    }
+}

@@ -1,0 +1,239 @@
+//! The admin API's endpoint table: methods, paths and required roles.
+//!
+//! All routing and authorization read this table; a test calls every endpoint as every kind of
+//! caller.
+
+use tollgate_api::role::Role;
+
+/// The operation of an endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AdminOp {
+    ListLimits,
+    FindCounters,
+    TopCounters,
+    ShowCounter,
+    ResetCounter,
+    ListReservations,
+    Release,
+    Explain,
+    ExplainRequest,
+    Status,
+    Cluster,
+    ChangeCluster,
+    Whoami,
+    ListTokens,
+    CreateToken,
+    RevokeToken,
+    ListKeys,
+    CreateKey,
+    ImportKeys,
+    ShowKey,
+    ChangeKey,
+    RotateKey,
+    DeleteKey,
+    ListRevocations,
+    Revoke,
+    Unrevoke,
+    Usage,
+    ListRollouts,
+    ChangeRollout,
+}
+
+/// A method on a path.
+#[derive(Debug)]
+pub(crate) struct Endpoint {
+    pub(crate) method: &'static str,
+    /// A segment in capitals is a path parameter.
+    pub(crate) path: &'static str,
+    /// The minimum role.
+    pub(crate) role: Role,
+    pub(crate) op: AdminOp,
+    /// The method of `tollgate.v1.Admin` that does the same.
+    pub(super) rpc: Option<&'static str>,
+    /// It blocks on the disk, so it runs where it delays no other call.
+    pub(crate) is_blocking: bool,
+}
+
+const fn endpoint(method: &'static str, path: &'static str, role: Role, op: AdminOp) -> Endpoint {
+    Endpoint { method, path, role, op, rpc: None, is_blocking: false }
+}
+
+/// Every endpoint.
+pub(crate) const ENDPOINTS: &[Endpoint] = &[
+    endpoint("GET", "/v1/limits", Role::Viewer, AdminOp::ListLimits),
+    Endpoint {
+        rpc: Some("ListCounters"),
+        ..endpoint("GET", "/v1/counters", Role::Viewer, AdminOp::FindCounters)
+    },
+    Endpoint {
+        rpc: Some("TopCounters"),
+        ..endpoint("GET", "/v1/counters/top", Role::Viewer, AdminOp::TopCounters)
+    },
+    Endpoint {
+        rpc: Some("GetCounter"),
+        ..endpoint("GET", "/v1/counters/KEY", Role::Viewer, AdminOp::ShowCounter)
+    },
+    Endpoint {
+        rpc: Some("ResetCounter"),
+        ..endpoint("DELETE", "/v1/counters/KEY", Role::Operator, AdminOp::ResetCounter)
+    },
+    Endpoint {
+        rpc: Some("ListReservations"),
+        ..endpoint("GET", "/v1/reservations", Role::Viewer, AdminOp::ListReservations)
+    },
+    Endpoint {
+        rpc: Some("ReleaseReservations"),
+        ..endpoint("POST", "/v1/reservations/release", Role::Operator, AdminOp::Release)
+    },
+    endpoint("POST", "/v1/explain", Role::Viewer, AdminOp::Explain),
+    endpoint("POST", "/v1/explain/request", Role::Viewer, AdminOp::ExplainRequest),
+    endpoint("GET", "/v1/status", Role::Viewer, AdminOp::Status),
+    endpoint("GET", "/v1/cluster", Role::Viewer, AdminOp::Cluster),
+    endpoint("POST", "/v1/cluster", Role::Admin, AdminOp::ChangeCluster),
+    endpoint("GET", "/v1/whoami", Role::Viewer, AdminOp::Whoami),
+    endpoint("GET", "/v1/tokens", Role::Viewer, AdminOp::ListTokens),
+    Endpoint {
+        is_blocking: true,
+        ..endpoint("POST", "/v1/tokens", Role::Admin, AdminOp::CreateToken)
+    },
+    Endpoint {
+        is_blocking: true,
+        ..endpoint("DELETE", "/v1/tokens/ID", Role::Admin, AdminOp::RevokeToken)
+    },
+    Endpoint {
+        rpc: Some("ListApiKeys"),
+        ..endpoint("GET", "/v1/keys", Role::Viewer, AdminOp::ListKeys)
+    },
+    Endpoint {
+        rpc: Some("CreateApiKey"),
+        ..endpoint("POST", "/v1/keys", Role::Operator, AdminOp::CreateKey)
+    },
+    endpoint("POST", "/v1/keys/import", Role::Operator, AdminOp::ImportKeys),
+    Endpoint {
+        rpc: Some("GetApiKey"),
+        ..endpoint("GET", "/v1/keys/ID", Role::Viewer, AdminOp::ShowKey)
+    },
+    Endpoint {
+        rpc: Some("UpdateApiKey"),
+        ..endpoint("PATCH", "/v1/keys/ID", Role::Operator, AdminOp::ChangeKey)
+    },
+    Endpoint {
+        rpc: Some("ForgetApiKey"),
+        ..endpoint("DELETE", "/v1/keys/ID", Role::Operator, AdminOp::DeleteKey)
+    },
+    Endpoint {
+        rpc: Some("RotateApiKey"),
+        ..endpoint("POST", "/v1/keys/ID/rotate", Role::Operator, AdminOp::RotateKey)
+    },
+    endpoint("GET", "/v1/revocations", Role::Viewer, AdminOp::ListRevocations),
+    Endpoint {
+        rpc: Some("RevokeTokens"),
+        ..endpoint("POST", "/v1/revocations", Role::Operator, AdminOp::Revoke)
+    },
+    endpoint("DELETE", "/v1/revocations/ID", Role::Operator, AdminOp::Unrevoke),
+    endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
+    endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),
+    endpoint("POST", "/v1/rollouts/NAME", Role::Operator, AdminOp::ChangeRollout),
+];
+
+/// A matched endpoint and its path parameter.
+#[derive(Clone, Debug)]
+pub(crate) struct EndpointMatch {
+    pub(crate) endpoint: &'static Endpoint,
+    pub(super) param: String,
+}
+
+/// Why no endpoint matched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MatchError {
+    /// No such path; lists the valid ones.
+    Path(String),
+    /// The path takes other methods.
+    Method(String),
+}
+
+/// The endpoint for a call.
+///
+/// # Errors
+/// [`MatchError`] if there is none.
+pub(crate) fn find(method: &str, path: &str) -> Result<EndpointMatch, MatchError> {
+    let exact =
+        ENDPOINTS.iter().filter(|endpoint| endpoint.path == path).map(|endpoint| (endpoint, ""));
+    let mut matching: Vec<_> = exact.collect();
+    if matching.is_empty() {
+        matching = ENDPOINTS
+            .iter()
+            .filter_map(|endpoint| Some((endpoint, endpoint.match_param(path)?)))
+            .collect();
+    }
+    if let Some((endpoint, param)) = matching.iter().find(|(endpoint, _)| endpoint.method == method)
+    {
+        return Ok(EndpointMatch { endpoint, param: (*param).to_owned() });
+    }
+    if matching.is_empty() {
+        return Err(MatchError::Path(paths()));
+    }
+    let methods: Vec<_> = matching.iter().map(|(endpoint, _)| endpoint.method).collect();
+    Err(MatchError::Method(methods.join(", ")))
+}
+
+/// The endpoint for a gRPC path, if any.
+pub(crate) fn find_rpc(path: &str) -> Option<&'static Endpoint> {
+    let method = path.strip_prefix("/tollgate.v1.Admin/")?;
+    ENDPOINTS.iter().find(|endpoint| endpoint.rpc == Some(method))
+}
+
+impl Endpoint {
+    /// The text before and after the path parameter, if there is one.
+    pub(crate) fn split_at_param(&self) -> Option<(&'static str, &'static str)> {
+        let start = self.path.find(|c: char| c.is_ascii_uppercase())?;
+        let (before, rest) = self.path.split_at(start);
+        Some((before, rest.trim_start_matches(|c: char| c.is_ascii_uppercase())))
+    }
+
+    /// Extracts the path parameter.
+    fn match_param<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let (before, after) = self.split_at_param()?;
+        path.strip_prefix(before)?.strip_suffix(after).filter(|param| !param.contains('/'))
+    }
+}
+
+fn paths() -> String {
+    let mut paths: Vec<_> = ENDPOINTS.iter().map(|endpoint| endpoint.path).collect();
+    paths.dedup();
+    paths.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exact_path_wins_over_parameter() {
+        let found = |method, path| find(method, path).map(|found| (found.endpoint.op, found.param));
+        let no_method = |methods: &str| Err(MatchError::Method(methods.to_owned()));
+        assert_eq!(found("GET", "/v1/counters/top"), Ok((AdminOp::TopCounters, String::new())));
+        assert_eq!(found("DELETE", "/v1/counters/top"), no_method("GET"));
+        assert_eq!(found("DELETE", "/v1/counters/0"), Ok((AdminOp::ResetCounter, "0".to_owned())));
+        assert_eq!(found("POST", "/v1/counters/0"), no_method("GET, DELETE"));
+        assert_eq!(found("PATCH", "/v1/tokens"), no_method("GET, POST"));
+        assert_eq!(found("GET", "/v1/tokens/x"), no_method("DELETE"));
+        assert_eq!(found("POST", "/v1/keys/x/rotate"), Ok((AdminOp::RotateKey, "x".to_owned())));
+        assert_eq!(found("POST", "/v1/keys/import"), Ok((AdminOp::ImportKeys, String::new())));
+        for path in ["/v1", "/v1/", "/v1/counter", "/v1/limits/", "/v2/limits", "/v1/keys/x/y"] {
+            assert!(matches!(found("GET", path), Err(MatchError::Path(_))), "{path}");
+        }
+    }
+
+    #[test]
+    fn endpoints_unique_and_viewers_read_only() {
+        for (index, endpoint) in ENDPOINTS.iter().enumerate() {
+            let same =
+                |other: &Endpoint| (other.method, other.path) == (endpoint.method, endpoint.path);
+            assert!(!ENDPOINTS[..index].iter().any(same), "{endpoint:?}");
+            let is_read = endpoint.method == "GET"
+                || matches!(endpoint.op, AdminOp::Explain | AdminOp::ExplainRequest);
+            assert_eq!(endpoint.role == Role::Viewer, is_read, "{endpoint:?}");
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Explains how a proxy's authorization request would be decided.
+
+use http::Uri;
+use tollgate_api::view::{
+    ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
+};
+use tollgate_auth::{
+    AuthRequest, AuthnResult, CredentialError, DenialKind, Headers, Identity, ROUTE_KEY, Verdict,
+};
+use tollgate_core::decision::Code;
+use tollgate_core::descriptor::Request;
+use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_edge::Route;
+use tollgate_service::authorize::MatchedLimits;
+use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
+use tollgate_telemetry::time_format;
+
+use super::api::ApiError;
+use super::services;
+
+/// Explains the request in `body`, a [`ExplainInput`] in JSON.
+pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedRequest, ApiError> {
+    let input: ExplainInput = serde_json::from_slice(body)
+        .map_err(|error| ApiError::bad_request(format!("the request cannot be read: {error}")))?;
+    let (scheme, host, target) = split_url(&input.url)?;
+    let names: Vec<_> = input.headers.iter().map(|one| one.name.to_ascii_lowercase()).collect();
+    let lines = names.iter().zip(&input.headers);
+    let lines = lines.map(|(name, header)| (name.as_str(), header.value.as_bytes())).collect();
+    let source = input.client_ip.as_deref().map(|text| {
+        text.parse().map_err(|_| ApiError::bad_request(format!("`{text}` is no address")))
+    });
+    let auth = AuthRequest {
+        method: if input.method.is_empty() { "GET" } else { &input.method },
+        scheme,
+        host,
+        target,
+        headers: Headers::by_line(lines),
+        source: source.transpose()?,
+        principal: input.principal.as_deref(),
+        context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
+    };
+    let active = decider.active();
+    let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());
+    let verdict = authorizer.authorize(&auth, now).await;
+    let providers = match verdict.route {
+        Some(route) => authorizer.explain(route, &auth, now).await,
+        None => Vec::new(),
+    };
+    let counters = counters(decider, &active, &auth, &verdict).await?;
+    let route = active.authorization.table.routes.iter();
+    let mut route = route.filter(|(_, route)| Some(&route.id) == verdict.route);
+    let route = route.next().map(|(_, route)| route);
+    let edge = route.and_then(|route| route.action.describe());
+    let changes = route.map(Route::changes).unwrap_or_default();
+    let table = &active.authorization.table;
+    let service = services::selected(table, &auth, &verdict, decider.clock().monotonic());
+    let legs = services::legs(table, &auth, &verdict, decider.clock().monotonic());
+    let explained = ExplainedRequest {
+        edge,
+        service,
+        legs,
+        changes,
+        ..explain_verdict(&auth, &verdict, providers)
+    };
+    Ok(apply_limits(explained, counters))
+}
+
+/// Previews the global and per-route limits without spending.
+async fn counters(
+    decider: &Decider,
+    active: &ActiveConfig,
+    auth: &AuthRequest<'_>,
+    verdict: &Verdict<'_>,
+) -> Result<Vec<MetCounter>, ApiError> {
+    let anonymous = Identity::default();
+    let route = verdict.route.map_or("", |route| &**route);
+    let mut counters = Vec::new();
+    let of_route = verdict.outcome.as_ref().ok();
+    let of_route = of_route.map(|allowed| (allowed.limits(), &**allowed.identity()));
+    for (limits, identity) in
+        [(&*active.authorization.before, &anonymous)].into_iter().chain(of_route)
+    {
+        let matched = MatchedLimits::new(limits, auth, identity, route);
+        let entries = matched.entries();
+        let descriptors = matched.descriptors(&entries, identity, None);
+        let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
+        let previewed = decider.preview(active, &request, CallOptions::default()).await?;
+        let found = previewed.plan.operations.iter().zip(&previewed.current);
+        let found = limits.iter().zip(found).zip(&previewed.decision.statuses);
+        counters.extend(found.map(|((limit, (operation, found)), status)| MetCounter {
+            limit: limit.name.to_string(),
+            number: operation.quota.limit,
+            hits: found.before,
+            remaining: status.remaining,
+            reset_after_seconds: time_format::seconds(found.reset_after),
+            is_over: status.code == Code::OverLimit,
+        }));
+    }
+    Ok(counters)
+}
+
+/// Turns an allowed result into a denial if a limit is exhausted.
+fn apply_limits(explained: ExplainedRequest, counters: Vec<MetCounter>) -> ExplainedRequest {
+    let is_over = explained.allowed && counters.iter().any(|counter| counter.is_over);
+    let explained = ExplainedRequest { counters, ..explained };
+    if !is_over {
+        return explained;
+    }
+    let kind = DenialKind::Limited;
+    ExplainedRequest {
+        allowed: false,
+        status: kind.status(),
+        result: kind.code().to_owned(),
+        reason: Some("limit".to_owned()),
+        upstream_headers: Vec::new(),
+        ..explained
+    }
+}
+
+/// Splits a URL into scheme, host and target without normalizing them.
+fn split_url(url: &str) -> Result<(&str, &str, &str), ApiError> {
+    let invalid = || {
+        // A query may have a credential in it.
+        let redacted = url.split(['?', '#']).next().unwrap_or_default();
+        ApiError::bad_request(format!("`{redacted}` is no URL as https://host/path"))
+    };
+    let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
+    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
+    let (host, target) = rest.split_at(end);
+    let is_host = format!("{scheme}://{host}/").parse::<Uri>().is_ok();
+    if !is_host {
+        return Err(invalid());
+    }
+    Ok((scheme, host, if target.is_empty() { "/" } else { target }))
+}
+
+fn explain_verdict(
+    auth: &AuthRequest<'_>,
+    verdict: &Verdict<'_>,
+    providers: Vec<(&str, AuthnResult)>,
+) -> ExplainedRequest {
+    let denied = verdict.outcome.as_ref().err();
+    let headers = verdict.outcome.iter().flat_map(|allowed| {
+        let mutations = allowed.mutations(auth);
+        let header = |(name, value): &(&str, _)| HeaderView {
+            name: (*name).to_owned(),
+            value: ToString::to_string(value),
+        };
+        mutations.set.iter().map(header).collect::<Vec<_>>()
+    });
+    let limits = verdict.outcome.iter().flat_map(|allowed| allowed.limits());
+    ExplainedRequest {
+        allowed: denied.is_none(),
+        status: denied.map_or(200, |denied| denied.kind.status()),
+        result: denied.map_or("allowed", |denied| denied.kind.code()).to_owned(),
+        reason: denied.map(|denied| denied.reason.to_owned()),
+        detail: denied.and_then(|denied| Some(denied.token.as_ref()?.detail().into_owned())),
+        route: verdict.route.map(|route| route.to_string()),
+        edge: None,
+        service: None,
+        legs: Vec::new(),
+        changes: Vec::new(),
+        providers: providers
+            .into_iter()
+            .map(|(name, outcome)| provider_view(name, &outcome))
+            .collect(),
+        identity: verdict.identity.as_deref().map(identity),
+        shadow_denied: verdict.shadow.map(|judgement| !judgement.is_allowed()),
+        limits: limits.map(|limit| limit.name.to_string()).collect(),
+        counters: Vec::new(),
+        upstream_headers: headers.collect(),
+    }
+}
+
+fn provider_view(provider: &str, outcome: &AuthnResult) -> ProviderSays {
+    let (result, reason) = match outcome {
+        AuthnResult::Verified(_) => ("known", None),
+        AuthnResult::Missing => ("missing", None),
+        AuthnResult::Invalid(invalid) => ("invalid", Some(invalid.to_string())),
+        AuthnResult::Unavailable(unavailable) => ("unavailable", Some(unavailable.to_string())),
+    };
+    let detail = match outcome {
+        AuthnResult::Invalid(CredentialError::Token(refused)) => {
+            Some(refused.detail().into_owned())
+        }
+        _ => None,
+    };
+    ProviderSays { provider: provider.to_owned(), says: result.to_owned(), reason, detail }
+}
+
+fn identity(identity: &Identity) -> IdentityView {
+    let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
+    let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
+    IdentityView {
+        provider: identity.provider.to_string(),
+        user: text(&identity.user),
+        email: text(&identity.email),
+        client: text(&identity.client),
+        tier: text(&identity.tier),
+        roles: texts(&identity.roles),
+        scopes: texts(&identity.scopes),
+        anonymous: identity.is_anonymous,
+    }
+}

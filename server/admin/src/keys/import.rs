@@ -1,0 +1,124 @@
+//! Imports external API keys, all or none per call.
+
+use std::collections::BTreeSet;
+
+use tollgate_api::keys::{IMPORTED_MAX, validate_key_text};
+use tollgate_api::view::KeysImported;
+use tollgate_registry::access::Actor;
+use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
+use tollgate_registry::{ExternalKey, ImportSummary, KeyError};
+
+use super::quote;
+use super::request::{ImportEntry, ImportKeysRequest, KeyValidator, parse_body};
+use crate::api::{Api, ApiError};
+
+/// Warnings in the answer to an import, and refused keys that it explains.
+const MESSAGES_MAX: usize = 20;
+
+/// Clients that one audit event names; an import for more clients has several events. Each name has
+/// at most 256 bytes, so that no line is too long for a log collector.
+const CLIENTS_PER_EVENT: usize = 25;
+
+impl Api {
+    /// Imports keys, or previews how many would be new.
+    pub(crate) async fn import_keys(
+        &self,
+        actor: &Actor,
+        body: &[u8],
+        dry_run: bool,
+    ) -> Result<KeysImported, ApiError> {
+        let request = parse_body(body, "an import is {keys: [{key, of: {client, …}}]}")?;
+        let keys = self.validate_import(request)?;
+        let now = self.wall();
+        let tiers: BTreeSet<_> = keys.iter().filter_map(|key| key.spec.tier.as_deref()).collect();
+        let warnings =
+            tiers.iter().filter_map(|tier| self.tier_warning(tier)).take(MESSAGES_MAX).collect();
+        let active = self.decider().active();
+        let issuing = &active.authorization.issuing;
+        let mut imported = self.registry.preview_import(issuing, &keys)?;
+        if !dry_run {
+            let written = self.registry.import_keys(issuing, &keys, now);
+            let unknown = || log(audit::write_unknown, actor, &imported);
+            let written = audit::track(written, KeyError::may_be_written, unknown).await?;
+            imported = written;
+            log(audit::write, actor, &imported);
+        }
+        Ok(KeysImported { imported: imported.count(), known: imported.existing, warnings, dry_run })
+    }
+
+    /// Validates all keys of an import.
+    fn validate_import(&self, request: ImportKeysRequest) -> Result<Vec<ExternalKey>, ApiError> {
+        let ImportKeysRequest { keys, allow_placeholders } = request;
+        if keys.len() > IMPORTED_MAX {
+            let message = format!("at most {IMPORTED_MAX} keys come with one call");
+            return Err(ApiError::bad_request(message));
+        }
+        let active = self.decider().active();
+        let issuing = &active.authorization.issuing;
+        let validator = KeyValidator { personal: &active.authorization.personal, now: self.wall() };
+        let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
+            let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
+            let spec = text.and_then(|()| validator.spec(of));
+            let spec = spec.and_then(|spec| match self.registry.owner(issuing, &key) {
+                Some(owner) if owner != spec.client => {
+                    Err(ApiError::conflict(format!("is known here as the key of client `{owner}`")))
+                }
+                _ => Ok(spec),
+            });
+            let spec = spec.map_err(|error| error.at(&format!("keys[{at}]")))?;
+            Ok(ExternalKey { text: key, spec })
+        };
+        let (mut valid, mut invalid) = (Vec::with_capacity(keys.len()), Vec::new());
+        for key in keys.into_iter().enumerate() {
+            match validate(key) {
+                Ok(key) => valid.push(key),
+                Err(error) => invalid.push(error),
+            }
+        }
+        ApiError::combine(invalid, MESSAGES_MAX).map_or(Ok(valid), Err)
+    }
+}
+
+/// Audits the key count of every client, in as many events as needed.
+fn log(write: fn(&AuditEvent<'_>), actor: &Actor, imported: &ImportSummary) {
+    let (action, target, all) = (Action::ApiKeysImported, "keys", imported.count());
+    let clients: Vec<_> = imported.created.iter().collect();
+    for (at, chunk) in clients.chunks(CLIENTS_PER_EVENT).enumerate() {
+        let here: usize = chunk.iter().map(|(_, count)| **count).sum();
+        let names: Vec<_> =
+            chunk.iter().map(|(name, count)| format!("{}={count}", quote(name))).collect();
+        let parts = clients.len().div_ceil(CLIENTS_PER_EVENT);
+        let label = format!("{all} keys that were made elsewhere, part {} of {parts}", at + 1);
+        let after = format!("{here} keys: {}", names.join(" "));
+        write(&AuditEvent {
+            who: actor,
+            action,
+            target,
+            label: &label,
+            before: &NOTHING,
+            after: &after,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_testing::logs::capture_logs;
+
+    use super::*;
+
+    #[test]
+    fn import_events_are_short_and_complete() {
+        let client = |number: usize| (format!("{number:0>256}").into(), 2);
+        let imported = ImportSummary { created: (0..60).map(client).collect(), existing: 3 };
+        let ((), lines) = capture_logs(|| log(audit::write, &Actor::Anonymous, &imported));
+        assert_eq!(lines.len(), 3);
+        let named: String = lines.iter().map(|line| line["after"].to_string()).collect();
+        for (name, _) in imported.created {
+            assert!(named.contains(&format!("{name}=2")), "{name}");
+        }
+        assert!(lines.iter().all(|line| line.to_string().len() < 8_192));
+        assert!(lines[0]["label"].to_string().contains("120 keys"), "{}", lines[0]);
+        assert!(lines[2]["after"].to_string().contains("20 keys"), "{}", lines[2]);
+    }
+}

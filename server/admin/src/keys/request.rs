@@ -1,0 +1,237 @@
+//! Request bodies of the API key endpoints, and their validation.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tollgate_api::keys::{ROTATION_OVERLAP_MAX, validate_count, validate_field};
+use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
+use tollgate_config::Rate;
+use tollgate_core::time::Wall;
+use tollgate_registry::{KeySpec, KeyUpdate};
+use tollgate_service::http::v1::Object;
+
+use crate::api::ApiError;
+
+/// The body of `POST /v1/keys`.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "ApiKeyRequest")]
+pub(crate) struct CreateKeyRequest {
+    /// The application or customer that it is for. Keys of one client share its limits. Required.
+    pub(crate) client: String,
+    /// What operators call it.
+    pub(crate) name: String,
+    /// The user, if it belongs to one.
+    pub(crate) user: String,
+    /// What decides how much the client may.
+    pub(crate) tier: String,
+    /// Roles for policies.
+    pub(crate) roles: Vec<String>,
+    /// What it is given for.
+    pub(crate) scopes: Vec<String>,
+    /// Numbers of its own for limits that count by `client` or `user`: `{"plan": "500/m"}`.
+    pub(crate) limits: BTreeMap<String, Rate>,
+    /// How long it counts. 0: it never ends.
+    pub(crate) expires_seconds: u64,
+}
+
+/// The body of `PATCH /v1/keys/ID`: what is absent stays.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "ApiKeyChange")]
+pub(crate) struct UpdateKeyRequest {
+    /// What operators call it.
+    pub(crate) name: Option<String>,
+    /// Another tier; empty for none.
+    pub(crate) tier: Option<String>,
+    /// All of its roles.
+    pub(crate) roles: Option<Vec<String>>,
+    /// All of its scopes.
+    pub(crate) scopes: Option<Vec<String>>,
+    /// All numbers of its own.
+    pub(crate) limits: Option<BTreeMap<String, Rate>>,
+    /// How long it counts from now on. 0: it never ends.
+    pub(crate) expires_seconds: Option<u64>,
+    /// `active`, `suspended`, or `revoked`, which is for ever.
+    pub(crate) status: Option<RequestedStatus>,
+}
+
+/// Whether a key is to count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ApiKeyStatus")]
+pub(crate) enum RequestedStatus {
+    /// It does.
+    Active,
+    /// Not now.
+    Suspended,
+    /// Never again.
+    Revoked,
+}
+
+/// The body of `POST /v1/keys/ID/rotate`.
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "ApiKeyRotation")]
+pub(crate) struct RotateKeyRequest {
+    /// How long the secret before counts beside the new one. Default: 86400, a day. 0: it ends at once.
+    #[schemars(range(max = ROTATION_OVERLAP_MAX.as_secs()))]
+    pub(crate) overlap_seconds: Option<u64>,
+}
+
+/// The body of `POST /v1/keys/import`: at most 1000 keys that were made elsewhere.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ApiKeyImport")]
+pub(crate) struct ImportKeysRequest {
+    /// The keys.
+    pub(crate) keys: Vec<ImportEntry>,
+    /// Whether texts are taken, too, that look as if somebody was to replace them: `$KEY`, `<your-key>`.
+    #[serde(default)]
+    pub(crate) allow_placeholders: bool,
+}
+
+/// A key that was made elsewhere.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ImportedApiKey")]
+pub(crate) struct ImportEntry {
+    /// Its text, to the letter: 8 to 1024 printable characters without a space or a comma.
+    pub(crate) key: String,
+    /// What is known of it.
+    pub(crate) of: CreateKeyRequest,
+}
+
+/// Without its text.
+impl std::fmt::Debug for ImportEntry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ImportEntry").field("of", &self.of).finish_non_exhaustive()
+    }
+}
+
+impl From<RequestedStatus> for KeyStatus {
+    fn from(status: RequestedStatus) -> Self {
+        match status {
+            RequestedStatus::Active => Self::Active,
+            RequestedStatus::Suspended => Self::Suspended,
+            RequestedStatus::Revoked => Self::Revoked,
+        }
+    }
+}
+
+/// Validates key requests against the active configuration's per-client limits.
+pub(super) struct KeyValidator<'a> {
+    pub(super) personal: &'a [RouteLimit],
+    pub(super) now: Wall,
+}
+
+impl KeyValidator<'_> {
+    pub(super) fn spec(&self, request: CreateKeyRequest) -> Result<KeySpec, ApiError> {
+        let CreateKeyRequest { client, name, user, tier, roles, scopes, limits, expires_seconds } =
+            request;
+        if client.is_empty() {
+            return Err(ApiError::bad_request("`client` is missing: whose key is it?".to_owned()));
+        }
+        Ok(KeySpec {
+            name: text("name", name)?,
+            client: text("client", client)?,
+            user: optional("user", user)?,
+            tier: optional("tier", tier)?,
+            roles: texts("roles", roles)?,
+            scopes: texts("scopes", scopes)?,
+            numbers: self.numbers(limits)?,
+            expires: self.expires(expires_seconds),
+        })
+    }
+
+    pub(super) fn change(&self, request: UpdateKeyRequest) -> Result<KeyUpdate, ApiError> {
+        let UpdateKeyRequest { name, tier, roles, scopes, limits, expires_seconds, status } =
+            request;
+        Ok(KeyUpdate {
+            name: name.map(|name| text("name", name)).transpose()?,
+            tier: tier.map(|tier| optional("tier", tier)).transpose()?,
+            roles: roles.map(|roles| texts("roles", roles)).transpose()?,
+            scopes: scopes.map(|scopes| texts("scopes", scopes)).transpose()?,
+            numbers: limits.map(|limits| self.numbers(limits)).transpose()?,
+            expires: expires_seconds.map(|seconds| self.expires(seconds)),
+            status: status.map(KeyStatus::from),
+        })
+    }
+
+    fn expires(&self, seconds: u64) -> Option<Wall> {
+        (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
+    }
+
+    fn numbers(&self, limits: BTreeMap<String, Rate>) -> Result<Vec<QuotaOverride>, ApiError> {
+        check_count("limits", limits.len())?;
+        let number = |(limit, Rate { hits, per }): (String, Rate)| {
+            let Some(charged) = self.personal.iter().find(|one| *one.name == *limit) else {
+                let names: Vec<_> = self.personal.iter().map(|one| &*one.name).collect();
+                let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+                return Err(ApiError::bad_request(format!(
+                    "`{limit}` is no limit that counts by `client` or `user`; there are: {names}"
+                )));
+            };
+            let number = QuotaOverride { limit: limit.into(), hits, per };
+            if !charged.accepts(&number) {
+                let window =
+                    charged.quota.map_or(per, |quota| Duration::from_nanos(quota.window.nanos()));
+                let example = Rate { hits, per: window };
+                return Err(ApiError::bad_request(format!(
+                    "`{}` has a window of its own: say a number as {example}",
+                    number.limit
+                )));
+            }
+            Ok(number)
+        };
+        limits.into_iter().map(number).collect()
+    }
+}
+
+fn text(field: &str, text: String) -> Result<Box<str>, ApiError> {
+    validate_field(field, &text).map_err(ApiError::bad_request)?;
+    Ok(text.into())
+}
+
+fn optional(field: &str, value: String) -> Result<Option<Box<str>>, ApiError> {
+    text(field, value).map(|text| (!text.is_empty()).then_some(text))
+}
+
+fn texts(field: &str, values: Vec<String>) -> Result<Vec<Box<str>>, ApiError> {
+    check_count(field, values.len())?;
+    values.into_iter().map(|value| text(field, value)).collect()
+}
+
+fn check_count(field: &str, count: usize) -> Result<(), ApiError> {
+    validate_count(field, count).map_err(ApiError::bad_request)
+}
+
+pub(crate) fn parse_body<'a, T: Deserialize<'a>>(
+    body: &'a [u8],
+    what: &str,
+) -> Result<T, ApiError> {
+    // An empty body means all defaults.
+    let body = if body.is_empty() { b"{}" } else { body };
+    let read = serde_json::from_slice::<Object<T>>(body);
+    // Never echo the offending value: it may be a key.
+    read.map(|Object(request)| request).map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        let reason = if error.is_data() { redact(&error) } else { "this is no JSON".to_owned() };
+        ApiError::bad_request(format!("{what}: line {line}, column {column}: {reason}"))
+    })
+}
+
+/// The error's text without the value it quotes.
+fn redact(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let end = text.find(" at line ").unwrap_or(text.len());
+    match text[..end].split_once("string \"") {
+        Some((before, rest)) => {
+            let after = rest.rsplit_once('"').map_or("", |(_, after)| after);
+            format!("{before}another text{after}")
+        }
+        None => text[..end].to_owned(),
+    }
+}

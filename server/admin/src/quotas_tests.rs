@@ -1,0 +1,110 @@
+//! Tests of counters with per-tier and per-key quotas.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use tollgate_api::view::CounterRow;
+use tollgate_auth::QuotaOverride;
+use tollgate_config::IssueSettings;
+use tollgate_core::descriptor::{Charge, Descriptor, Request};
+use tollgate_registry::KeySpec;
+use tollgate_service::authorize::{SharedAuthState, testing};
+use tollgate_service::decide::CallOptions;
+use tollgate_testing::block_on::BlockOn as _;
+
+use super::super::counters::{self, Search};
+use super::super::fixture::Fixture;
+use super::*;
+
+const FILE: &str = "
+limits:
+  plan: {by: [client], limit: 10, window: 1h}
+  each: {by: [client, method], limit: 10, window: 1h}
+tiers:
+  small: {plan: 5/h, each: 5/h}
+  large: {plan: 100/h, each: 100/h}
+";
+
+fn fixture() -> Fixture {
+    let fixture = Fixture::new();
+    testing::load(&fixture.decider, &SharedAuthState::none(), FILE);
+    fixture
+}
+
+fn create_key(fixture: &Fixture, client: &str, tier: Option<&str>, number: Option<u32>) {
+    let per = Duration::from_secs(3_600);
+    let number = number.map(|hits| QuotaOverride { limit: "plan".into(), hits, per });
+    let (client, tier, numbers) =
+        (client.into(), tier.map(Box::from), number.into_iter().collect());
+    let spec = KeySpec { client, tier, numbers, ..KeySpec::default() };
+    let now = fixture.decider.clock().wall();
+    fixture.registry.create_key(&IssueSettings::default(), spec, now).block_on().unwrap();
+}
+
+/// Charges a limit for a client of this tier, as if from a JWT.
+fn spend(fixture: &Fixture, limit: &str, client: &str, tier: Option<&str>, hits: u64) {
+    let active = fixture.decider.active();
+    let limit = active.authorization.named.iter().find(|one| *one.name == *limit).unwrap();
+    let identity = Identity { tier: tier.map(Box::from), ..Identity::default() };
+    let values = [Cow::Borrowed(client), Cow::Borrowed("GET")];
+    let entries: Vec<_> = limit.entries(&values).collect();
+    let (limit_override, charge) = (limit.override_for(&identity), Some(Charge::Hits(hits)));
+    let descriptors = [Descriptor { entries: &entries, limit_override, charge }];
+    let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 0 };
+    fixture.decider.check(&active, &request, CallOptions::default()).block_on().unwrap();
+}
+
+/// The number and what is left of it, by label.
+fn found(fixture: &Fixture, search: Search) -> Vec<(String, u32, u32)> {
+    let rows = counters::find(&fixture.decider, &fixture.registry, &Search { limit: 9, ..search });
+    let row =
+        |row: CounterRow| (row.label, row.limit.unwrap().limit.unwrap(), row.remaining.unwrap());
+    let mut rows: Vec<_> = rows.counters.into_iter().map(row).collect();
+    rows.sort_unstable();
+    rows
+}
+
+/// The number of each limit and what is left of it.
+fn used(fixture: &Fixture, query: &str) -> Vec<(u32, u32)> {
+    let usage = fixture.api.usage(query).block_on().unwrap();
+    usage.limits.iter().map(|row| (row.number, row.remaining)).collect()
+}
+
+#[test]
+fn counters_use_key_and_tier_quotas() {
+    let fixture = fixture();
+    create_key(&fixture, "tiered", Some("large"), None);
+    create_key(&fixture, "own", Some("large"), Some(7));
+    for client in ["tiered", "own", "nobody"] {
+        spend(&fixture, "plan", client, None, 4);
+    }
+    let label = |client: &str| format!("tollgate limit=plan client={client}");
+    let expected = [(label("nobody"), 10, 6), (label("own"), 7, 3), (label("tiered"), 100, 96)];
+    assert_eq!(found(&fixture, Search::default()), expected);
+    assert_eq!(used(&fixture, "client=own")[0], (7, 3));
+    assert_eq!(used(&fixture, "client=tiered&tier=small")[0], (5, 1));
+}
+
+#[test]
+fn jwt_tier_denial_is_found() {
+    let fixture = fixture();
+    spend(&fixture, "plan", "acme", Some("small"), 5);
+    spend(&fixture, "plan", "shop", Some("large"), 10);
+    let over = found(&fixture, Search { over: true, ..Search::default() });
+    assert_eq!(over, [("tollgate limit=plan client=acme".to_owned(), 5, 0)]);
+    assert_eq!(used(&fixture, "client=acme")[0], (5, 0));
+    assert_eq!(used(&fixture, "client=shop")[0], (100, 90));
+}
+
+#[test]
+fn multi_key_limits_use_requested_tier() {
+    let fixture = fixture();
+    spend(&fixture, "each", "acme", None, 4);
+    for (query, expected) in [
+        ("client=acme", (10, 6)),
+        ("client=acme&tier=small", (5, 1)),
+        ("client=acme&tier=large", (100, 96)),
+    ] {
+        assert_eq!(used(&fixture, query).last(), Some(&expected), "{query}");
+    }
+}

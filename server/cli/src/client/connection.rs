@@ -1,0 +1,239 @@
+//! Resolves flags and variables to a node's endpoint and credentials.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use rustls::ClientConfig;
+use tollgate_api::socket::{default_path, usable_path};
+use tollgate_listen::tls::{ClientTls, KeyPairFiles};
+
+use super::endpoint::Endpoint;
+use super::token::{self, Token};
+use crate::error::{CliError, next};
+use crate::exit::Cause;
+
+const ENDPOINT: &str = "TOLLGATE_ENDPOINT";
+const TOKEN_FILE: &str = "TOLLGATE_TOKEN_FILE";
+const CA_CERT: &str = "TOLLGATE_CA_CERT";
+const CLIENT_CERT: &str = "TOLLGATE_CLIENT_CERT";
+const CLIENT_KEY: &str = "TOLLGATE_CLIENT_KEY";
+
+/// What the admin API speaks.
+const ALPN_HTTP1: &[u8] = b"http/1.1";
+
+/// Which node is asked. A flag goes before its variable, an empty variable is unset.
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct ConnectionArgs {
+    /// The node's admin socket [default: $TOLLGATE_ADMIN_SOCKET, else
+    /// $XDG_RUNTIME_DIR/tollgate.sock, else /tmp/tollgate-UID/admin.sock]
+    #[arg(long, global = true, value_name = "PATH", conflicts_with = "endpoint")]
+    socket: Option<PathBuf>,
+    /// Where the node is: http://HOST:PORT, https://HOST:PORT or unix:/PATH
+    /// [default: $TOLLGATE_ENDPOINT, else the socket]
+    #[arg(long, global = true, value_name = "URL")]
+    endpoint: Option<String>,
+    /// The file that holds your token, for http(s) endpoints [default: $TOLLGATE_TOKEN_FILE]
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Authorities that may vouch for an https endpoint, PEM; the system's are not asked
+    /// [default: $TOLLGATE_CA_CERT]
+    #[arg(long, global = true, value_name = "FILE")]
+    ca_cert: Option<PathBuf>,
+    /// Your certificate for an https endpoint that wants one, PEM [default: $TOLLGATE_CLIENT_CERT]
+    #[arg(long, global = true, value_name = "FILE")]
+    client_cert: Option<PathBuf>,
+    /// The key of your certificate, PEM [default: $TOLLGATE_CLIENT_KEY]
+    #[arg(long, global = true, value_name = "FILE")]
+    client_key: Option<PathBuf>,
+}
+
+/// How to connect to a node.
+#[derive(Clone, Debug)]
+pub(super) struct ConnectionConfig {
+    pub(super) endpoint: Endpoint,
+    pub(super) token: Option<Token>,
+    /// Present for https.
+    pub(super) tls: Option<Arc<ClientConfig>>,
+}
+
+impl ConnectionArgs {
+    /// Resolves the flags, and the variables from `look_up`.
+    pub(super) fn resolve(
+        &self,
+        look_up: impl Fn(&str) -> Option<OsString>,
+    ) -> Result<ConnectionConfig, CliError> {
+        let value = |name| look_up(name).filter(|value| !value.is_empty());
+        let file =
+            |flag: &Option<PathBuf>, name| flag.clone().or_else(|| value(name).map(PathBuf::from));
+        let endpoint = self.resolve_endpoint(value(ENDPOINT))?;
+        match &endpoint {
+            Endpoint::Socket(_) => {
+                if let Some(flag) = self.tcp_only_flag() {
+                    let message = format!("{flag} is for http(s) endpoints: the socket needs none");
+                    return Err(usage(&message, next::STATUS));
+                }
+                Ok(ConnectionConfig { endpoint, token: None, tls: None })
+            }
+            Endpoint::Tcp { is_tls, .. } => {
+                let token = file(&self.token_file, TOKEN_FILE);
+                let token = token.map(|path| load_token(&path, &endpoint)).transpose()?;
+                let pair = match (
+                    file(&self.client_cert, CLIENT_CERT),
+                    file(&self.client_key, CLIENT_KEY),
+                ) {
+                    (Some(cert), Some(key)) => Some(KeyPairFiles { cert, key }),
+                    (None, None) => None,
+                    _ => {
+                        let message = "--client-cert and --client-key go together";
+                        return Err(usage(message, next::CERTIFICATE));
+                    }
+                };
+                let roots = file(&self.ca_cert, CA_CERT);
+                let tls = is_tls.then(|| tls(roots, pair, &endpoint)).transpose()?;
+                Ok(ConnectionConfig { endpoint, token, tls })
+            }
+        }
+    }
+
+    fn resolve_endpoint(&self, variable: Option<OsString>) -> Result<Endpoint, CliError> {
+        let invalid = |message: String| usage(&message, next::ENDPOINT);
+        let endpoint = match (&self.socket, &self.endpoint, variable) {
+            (Some(path), _, _) => Endpoint::Socket(path.clone()),
+            (None, Some(url), _) => Endpoint::parse(url).map_err(invalid)?,
+            (None, None, Some(url)) => Endpoint::parse(&url.to_string_lossy())
+                .map_err(|message| invalid(format!("{ENDPOINT}: {message}")))?,
+            (None, None, None) => Endpoint::Socket(default_path()),
+        };
+        match endpoint {
+            Endpoint::Socket(path) => Ok(Endpoint::Socket(usable_path(path).map_err(refused)?)),
+            tcp => Ok(tcp),
+        }
+    }
+
+    /// The first given flag that does not apply to a socket.
+    fn tcp_only_flag(&self) -> Option<&'static str> {
+        let flags = [
+            (&self.token_file, "--token-file"),
+            (&self.ca_cert, "--ca-cert"),
+            (&self.client_cert, "--client-cert"),
+            (&self.client_key, "--client-key"),
+        ];
+        flags.into_iter().find_map(|(flag, name)| flag.as_ref().map(|_| name))
+    }
+}
+
+fn refused(error: tollgate_api::socket::SocketError) -> CliError {
+    CliError::new(Cause::NotAdmitted, error, next::ENDPOINT)
+}
+
+fn usage(message: &str, next: &'static str) -> CliError {
+    CliError::new(Cause::Usage, message, next)
+}
+
+/// Loads the token, unless it would cross the network in plaintext.
+fn load_token(path: &Path, endpoint: &Endpoint) -> Result<Token, CliError> {
+    if endpoint.is_exposed() {
+        let message = format!(
+            "the token is not sent to {endpoint}: it would travel in the clear. Use https://, or \
+             run this on the node's own machine"
+        );
+        return Err(usage(&message, next::CA_CERT));
+    }
+    token::read(path).map_err(|message| usage(&message, next::TOKEN))
+}
+
+fn tls(
+    roots: Option<PathBuf>,
+    identity: Option<KeyPairFiles>,
+    endpoint: &Endpoint,
+) -> Result<Arc<ClientConfig>, CliError> {
+    if roots.is_none() {
+        let message = format!(
+            "no CA to verify {endpoint}: name one with --ca-cert; the system's CAs are not used"
+        );
+        return Err(usage(&message, next::CA_CERT));
+    }
+    let config = ClientTls { identity, roots }.load();
+    let config = config.map_err(|error| usage(&error.to_string(), next::CA_CERT))?;
+    let mut config = ClientConfig::clone(&config);
+    config.alpn_protocols = vec![ALPN_HTTP1.to_vec()];
+    Ok(Arc::new(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::exit::Exit;
+
+    fn flags(endpoint: Option<&str>) -> ConnectionArgs {
+        ConnectionArgs { endpoint: endpoint.map(str::to_owned), ..ConnectionArgs::default() }
+    }
+
+    fn unset(_: &str) -> Option<OsString> {
+        None
+    }
+
+    fn refusal(flags: &ConnectionArgs) -> String {
+        let failure = flags.resolve(unset).unwrap_err();
+        assert_eq!(failure.exit(), Exit::Usage, "{failure}");
+        failure.to_string()
+    }
+
+    #[test]
+    fn flag_beats_variable_beats_socket() {
+        let set = |name: &str| (name == ENDPOINT).then(|| OsString::from("http://a:1"));
+        let endpoint_of = |flags: &ConnectionArgs| flags.resolve(set).unwrap().endpoint.to_string();
+        assert_eq!(endpoint_of(&flags(None)), "http://a:1");
+        assert_eq!(endpoint_of(&flags(Some("http://b:2"))), "http://b:2");
+        assert_eq!(endpoint_of(&flags(Some("unix:/c"))), "/c");
+        let socket = ConnectionArgs { socket: Some("/d".into()), ..ConnectionArgs::default() };
+        assert_eq!(endpoint_of(&socket), "/d");
+        let empty = |name: &str| (name == ENDPOINT).then(OsString::new);
+        assert!(matches!(flags(None).resolve(empty).unwrap().endpoint, Endpoint::Socket(_)));
+        let invalid = |name: &str| (name == ENDPOINT).then(|| OsString::from("a:1"));
+        let failure = flags(None).resolve(invalid).unwrap_err();
+        assert!(failure.message().starts_with("TOLLGATE_ENDPOINT: an endpoint is"), "{failure}");
+    }
+
+    #[test]
+    fn token_never_crosses_network_in_plaintext() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("token");
+        fs::write(&file, "secret").unwrap();
+        let with = |url| ConnectionArgs { token_file: Some(file.clone()), ..flags(Some(url)) };
+        for url in ["http://127.0.0.1:1", "http://[::1]:1", "http://localhost:1"] {
+            assert!(with(url).resolve(unset).unwrap().token.is_some(), "{url}");
+        }
+        for url in ["http://10.0.0.1:1", "http://node:1"] {
+            let text = refusal(&with(url));
+            assert!(text.contains("not sent") && !text.contains("secret"), "{text}");
+            assert!(flags(Some(url)).resolve(unset).unwrap().token.is_none(), "{url}");
+        }
+        assert!(refusal(&with("unix:/a")).contains("--token-file is for http(s)"));
+        // The variable may be set for other calls.
+        let set = |name: &str| (name == TOKEN_FILE).then(|| file.clone().into_os_string());
+        assert!(flags(Some("unix:/a")).resolve(set).unwrap().token.is_none());
+        assert!(flags(Some("http://[::1]:1")).resolve(set).unwrap().token.is_some());
+    }
+
+    #[test]
+    fn https_requires_ca_and_complete_pair() {
+        assert!(refusal(&flags(Some("https://a:1"))).contains("--ca-cert"));
+        let half = ConnectionArgs { client_cert: Some("a".into()), ..flags(Some("https://a:1")) };
+        assert!(refusal(&half).contains("go together"));
+        let missing =
+            ConnectionArgs { ca_cert: Some("/no/such".into()), ..flags(Some("https://a:1")) };
+        assert!(refusal(&missing).contains("/no/such"));
+        let dir = tempfile::tempdir().unwrap();
+        let authority = dir.path().join("ca.pem");
+        let generated = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+        fs::write(&authority, generated.cert.pem()).unwrap();
+        let valid = ConnectionArgs { ca_cert: Some(authority), ..flags(Some("https://a:1")) };
+        let tls = valid.resolve(unset).unwrap().tls.unwrap();
+        assert_eq!(tls.alpn_protocols, [ALPN_HTTP1]);
+    }
+}

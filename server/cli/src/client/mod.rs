@@ -1,0 +1,218 @@
+//! The admin API client: sends requests to a node and maps failures to CLI errors.
+
+mod connection;
+mod endpoint;
+mod token;
+mod transport;
+mod wait;
+mod watch;
+
+use std::fmt::Display;
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clap::Args;
+use http::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tollgate_api::view::ErrorBody;
+
+use self::connection::{ConnectionArgs, ConnectionConfig};
+use self::endpoint::Endpoint;
+use self::transport::{AdminRequest, TransportError};
+pub(super) use self::watch::Watch;
+use super::error::{CliError, next};
+use super::exit::Cause;
+use super::output::{JsonOutput, Output, Style, print_err, sanitize};
+
+/// The command to suggest for an unknown name, by request path.
+const LISTS: [(&str, &str); 7] = [
+    ("/v1/counters", next::COUNTERS),
+    ("/v1/reservations", next::RESERVATIONS),
+    ("/v1/limits", next::LIMITS),
+    ("/v1/tokens", next::TOKENS),
+    ("/v1/keys", next::KEYS),
+    ("/v1/revocations", next::REVOCATIONS),
+    ("/v1/rollouts", next::ROLLOUTS),
+];
+
+/// Which node is asked, and how its answer is printed. Every command that asks has these flags.
+#[derive(Clone, Debug, Args)]
+pub(super) struct AdminClient {
+    #[command(flatten)]
+    flags: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl AdminClient {
+    /// Sends a GET.
+    pub(super) fn get(&self, target: &str) -> Result<JsonOutput, CliError> {
+        self.session()?.send(Method::GET, target, "")
+    }
+
+    /// Sends a POST.
+    pub(super) fn post(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
+        self.session()?.send(Method::POST, target, body)
+    }
+
+    /// Sends a PATCH.
+    pub(super) fn patch(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
+        self.session()?.send(Method::PATCH, target, body)
+    }
+
+    /// Sends a DELETE.
+    pub(super) fn delete(&self, target: &str) -> Result<JsonOutput, CliError> {
+        self.session()?.send(Method::DELETE, target, "")
+    }
+
+    /// Prints an answer: `names` are its keys or names, `table` makes it readable.
+    pub(super) fn print<T: DeserializeOwned>(
+        &self,
+        response: &JsonOutput,
+        names: impl FnOnce(&T) -> Vec<String>,
+        table: impl FnOnce(&T, &Style) -> String,
+    ) -> Result<(), CliError> {
+        self.output.print(response, names, table)
+    }
+
+    /// Opens a session for several requests.
+    pub(super) fn session(&self) -> Result<Session, CliError> {
+        let connection = self.flags.resolve(|name| std::env::var_os(name))?;
+        if let Some(warning) = connection.token.as_ref().and_then(|token| token.warning.as_ref()) {
+            print_err(warning);
+        }
+        Session::new(connection)
+    }
+}
+
+/// A session with a node, cancelled by SIGINT.
+pub(super) struct Session {
+    connection: ConnectionConfig,
+    runtime: Runtime,
+    interrupt: Signal,
+}
+
+impl Session {
+    fn new(connection: ConnectionConfig) -> Result<Self, CliError> {
+        let system = |error: io::Error| CliError::new(Cause::Other, error, next::STATUS);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(system)?;
+        let entered = runtime.enter();
+        let interrupt = signal(SignalKind::interrupt()).map_err(system)?;
+        drop(entered);
+        Ok(Self { connection, runtime, interrupt })
+    }
+
+    /// Sends one request.
+    pub(super) fn send(
+        &mut self,
+        method: Method,
+        target: &str,
+        body: &str,
+    ) -> Result<JsonOutput, CliError> {
+        let request = AdminRequest { method, target: target.to_owned(), body: body.to_owned() };
+        let Self { connection, runtime, interrupt } = self;
+        let response = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = interrupt.recv() => Err(cancelled()),
+                response = transport::exchange(connection, request) => {
+                    response.map_err(|error| transport_error(&connection.endpoint, error))
+                }
+            }
+        });
+        let (status, body) = response?;
+        check_status(status, body, target)
+    }
+
+    /// Waits.
+    ///
+    /// # Errors
+    /// If SIGINT ends it.
+    pub(super) fn pause(&mut self, duration: Duration) -> Result<(), CliError> {
+        let Self { runtime, interrupt, .. } = self;
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = interrupt.recv() => Err(cancelled()),
+                () = tokio::time::sleep(duration) => Ok(()),
+            }
+        })
+    }
+}
+
+fn cancelled() -> CliError {
+    CliError::new(Cause::Cancelled, "cancelled", next::STATUS)
+}
+
+/// Maps an error status to a CLI error.
+fn check_status(status: StatusCode, body: Bytes, target: &str) -> Result<JsonOutput, CliError> {
+    if status.is_success() {
+        return Ok(JsonOutput::from_wire(body));
+    }
+    let message = match serde_json::from_slice::<ErrorBody>(&body) {
+        Ok(refusal) => sanitize(&refusal.message),
+        Err(_) => format!("the node answered {status}"),
+    };
+    let list = LISTS.iter().find(|(path, _)| target.starts_with(path)).map(|(_, next)| *next);
+    let next = match status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => next::TOKEN,
+        StatusCode::NOT_FOUND | StatusCode::CONFLICT => list.unwrap_or(next::STATUS),
+        _ => next::STATUS,
+    };
+    Err(CliError::new(Cause::HttpStatus(status), message, next))
+}
+
+/// Maps a transport failure to a CLI error.
+fn transport_error(endpoint: &Endpoint, error: TransportError) -> CliError {
+    let no_response = |message: &dyn Display| {
+        CliError::new(Cause::NoResponse, format!("{endpoint}: {message}"), next::STATUS)
+    };
+    match error {
+        TransportError::Connect(error) => unreachable(endpoint, &error),
+        TransportError::Handshake(message) => {
+            let message = format!("{endpoint}: no connection over TLS: {message}");
+            CliError::new(Cause::NoResponse, message, next::CA_CERT)
+        }
+        TransportError::NotAdmitted(alert) => {
+            let message =
+                format!("{endpoint} does not take this certificate, or wants one: {alert}");
+            CliError::new(Cause::NotAdmitted, message, next::CERTIFICATE)
+        }
+        TransportError::ForeignSocket => {
+            let message =
+                format!("{endpoint} is another user's: run this as the user that the node runs as");
+            CliError::new(Cause::NotAdmitted, message, "ps -eo uid,args")
+        }
+        TransportError::Timeout(max) => {
+            no_response(&format!("no answer in {} seconds", max.as_secs()))
+        }
+        TransportError::Aborted(message) => {
+            no_response(&format!("the answer broke off: {message}"))
+        }
+    }
+}
+
+fn unreachable(endpoint: &Endpoint, error: &io::Error) -> CliError {
+    let is_socket = matches!(endpoint, Endpoint::Socket(_));
+    match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
+            let hint = if is_socket { " or name its place with --endpoint" } else { "" };
+            let message = format!("no node answers at {endpoint}: is one running? Start one{hint}");
+            CliError::new(Cause::NoResponse, message, next::SERVE)
+        }
+        io::ErrorKind::PermissionDenied if is_socket => {
+            let message = format!(
+                "{endpoint} belongs to another user: run this as the user that the node runs as"
+            );
+            CliError::new(Cause::NotAdmitted, message, format!("ls -l {endpoint}"))
+        }
+        _ => CliError::new(Cause::NoResponse, format!("{endpoint}: {error}"), next::ENDPOINT),
+    }
+}
+
+#[cfg(test)]
+mod tests;

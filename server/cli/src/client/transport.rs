@@ -1,0 +1,188 @@
+//! One bounded request per connection, over a Unix socket, TCP or TLS.
+
+use std::error::Error;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, HOST};
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio_rustls::TlsConnector;
+use tollgate_api::socket;
+use tollgate_listen::tls;
+
+use super::connection::ConnectionConfig;
+use super::endpoint::Endpoint;
+
+/// For the whole exchange. A scan of millions of counters takes a second or two.
+pub(super) const EXCHANGE_MAX: Duration = Duration::from_secs(30);
+
+/// The connect timeout, handshake included, so that a black-holed host fails quickly.
+const CONNECT_MAX: Duration = Duration::from_secs(5);
+
+/// Bytes of an answer: a page of counters has at most 1 000 rows.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Addresses of one name that are tried.
+const ADDRESSES_MAX: usize = 8;
+
+/// A request to the admin API.
+#[derive(Clone, Debug)]
+pub(super) struct AdminRequest {
+    pub(super) method: Method,
+    pub(super) target: String,
+    pub(super) body: String,
+}
+
+/// Why there was no response.
+#[derive(Debug)]
+pub(super) enum TransportError {
+    /// There is no connection.
+    Connect(io::Error),
+    /// The TLS handshake failed.
+    Handshake(String),
+    /// The node refused or requires a client certificate.
+    NotAdmitted(String),
+    /// Another user owns the socket.
+    ForeignSocket,
+    /// It took too long.
+    Timeout(Duration),
+    /// The response was truncated or invalid.
+    Aborted(String),
+}
+
+/// Sends one request.
+pub(super) async fn exchange(
+    config: &ConnectionConfig,
+    call: AdminRequest,
+) -> Result<(StatusCode, Bytes), TransportError> {
+    let whole = async {
+        let stream = connect(config);
+        let stream = tokio::time::timeout(CONNECT_MAX, stream).await;
+        let stream = stream.map_err(|_| TransportError::Timeout(CONNECT_MAX))??;
+        send(stream, request(config, call)?).await
+    };
+    let response = tokio::time::timeout(EXCHANGE_MAX, whole).await;
+    response.map_err(|_| TransportError::Timeout(EXCHANGE_MAX))?
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+async fn connect(config: &ConnectionConfig) -> Result<Box<dyn Stream>, TransportError> {
+    let (host, port) = match &config.endpoint {
+        Endpoint::Socket(path) => return Ok(Box::new(connect_unix(path).await?)),
+        Endpoint::Tcp { host, port, .. } => (host.as_str(), *port),
+    };
+    let stream = connect_tcp(host, port, config.token.is_some() && config.tls.is_none()).await?;
+    let Some(tls) = &config.tls else { return Ok(Box::new(stream)) };
+    let name = ServerName::try_from(host.to_owned()).map_err(|_| {
+        TransportError::Handshake(format!("{host} is no name that a certificate has"))
+    })?;
+    let stream = TlsConnector::from(tls.clone()).connect(name, stream).await;
+    Ok(Box::new(stream.map_err(|error| classify(&error))?))
+}
+
+/// Connects to the socket at `path`, or to the abstract one of a node that can write no file.
+async fn connect_unix(path: &Path) -> Result<UnixStream, TransportError> {
+    let failure = match UnixStream::connect(path).await {
+        Ok(stream) if socket::is_trusted_server(&stream) => return Ok(stream),
+        Ok(_) => TransportError::ForeignSocket,
+        Err(error) => TransportError::Connect(error),
+    };
+    match UnixStream::connect(socket::abstract_name(path)).await {
+        // Anybody could have taken the name.
+        Ok(stream) => {
+            socket::is_own_node(&stream).then_some(stream).ok_or(TransportError::ForeignSocket)
+        }
+        Err(_) => Err(failure),
+    }
+}
+
+/// Connects to the first address that accepts; `loopback_only` skips remote ones.
+async fn connect_tcp(
+    host: &str,
+    port: u16,
+    loopback_only: bool,
+) -> Result<TcpStream, TransportError> {
+    let found = lookup_host((host, port)).await.map_err(TransportError::Connect)?;
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    for address in found.take(ADDRESSES_MAX) {
+        if loopback_only && !address.ip().to_canonical().is_loopback() {
+            last = io::Error::other(format!("{address} is not this machine"));
+            continue;
+        }
+        match TcpStream::connect(address).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last = error,
+        }
+    }
+    Err(TransportError::Connect(last))
+}
+
+fn request(
+    config: &ConnectionConfig,
+    call: AdminRequest,
+) -> Result<Request<Full<Bytes>>, TransportError> {
+    let host = match &config.endpoint {
+        Endpoint::Socket(_) => "tollgate".to_owned(),
+        tcp => {
+            tcp.to_string().split_once("//").map(|(_, host)| host.to_owned()).unwrap_or_default()
+        }
+    };
+    let mut request = Request::builder().method(call.method).uri(call.target).header(HOST, host);
+    if let Some(token) = &config.token {
+        request = request.header(AUTHORIZATION, token.header.clone());
+    }
+    let request = request.body(Full::new(Bytes::from(call.body)));
+    request.map_err(|error| TransportError::Aborted(error.to_string()))
+}
+
+async fn send(
+    stream: Box<dyn Stream>,
+    request: Request<Full<Bytes>>,
+) -> Result<(StatusCode, Bytes), TransportError> {
+    let handshake = http1::handshake(TokioIo::new(stream)).await;
+    let (mut sender, connection) = handshake.map_err(|error| classify(&error))?;
+    let response = async {
+        let response = sender.send_request(request).await.map_err(|error| classify(&error))?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        Ok((head.status, body.map_err(|error| classify(&*error))?.to_bytes()))
+    };
+    let mut response = std::pin::pin!(response);
+    // Driven here instead of in a task: nothing is left over when the exchange ends.
+    tokio::select! {
+        biased;
+        response = &mut response => response,
+        _ended = connection => response.await,
+    }
+}
+
+/// Classifies an error by its chain: with TLS 1.3, a refused certificate shows only when the
+/// response is read.
+fn classify(error: &(dyn Error + 'static)) -> TransportError {
+    match tls::find_tls_error(error) {
+        Some(error) => match tls::certificate_alert(error) {
+            Some(alert) => TransportError::NotAdmitted(format!("{alert:?}")),
+            None => TransportError::Handshake(error.to_string()),
+        },
+        None => {
+            let mut text = error.to_string();
+            let mut source = error.source();
+            while let Some(error) = source {
+                text.push_str(&format!(": {error}"));
+                source = error.source();
+            }
+            TransportError::Aborted(text)
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Repeats a request for `--watch`.
+
+use std::time::Duration;
+
+use clap::Args;
+use http::Method;
+use serde::de::DeserializeOwned;
+
+use super::AdminClient;
+use crate::duration;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::output::{Style, print_err, print_out, terminal};
+
+/// Moves the cursor home and clears the screen.
+const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
+
+/// Whether a result is shown once, or again and again.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct Watch {
+    /// Show it again and again until SIGINT (exit code 130): every 2 s, or --watch=500ms
+    #[arg(long, value_name = "INTERVAL", value_parser = interval)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
+    watch: Option<Duration>,
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    duration::parse_within(text, Duration::from_millis(100)..=Duration::from_secs(3_600))
+}
+
+impl AdminClient {
+    /// Prints the response for `target`, once or repeatedly: in place on a terminal, otherwise as
+    /// successive blocks.
+    ///
+    /// # Errors
+    /// As for one request, but after the first response an unreachable node is retried.
+    pub(crate) fn show<T: DeserializeOwned>(
+        &self,
+        watch: Watch,
+        target: &str,
+        names: impl Fn(&T) -> Vec<String>,
+        table: impl Fn(&T, &Style) -> String,
+    ) -> Result<T, CliError> {
+        let mut node = self.session()?;
+        let mut is_first = true;
+        loop {
+            let response = node.send(Method::GET, target, "");
+            let Some(every) = watch.watch else {
+                let response = response?;
+                self.print(&response, &names, &table)?;
+                return response.read();
+            };
+            match response {
+                Ok(response) => {
+                    let text = self.output.text(&response, &names, &table)?;
+                    let before = match (terminal::can_redraw(), is_first) {
+                        (true, _) => CLEAR,
+                        (false, true) => "",
+                        (false, false) => self.output.separator(),
+                    };
+                    print_out(&format!("{before}{text}"))?;
+                }
+                // The user may be watching a restart.
+                Err(failure) if failure.exit() == Exit::Unreachable && !is_first => {
+                    print_err(failure.message());
+                }
+                Err(failure) => return Err(failure),
+            }
+            is_first = false;
+            node.pause(every)?;
+        }
+    }
+}

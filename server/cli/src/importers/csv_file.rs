@@ -1,0 +1,256 @@
+//! API keys in a table: CSV, as people write it and spreadsheets save it.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use tollgate_config::{Issue, Issues, Report};
+
+use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata, validate_all, validate_key};
+
+/// Bytes of a file.
+const BYTES_MAX: u64 = 512 << 20;
+
+/// Digits that a spreadsheet keeps of a number.
+const SIGNIFICANT_DIGITS: usize = 15;
+
+/// Headings that a file may have, in any case and order.
+const HEADINGS: [&str; 8] =
+    ["key", "client", "name", "user", "tier", "roles", "scopes", "expires_seconds"];
+
+/// Reads the keys of a CSV file. Spreadsheets may use `;` or tabs as the delimiter, and add a BOM.
+///
+/// # Errors
+/// Everything that is wrong, by line; never with a key.
+pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile, Report> {
+    let source = file.display().to_string();
+    let text = read_text(file).map_err(|reason| Issue::with_file(&source, reason))?;
+    let (delimiter, start) = detect_delimiter(&text);
+    let mut counter = LineCounter::new(&text);
+    let top = counter.line(start as u64);
+    let mut lines = csv::ReaderBuilder::new()
+        .delimiter(delimiter)
+        .flexible(true)
+        .trim(csv::Trim::All)
+        .from_reader(&text.as_bytes()[start..]);
+    let headings = lines.headers().map(headings).unwrap_or_default();
+    let mut issues = Issues::default();
+    for reason in validate_headings(&headings) {
+        issues.push(Issue::with_file(&source, format!("line {top}: {reason}")));
+    }
+    if let Some(report) = issues.into_report() {
+        return Err(report);
+    }
+    let (mut keys, mut issues) = (Vec::new(), Issues::default());
+    for record in lines.records() {
+        let record = record.map_err(|error| Issue::with_file(&source, error.to_string()))?;
+        // Below a table, spreadsheets save rows that were used once.
+        if record.iter().all(str::is_empty) {
+            continue;
+        }
+        let line = record.position().map_or(0, |at| counter.line(start as u64 + at.byte()));
+        let read = parse_row(&headings, &record);
+        match read.and_then(|key| validate_key(&key, allow_placeholders).map(|()| key)) {
+            Ok(key) => keys.push(KeyEntry { line, ..key }),
+            Err(reason) => {
+                issues.push_with(|| Issue::with_file(&source, format!("line {line}: {reason}")));
+            }
+        }
+        if keys.len() > KEYS_MAX {
+            break;
+        }
+    }
+    validate_all(&source, &keys, &mut issues);
+    let notes = mangled_keys_note(&keys).into_iter().collect();
+    issues.into_report().map_or(Ok(KeyFile { keys, notes }), Err)
+}
+
+/// Reads a file or pipe. A BOM may declare UTF-16, which some spreadsheets write.
+fn read_text(file: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(file).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    read.map_err(|error| format!("it cannot be read: {error}"))?;
+    if bytes.len() as u64 > BYTES_MAX {
+        return Err(format!("it is longer than {} MiB", BYTES_MAX >> 20));
+    }
+    let units = |of: fn([u8; 2]) -> u16| {
+        let units = bytes[2..].chunks_exact(2).map(|pair| of([pair[0], pair[1]]));
+        let text = char::decode_utf16(units).collect::<Result<String, _>>();
+        text.map_err(|_| "it is no text in UTF-16, as its first mark says".to_owned())
+    };
+    match bytes.as_slice() {
+        [0xff, 0xfe, ..] => units(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => units(u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
+        all => utf8(all),
+    }
+}
+
+fn utf8(bytes: &[u8]) -> Result<String, String> {
+    std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
+        let before = &bytes[..error.valid_up_to()];
+        let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
+        format!("line {line}: this is no text in UTF-8: save the file as `CSV UTF-8`")
+    })
+}
+
+/// The delimiter and the offset of the headings. A spreadsheet may declare the delimiter on a line
+/// before them: `sep=;`.
+fn detect_delimiter(text: &str) -> (u8, usize) {
+    const SEP_PREFIX: &str = "sep=";
+
+    let begin = text.trim_start_matches(['\r', '\n']);
+    let declared = begin.strip_prefix(SEP_PREFIX).and_then(|rest| rest.bytes().next());
+    if let Some(sign) = declared.filter(|sign| b",;\t|".contains(sign)) {
+        return (sign, text.len() - begin.len() + SEP_PREFIX.len() + 1);
+    }
+    let first = begin.split(['\r', '\n']).next().unwrap_or_default();
+    let count = |sign: u8| first.bytes().filter(|byte| *byte == sign).count();
+    (*b",;\t".iter().max_by_key(|sign| count(**sign)).unwrap_or(&b','), 0)
+}
+
+/// The headings, without columns at the end that have none.
+fn headings(line: &csv::StringRecord) -> Vec<String> {
+    let heading = |text: &str| text.to_ascii_lowercase().replace([' ', '-'], "_");
+    let mut headings: Vec<_> = line.iter().map(heading).collect();
+    while headings.last().is_some_and(String::is_empty) {
+        headings.pop();
+    }
+    headings
+}
+
+/// Errors in the headings, without quoting them: if the header row is missing, they are keys.
+fn validate_headings(headings: &[String]) -> Vec<String> {
+    let mut errors = Vec::new();
+    for (index, heading) in headings.iter().enumerate() {
+        let column = index + 1;
+        if !HEADINGS.contains(&heading.as_str()) {
+            let valid = HEADINGS.join(", ");
+            errors.push(format!("value {column} is no heading; there are {valid}"));
+        } else if headings[..index].contains(heading) {
+            errors.push(format!("value {column} is a heading that is there before"));
+        }
+    }
+    for required in ["key", "client"] {
+        if !headings.iter().any(|heading| heading == required) {
+            errors.push(format!("a heading `{required}` is missing"));
+        }
+    }
+    errors
+}
+
+fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry, String> {
+    let (mut key, mut metadata, mut error) = (String::new(), KeyMetadata::default(), None);
+    for (heading, value) in headings.iter().zip(record) {
+        // Spreadsheets use this form to keep a number as text.
+        let text = value.strip_prefix("=\"").and_then(|value| value.strip_suffix('"'));
+        let value = text.unwrap_or(value);
+        let between = |sign: char| sign.is_whitespace() || ",;".contains(sign);
+        let words =
+            || value.split(between).filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        match heading.as_str() {
+            // Do not quote the value: it may hold other lines and their keys.
+            _ if value.contains(['\n', '\r']) => {
+                error = Some(format!("`{heading}` has a line break: is a quote not closed?"));
+            }
+            "expires_seconds" if value.is_empty() => {}
+            "expires_seconds" => match seconds(value) {
+                Some(seconds) => metadata.expires_seconds = seconds,
+                None => error = Some("`expires_seconds` is no number".to_owned()),
+            },
+            _ if is_scientific(value) => {
+                error = Some(format!(
+                    "`{heading}` is a number that a spreadsheet has shortened: make the column text there"
+                ));
+            }
+            "key" => value.clone_into(&mut key),
+            "client" => value.clone_into(&mut metadata.client),
+            "name" => value.clone_into(&mut metadata.name),
+            "user" => value.clone_into(&mut metadata.user),
+            "tier" => value.clone_into(&mut metadata.tier),
+            "roles" => metadata.roles = words(),
+            _ => metadata.scopes = words(),
+        }
+    }
+    let has_others = record.iter().skip(headings.len()).any(|value| !value.is_empty());
+    let reason = if record.len() < headings.len() || has_others {
+        "has another number of values than the first line".to_owned()
+    } else if let Some(error) = error {
+        error
+    } else if key.is_empty() {
+        "has no `key`".to_owned()
+    } else if metadata.client.is_empty() {
+        "has no `client`: whose key is it?".to_owned()
+    } else {
+        return Ok(KeyEntry { line: 0, key, metadata });
+    };
+    Err(metadata.with_client(&reason))
+}
+
+/// A whole number, which spreadsheets may write as `86400.0` or `8.64E+04`.
+fn seconds(text: &str) -> Option<u64> {
+    /// Beyond it, such a number is not exact.
+    const EXACT_MAX: f64 = 9e15;
+
+    let number = || text.parse().ok().filter(|number: &f64| number.fract() == 0.0);
+    let whole = || number().filter(|number| (0.0..EXACT_MAX).contains(number));
+    text.parse().ok().or_else(|| whole().map(|number| number as u64))
+}
+
+/// Whether a text is a long number as a spreadsheet shows it: `1.23457E+15`.
+fn is_scientific(text: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    text.split_once("E+").is_some_and(|(number, power)| {
+        is_number(power) && is_number(&number.replacen(['.', ','], "", 1))
+    })
+}
+
+/// Warns if a spreadsheet may have altered numeric keys: it drops leading zeros, and zeroes digits
+/// after the fifteenth.
+fn mangled_keys_note(keys: &[KeyEntry]) -> Option<String> {
+    let is_number = |key: &&str| key.bytes().all(|byte| byte.is_ascii_digit());
+    let numbers = || keys.iter().map(|key| key.key.as_str()).filter(is_number);
+    let first = numbers().next()?.len();
+    let is_cut =
+        numbers().any(|key| key.len() != first) && !numbers().any(|key| key.starts_with('0'));
+    let mut long = numbers().filter(|key| key.len() > SIGNIFICANT_DIGITS).peekable();
+    let is_rounded = long.peek().is_some()
+        && long.all(|key| key.bytes().skip(SIGNIFICANT_DIGITS).all(|digit| digit == b'0'));
+    (is_cut || is_rounded).then(|| {
+        "some keys are numbers that a spreadsheet may have changed: compare them with the original, and \
+         make the column text there"
+            .to_owned()
+    })
+}
+
+/// Finds the line numbers of records. The CSV reader skips blank lines but reports the offset where
+/// they began.
+struct LineCounter<'a> {
+    text: &'a [u8],
+    /// Where the last record begins, and on which line.
+    last: (usize, u64),
+}
+
+impl<'a> LineCounter<'a> {
+    fn new(text: &'a str) -> Self {
+        Self { text: text.as_bytes(), last: (0, 1) }
+    }
+
+    /// The line of the first record from a byte on, which is not before the last one.
+    fn line(&mut self, from: u64) -> u64 {
+        let (start, line) = self.last;
+        let from = usize::try_from(from).unwrap_or(usize::MAX).clamp(start, self.text.len());
+        let is_end = |byte: &&u8| b"\r\n".contains(*byte);
+        let begin = from + self.text[from..].iter().take_while(is_end).count();
+        let passed = &self.text[start..begin];
+        // Lines end with `\n`, `\r\n`, or `\r` alone.
+        let pairs = passed.windows(2).filter(|two| *two == b"\r\n").count();
+        let ends = passed.iter().filter(is_end).count() - pairs;
+        self.last = (begin, line + ends as u64);
+        self.last.1
+    }
+}
+
+#[cfg(test)]
+#[path = "csv_file_tests.rs"]
+mod tests;

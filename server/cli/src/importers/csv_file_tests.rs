@@ -1,0 +1,183 @@
+//! Tables of keys as people write them and spreadsheets save them.
+
+use std::fs;
+
+use super::*;
+
+fn read(text: &[u8]) -> Result<KeyFile, String> {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("keys.csv");
+    fs::write(&path, text).unwrap();
+    csv_keys(&path, false).map_err(|report| report.to_string())
+}
+
+/// The keys of a text with their clients.
+fn keys(text: &str) -> Vec<(String, String)> {
+    let KeyFile { keys, .. } =
+        read(text.as_bytes()).unwrap_or_else(|reason| panic!("{text:?}: {reason}"));
+    keys.into_iter().map(|key| (key.key, key.metadata.client)).collect()
+}
+
+#[test]
+fn every_spreadsheet_export_format_is_read() {
+    let expected = KeyMetadata {
+        client: "acme, inc".into(),
+        tier: "pro".into(),
+        scopes: vec!["a".into(), "b".into()],
+        expires_seconds: 86_400,
+        ..KeyMetadata::default()
+    };
+    let utf16 = |text: &str| {
+        let units = text.encode_utf16().flat_map(u16::to_le_bytes);
+        [0xff, 0xfe].into_iter().chain(units).collect::<Vec<u8>>()
+    };
+    for text in [
+        "key,client,tier,scopes,expires_seconds\nsecret-1,\"acme, inc\",pro,a b,86400\n".into(),
+        "\u{feff}Key;Client;Tier;Scopes;Expires Seconds\r\nsecret-1;acme, inc;pro;a b;86400.0\r\n"
+            .into(),
+        "client\tkey\ttier\tscopes\texpires-seconds\nacme, inc\t secret-1 \tpro\ta  b\t8.64E+04"
+            .into(),
+        "sep=;\r\nkey;client;tier;scopes;expires_seconds;\r\nsecret-1;acme, inc;pro;a b;86400;\r\n"
+            .into(),
+        utf16(
+            "key\tclient\ttier\tscopes\texpires_seconds\r\nsecret-1\tacme, inc\tpro\ta b\t86400\r\n",
+        ),
+    ] {
+        let KeyFile { keys, notes } = read(&text).unwrap();
+        assert_eq!((keys.len(), notes.len()), (1, 0), "{text:?}");
+        assert_eq!((keys[0].key.as_str(), &keys[0].metadata), ("secret-1", &expected), "{text:?}");
+    }
+}
+
+/// So keys come from another program and are never on the disk.
+#[test]
+fn pipe_is_read_like_a_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
+    let writer = std::thread::spawn({
+        let path = path.clone();
+        move || fs::write(path, "key,client\nsecret-1,a\n")
+    });
+    assert_eq!(csv_keys(&path, false).unwrap().keys.len(), 1);
+    writer.join().unwrap().unwrap();
+}
+
+#[test]
+fn empty_rows_and_columns_are_skipped() {
+    let expected =
+        [("secret-1".to_owned(), "a".to_owned()), ("secret-2".to_owned(), "b".to_owned())];
+    for text in [
+        "key,client\nsecret-1,a\n   \nsecret-2,b\n,\n,\n",
+        "key,client,,\nsecret-1,a,,\n,,,\nsecret-2,b,,\n",
+        "key,client\n\nsecret-1,a,\nsecret-2,b,,\n",
+    ] {
+        assert_eq!(keys(text), expected, "{text:?}");
+    }
+}
+
+#[test]
+fn mangled_numbers_are_reported() {
+    for (text, expected) in [
+        (
+            "key,client\n1.23457E+15,a\n",
+            "line 2: `key` is a number that a spreadsheet has shortened",
+        ),
+        ("key;client\nsecret-1;1,2E+15\n", "line 2: `client` is a number that a spreadsheet"),
+    ] {
+        let report = read(text.as_bytes()).unwrap_err();
+        assert!(report.contains(expected), "{report}");
+    }
+    assert_eq!(keys("key,client\n\"=\"\"0012345678\"\"\",a\n")[0].0, "0012345678");
+    for (numbers, is_noted) in [
+        (["0012345678", "9912345678"], false),
+        (["12345678", "9912345678"], true),
+        (["1234567890123450", "9934567890123450"], true),
+        (["1234567890123456", "9934567890123450"], false),
+    ] {
+        let text = numbers.map(|number| format!("{number},a\n")).concat();
+        let found = read(format!("key,client\n{text}").as_bytes()).unwrap();
+        assert_eq!(!found.notes.is_empty(), is_noted, "{numbers:?}: {:?}", found.notes);
+    }
+}
+
+#[test]
+fn errors_give_line_without_key() {
+    for (text, expected) in [
+        ("key,klient\nsecret-1,a\n", "value 2 is no heading"),
+        ("secret-1,a\nsecret-2,b\n", "value 1 is no heading"),
+        ("key,client\nsecret-1,a\nsecret-1,b\n", "`a` and `b` have the same key"),
+        ("client\na\n", "a heading `key` is missing"),
+        ("key,client\nsecret-1,a\nsecret-2,\n", "line 3: has no `client`"),
+        ("key,client\nsecret-1\n", "line 2: has another number of values"),
+        ("key,client,expires_seconds\nsecret-1,a,secret-2\n", "`expires_seconds` is no number"),
+    ] {
+        let report = read(text.as_bytes()).unwrap_err();
+        assert!(report.contains(expected) && !report.contains("secret-"), "{report}");
+    }
+}
+
+/// What a node would refuse is reported before anything is sent, all of it at once.
+#[test]
+fn invalid_rows_name_their_client() {
+    let long = "x".repeat(257);
+    let text =
+        format!("key,client,name\nabc,acme,\nsecret-1,beta,\"a\nb\"\nsecret-2,gamma,{long}\n");
+    let report = read(text.as_bytes()).unwrap_err();
+    let lines: Vec<_> = report.lines().collect();
+    assert_eq!(lines.len(), 3, "{report}");
+    for (line, [prefix, client]) in lines.iter().zip([
+        ["line 2: `key` has 8 to", "(client `acme`)"],
+        ["line 3: `name` has a line break", "(client `beta`)"],
+        ["line 5: `name` has at most 256", "(client `gamma`)"],
+    ]) {
+        assert!(line.contains(prefix) && line.ends_with(client), "{line}");
+    }
+}
+
+/// Otherwise the following lines would become roles and expose their keys.
+#[test]
+fn unclosed_quote_leaks_no_keys() {
+    for text in [
+        "key,client,roles\nsecret-1,a,\"admin\nsecret-2,b,x\nsecret-3,c,y\n",
+        "key,roles,client\nsecret-1,x,\"a\nsecret-2,x,b\nsecret-3,y,c\n",
+        "key,client,scopes\nsecret-1,a,\"read\nsecret-2,b,\"write\"\n",
+    ] {
+        let report = read(text.as_bytes()).unwrap_err();
+        assert!(report.contains("line 2: `") && report.contains("has a line break"), "{report}");
+        assert!(!report.contains("secret-"), "{report}");
+    }
+}
+
+#[test]
+fn one_cell_holds_several_roles() {
+    for cell in ["a b", "\"a, b\"", "a;b", "\" a ;; b,\""] {
+        let found = read(format!("key,client,roles\nsecret-1,c,{cell}\n").as_bytes()).unwrap();
+        assert_eq!(found.keys[0].metadata.roles, ["a", "b"], "{cell}");
+    }
+}
+
+#[test]
+fn invalid_encoding_reports_its_line() {
+    let report = read(b"key,client\nsecret-1,B\xfcro\n").unwrap_err();
+    assert!(report.contains("line 2: this is no text in UTF-8: save the file as `CSV"), "{report}");
+}
+
+#[test]
+fn blank_lines_count_in_errors_too() {
+    for end in ["\n", "\r\n", "\r"] {
+        for (text, expected) in [
+            ("key,client|secret-1,a||$KEY,a|", "line 4: `key`"),
+            ("||key,client||secret-1,a|||secret-2,|", "line 8: has no `client`"),
+            ("key,client|\"secret-1\",\"a|b\"||secret-2|", "line 5: has another number"),
+            ("|key;client|||secret-1;a|secret-1;b|", "line 6: `a` and `b`"),
+            ("||key;klient|secret-1;a|", "line 3: value 2 is no heading"),
+            ("||client|a|", "line 3: a heading `key` is missing"),
+            ("|sep=;||key;client|$KEY;a|", "line 5: `key`"),
+        ] {
+            let text = text.replace('|', end);
+            let report = read(text.as_bytes()).unwrap_err();
+            assert!(report.contains(expected), "{text:?}: {report}");
+        }
+    }
+}

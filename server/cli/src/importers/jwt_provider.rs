@@ -1,0 +1,126 @@
+//! Envoy's `JwtProvider`.
+
+use serde_json::{Map, Value, json};
+
+use super::Field;
+
+/// Fields with no equivalent, and what to do instead.
+const UNSUPPORTED: [(&str, &str); 6] = [
+    ("forward_payload_header", "set headers from claims instead: `authorization.headers`"),
+    ("payload_in_metadata", "ext_authz tells user, client, tier and route as dynamic metadata"),
+    ("header_in_metadata", "there is nothing like it"),
+    ("failed_status_in_metadata", "the metadata's `reason` says why a request was denied"),
+    ("subjects", "write a policy: `allow: claims.sub == …`"),
+    ("normalize_payload_in_metadata", "scopes are read as a list already"),
+];
+
+/// Turns a provider's name into a valid one.
+pub(super) fn sanitize_name(sanitize_name: &str) -> String {
+    let fit = |letter: char| match letter.to_ascii_lowercase() {
+        letter @ ('a'..='z' | '0'..='9' | '.' | '_' | '-') => letter,
+        _ => '-',
+    };
+    sanitize_name.chars().take(64).map(fit).collect()
+}
+
+/// One provider; headers that it sets from claims are added to `headers`.
+pub(super) fn translate(
+    name: &str,
+    provider: &Field<'_>,
+    headers: &mut Map<String, Value>,
+    notes: &mut Vec<String>,
+) -> Value {
+    let mut note = |text: &str| notes.push(format!("provider {name}: {text}"));
+    let issuer = provider.get("issuer").text().unwrap_or_default();
+    if issuer.is_empty() {
+        note("Envoy takes tokens of any issuer; say here whose they are");
+    }
+    let audiences = provider.get("audiences").texts();
+    let mut require = vec!["exp", "iss", "aud", "sub"];
+    if audiences.is_empty() {
+        note(
+            "no audiences: tokens that have an `aud` are refused until you list your API's, or \
+             `clients`",
+        );
+        require.retain(|claim| *claim != "aud");
+    }
+    if !provider.get("require_expiration").is_true() {
+        note("tokens without `exp` counted for Envoy; here they do not");
+    }
+    let lifetime = provider.get("max_lifetime").seconds().unwrap_or(0);
+    let leeway = provider.get("clock_skew_seconds").number().unwrap_or(60).min(600);
+    for claim in provider.get("claim_to_headers").list() {
+        let parts = (claim.get("header_name").text(), claim.get("claim_name").text());
+        if let (Some(header), Some(claim)) = parts {
+            headers.insert(header.to_ascii_lowercase(), format!("claims.{claim}").into());
+        }
+    }
+    for (field, instead) in UNSUPPORTED {
+        if provider.get(field).is_present() {
+            note(&format!("`{field}` was not taken over: {instead}"));
+        }
+    }
+    let mut jwt = json!({
+        "issuer": issuer,
+        "audiences": audiences,
+        "keys": keys(provider, &mut note),
+        "from": sources(provider),
+        "forward": provider.get("forward").is_true(),
+        "leeway": format!("{leeway}s"),
+        "max_lifetime": format!("{lifetime}s"),
+        "require": require,
+    });
+    if jwt["keys"] == json!({}) {
+        jwt.as_object_mut().map(|jwt| jwt.remove("keys"));
+    }
+    json!({"jwt": jwt})
+}
+
+fn keys(provider: &Field<'_>, note: &mut dyn FnMut(&str)) -> Value {
+    let (remote, local) = (provider.get("remote_jwks"), provider.get("local_jwks"));
+    if let Some(url) = remote.get("http_uri").get("uri").text() {
+        let mut keys = json!({"url": url});
+        if let Some(seconds) = remote.get("cache_duration").seconds() {
+            keys["refresh"] = format!("{}s", seconds.clamp(10, 86_400)).into();
+        }
+        if url.starts_with("http://") {
+            keys["insecure_http"] = true.into();
+        }
+        note(
+            "if its keys are on an address of your own network, add `keys: {private_networks: true}`",
+        );
+        return keys;
+    }
+    if let Some(file) = local.get("filename").text() {
+        return json!({"file": file});
+    }
+    match local.get("inline_string").text() {
+        Some(text) => json!({"inline": text}),
+        None => {
+            note("its keys are looked for at the issuer's address");
+            json!({})
+        }
+    }
+}
+
+/// Where to look for tokens; Envoy's defaults if unset.
+fn sources(provider: &Field<'_>) -> Vec<Value> {
+    let headers = provider.get("from_headers").list().filter_map(|header| {
+        let name = header.get("name").text()?;
+        let scheme = header.get("value_prefix").text().unwrap_or_default().trim();
+        let mut source = json!({"header": name.to_ascii_lowercase()});
+        if !scheme.is_empty() {
+            source["scheme"] = scheme.into();
+        }
+        Some(source)
+    });
+    let params = provider.get("from_params").texts().into_iter().map(|name| json!({"query": name}));
+    let cookies =
+        provider.get("from_cookies").texts().into_iter().map(|name| json!({"cookie": name}));
+    let sources: Vec<_> = headers.chain(params).chain(cookies).collect();
+    if sources.is_empty() {
+        let bearer = json!({"header": "authorization", "scheme": "Bearer"});
+        return vec![bearer, json!({"query": "access_token"})];
+    }
+    sources
+}

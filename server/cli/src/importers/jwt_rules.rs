@@ -1,0 +1,128 @@
+//! Envoy's `RequirementRule`s: routes, and what they require.
+
+use serde_json::{Map, Value, json};
+
+use super::{Field, jwt_provider};
+
+/// The sections `requirements` and `routes`.
+pub(super) fn translate(
+    filter: &Field<'_>,
+    notes: &mut Vec<String>,
+) -> (Map<String, Value>, Vec<Value>) {
+    let mut requirements = Requirements { all: Map::new(), notes };
+    for (name, source) in filter.get("requirement_map").entries() {
+        let name = jwt_provider::sanitize_name(name);
+        let required = requirements.define(&name, &source);
+        // A requirement that is one provider has no need of a name, but a rule may call it by this
+        // one.
+        if required != name {
+            requirements.all.insert(name, json!({"any": [required]}));
+        }
+    }
+    let mut routes = Vec::new();
+    for (index, rule) in filter.get("rules").list().enumerate() {
+        let id = format!("rule-{}", index + 1);
+        let Some(matches) = matches(&id, &rule.get("match"), requirements.notes) else { continue };
+        let require = match rule.get("requirement_name").text() {
+            Some(name) => jwt_provider::sanitize_name(name),
+            None if rule.get("requires").is_present() => {
+                requirements.define(&id, &rule.get("requires"))
+            }
+            None => "none".to_owned(),
+        };
+        routes.push(json!({"id": id, "match": matches, "require": require}));
+    }
+    if routes.len() > 1 {
+        let note = "Envoy takes the first rule that fits, Tollgate the most specific one: look whether \
+                    a rule stood before a more specific one on purpose";
+        requirements.notes.push(note.to_owned());
+    }
+    let is_all = |route: &Value| route["match"] == json!({"path": "/*"});
+    if !routes.iter().any(is_all) {
+        let note =
+            "Envoy lets pass what no rule is for: the route `everything-else` does that here";
+        requirements.notes.push(note.to_owned());
+        routes.push(json!({"id": "everything-else", "require": "none"}));
+    }
+    (requirements.all, routes)
+}
+
+/// A route's match; `None` if it cannot be expressed.
+fn matches(id: &str, source: &Field<'_>, notes: &mut Vec<String>) -> Option<Value> {
+    let mut note = |text: String| notes.push(format!("{id}: {text}"));
+    let path = if let Some(path) = source.get("path").text() {
+        path.to_owned()
+    } else if let Some(prefix) =
+        source.get("prefix").text().or(source.get("path_separated_prefix").text())
+    {
+        let is_whole = prefix.ends_with('/') || source.get("path_separated_prefix").is_present();
+        if !is_whole {
+            note(format!(
+                "Envoy's prefix `{prefix}` fits `{prefix}x`, too; here only what is below it"
+            ));
+        }
+        format!("{}/*", prefix.trim_end_matches('/'))
+    } else {
+        note("left out: only `path` and `prefix` can be taken over".to_owned());
+        return None;
+    };
+    let mut matches = json!({"path": path});
+    for header in source.get("headers").list() {
+        let exact = header.get("string_match").get("exact").text();
+        match (header.get("name").text(), exact.or(header.get("exact_match").text())) {
+            (Some(":method"), Some(method)) => matches["methods"] = json!([method]),
+            (Some(":authority" | "host"), Some(host)) => matches["hosts"] = json!([host]),
+            (name, _) => {
+                note(format!("its match of the header {} was not taken over", name.unwrap_or("?")));
+            }
+        }
+    }
+    Some(matches)
+}
+
+struct Requirements<'a> {
+    all: Map<String, Value>,
+    notes: &'a mut Vec<String>,
+}
+
+impl Requirements<'_> {
+    /// The name that a route requires this by. If it needs a requirement of its own, one is defined
+    /// as `name`.
+    fn define(&mut self, name: &str, source: &Field<'_>) -> String {
+        if let Some(provider) = source.get("provider_name").text() {
+            return jwt_provider::sanitize_name(provider);
+        }
+        if let Some(provider) = source.get("provider_and_audiences").get("provider_name").text() {
+            let note =
+                format!("{name}: audiences of a rule were not taken over: make a provider of them");
+            self.notes.push(note);
+            return jwt_provider::sanitize_name(provider);
+        }
+        let lists = [("any", source.get("requires_any")), ("all", source.get("requires_all"))];
+        let Some((how, list)) = lists.into_iter().find(|(_, list)| list.is_present()) else {
+            // Nothing, or only that it may be missing.
+            return "none".to_owned();
+        };
+        let (mut each, mut may_be_missing) = (Vec::new(), false);
+        for (index, one) in list.get("requirements").list().enumerate() {
+            let may_fail = one.get("allow_missing_or_failed").is_present();
+            if may_fail {
+                let note = format!(
+                    "{name}: a token that is presented must be valid here (allow_missing_or_failed)"
+                );
+                self.notes.push(note);
+            }
+            if may_fail || one.get("allow_missing").is_present() {
+                may_be_missing = true;
+            } else {
+                each.push(self.define(&format!("{name}-{}", index + 1), &one));
+            }
+        }
+        let mut requirement = json!({how: each});
+        if may_be_missing {
+            requirement["allow_missing"] = true.into();
+        }
+        self.all.insert(name.to_owned(), requirement);
+        name.to_owned()
+    }
+}

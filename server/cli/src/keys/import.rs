@@ -1,0 +1,203 @@
+//! Imports a file's keys in batches; a rerun after an interruption skips those already imported.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use serde_json::json;
+use tollgate_api::keys::IMPORTED_MAX;
+use tollgate_api::view::KeysImported;
+
+use crate::client::AdminClient;
+use crate::error::CliError;
+use crate::exit::Cause;
+use crate::importers::{self, KeyFile};
+use crate::output::{JsonOutput, Style, print_err, sanitize};
+
+/// What a file is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum FileFormat {
+    /// Lines of values with commas between them
+    Csv,
+    /// Kong's declarative configuration
+    Kong,
+}
+
+impl FileFormat {
+    fn from_extension(file: &Path) -> Option<Self> {
+        match file.extension()?.to_str()?.to_ascii_lowercase().as_str() {
+            "csv" | "tsv" | "txt" => Some(Self::Csv),
+            "yaml" | "yml" | "json" => Some(Self::Kong),
+            _ => None,
+        }
+    }
+}
+
+/// Keys per call: far below a node's body limit, whatever their attributes.
+const BATCH_SIZE: usize = 200;
+const _: () = assert!(BATCH_SIZE <= IMPORTED_MAX);
+
+const HELP_COMMAND: &str = "tollgate keys import --help";
+
+/// What is imported, and how.
+#[derive(Clone, Debug, Args)]
+pub(super) struct ImportKeysArgs {
+    /// A CSV file, or Kong's declarative configuration in YAML or JSON
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// What the file is; without it, its name's ending tells
+    #[arg(long, value_name = "FORM")]
+    from: Option<FileFormat>,
+    /// The tier of those for which the file says none
+    #[arg(long, default_value = "")]
+    tier: String,
+    /// Take texts, too, that look as if somebody was to replace them, such as $KEY or <your-key>
+    #[arg(long)]
+    allow_placeholders: bool,
+    /// Only say how many would be new
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) fn import(client: &AdminClient, import: &ImportKeysArgs) -> Result<(), CliError> {
+    let ImportKeysArgs { file, from, allow_placeholders, dry_run, .. } = import;
+    let format = from.or_else(|| FileFormat::from_extension(file)).ok_or_else(|| {
+        let what = format!(
+            "what is {}? Say --from csv or --from kong",
+            sanitize(&file.display().to_string())
+        );
+        CliError::new(Cause::Usage, what, HELP_COMMAND)
+    })?;
+    let read = match format {
+        FileFormat::Csv => importers::csv_keys(file, *allow_placeholders),
+        FileFormat::Kong => importers::kong_keys(file, *allow_placeholders),
+    };
+    let KeyFile { keys, notes } = read.map_err(|report| {
+        print_err(&report.to_string());
+        CliError::new(Cause::Configuration, "nothing was imported", HELP_COMMAND)
+    })?;
+    notes.iter().for_each(|note| print_err(&format!("note: {}", sanitize(note))));
+    let uploader = Uploader { client, import, keys: &keys };
+    // Each call is atomic; a dry run first ensures that all calls would succeed.
+    if !dry_run {
+        let nothing = |what: &str| format!("{what}; nothing was imported");
+        uploader.send(true, |_| ()).map_err(|failure| failure.map_message(nothing))?;
+    }
+    let progress = |all: &KeysImported| {
+        if keys.len() > BATCH_SIZE {
+            print_err(&format!("{} of {}", all.imported + all.known, keys.len()));
+        }
+    };
+    let all = uploader.send(*dry_run, progress)?;
+    all.warnings.iter().for_each(|warning| print_err(&format!("warning: {}", sanitize(warning))));
+    let none = |_: &KeysImported| Vec::new();
+    client.print(&JsonOutput::from_value(&all)?, none, summary)
+}
+
+/// Sends keys to a node.
+struct Uploader<'a> {
+    client: &'a AdminClient,
+    import: &'a ImportKeysArgs,
+    keys: &'a [importers::KeyEntry],
+}
+
+impl Uploader<'_> {
+    /// Imports all keys, or previews that. An error reports how many were already imported.
+    fn send(
+        &self,
+        dry_run: bool,
+        progress: impl Fn(&KeysImported),
+    ) -> Result<KeysImported, CliError> {
+        let mut all = KeysImported { dry_run, ..KeysImported::default() };
+        let mut warnings = BTreeSet::new();
+        for batch in self.keys.chunks(BATCH_SIZE) {
+            let part = self.send_batch(batch, dry_run).map_err(|failure| match all.imported {
+                0 => failure,
+                _ if dry_run => failure,
+                count => failure.map_message(|what| unfinished(what, count, self.keys.len())),
+            })?;
+            all.imported += part.imported;
+            all.known += part.known;
+            warnings.extend(part.warnings);
+            progress(&all);
+        }
+        all.warnings = warnings.into_iter().collect();
+        Ok(all)
+    }
+
+    fn send_batch(
+        &self,
+        batch: &[importers::KeyEntry],
+        dry_run: bool,
+    ) -> Result<KeysImported, CliError> {
+        let ImportKeysArgs { file, tier, allow_placeholders, .. } = self.import;
+        let with_tier = batch.iter().map(|key| {
+            let mut of = json!(key.metadata);
+            if key.metadata.tier.is_empty() {
+                of["tier"] = json!(tier);
+            }
+            json!({"key": key.key, "of": of})
+        });
+        let mut body = json!({"keys": with_tier.collect::<Vec<_>>()});
+        // An older node does not know the field.
+        if *allow_placeholders {
+            body["allow_placeholders"] = true.into();
+        }
+        let target = format!("/v1/keys/import?dry_run={dry_run}");
+        let response = self.client.post(&target, &body.to_string());
+        response
+            .map_err(|failure| failure.map_message(|what| with_positions(what, file, batch)))?
+            .read()
+    }
+}
+
+/// The error message for a partial import.
+fn unfinished(what: &str, count: usize, all: usize) -> String {
+    format!(
+        "{what}; {count} of {all} keys were imported before that: import the file again to add the rest"
+    )
+}
+
+/// Rewrites a node's error with the keys' lines in the file and their clients.
+fn with_positions(what: &str, file: &Path, sent: &[importers::KeyEntry]) -> String {
+    let Some(parts) = what.strip_prefix("keys[") else { return what.to_owned() };
+    let file = sanitize(&file.display().to_string());
+    let of_one = |part: &str| {
+        let (index, why) = part.split_once("]: ")?;
+        let key = sent.get(index.parse::<usize>().ok()?)?;
+        Some(format!("{file}: line {}: {}", key.line, key.metadata.with_client(why)))
+    };
+    let parts =
+        parts.split("; keys[").map(|part| of_one(part).unwrap_or_else(|| format!("keys[{part}")));
+    parts.collect::<Vec<_>>().join("; ")
+}
+
+fn summary(all: &KeysImported, _: &Style) -> String {
+    let what = if all.dry_run { "would be imported" } else { "imported" };
+    format!("{} {what}, {} known before\n", all.imported, all.known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_key_reports_its_line() {
+        let key = |line, client: &str| {
+            let key = "secret-1".to_owned();
+            let mut key = importers::KeyEntry { line, key, metadata: Default::default() };
+            key.metadata.client = client.to_owned();
+            key
+        };
+        let sent = [key(2, "acme"), key(5, "beta")];
+        let locate = |what| with_positions(what, Path::new("keys.csv"), &sent);
+        assert_eq!(
+            locate("keys[0]: `name` is long; keys[1]: `tier` is long"),
+            "keys.csv: line 2: `name` is long (client `acme`); \
+             keys.csv: line 5: `tier` is long (client `beta`)"
+        );
+        for other in ["no node answers", "keys[7]: is wrong"] {
+            assert_eq!(locate(other), other);
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Machine-readable results: the API's JSON, and its YAML equivalent.
+
+use std::fmt;
+
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::error::{CliError, next};
+use crate::exit::Cause;
+
+/// A JSON result, from the admin API or from the command itself.
+#[derive(Debug)]
+pub(crate) struct JsonOutput(Bytes);
+
+impl JsonOutput {
+    /// What came over the wire.
+    pub(crate) fn from_wire(body: Bytes) -> Self {
+        Self(body)
+    }
+
+    /// A result of the command itself.
+    pub(crate) fn from_value(value: &impl Serialize) -> Result<Self, CliError> {
+        let body = serde_json::to_vec(value);
+        body.map(|body| Self(body.into())).map_err(|error| parse_error(&error))
+    }
+
+    /// Deserializes it.
+    ///
+    /// # Errors
+    /// If it does not have the expected shape.
+    pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, CliError> {
+        serde_json::from_slice(&self.0).map_err(|error| parse_error(&error))
+    }
+
+    /// The raw JSON.
+    pub(super) fn json(&self) -> String {
+        String::from_utf8_lossy(&self.0).into_owned()
+    }
+
+    /// The same fields in the same order, as YAML.
+    pub(super) fn yaml(&self) -> Result<String, CliError> {
+        let any: OrderedValue = self.read()?;
+        let mut options = serde_saphyr::SerializerOptions::default();
+        options.prefer_block_scalars = false; // a client's text stays on one line
+        serde_saphyr::to_string_with_options(&any, options).map_err(|error| parse_error(&error))
+    }
+}
+
+fn parse_error(error: &impl fmt::Display) -> CliError {
+    let message = format!("the node answers in a form that this version does not know: {error}");
+    CliError::new(Cause::Other, message, next::RAW_JSON)
+}
+
+/// Any JSON, with the order of its fields; unknown ones of a newer node included.
+#[derive(Debug, PartialEq)]
+enum OrderedValue {
+    Null,
+    Bool(bool),
+    Number(serde_json::Number),
+    Text(String),
+    List(Vec<OrderedValue>),
+    Fields(Vec<(String, OrderedValue)>),
+}
+
+impl Serialize for OrderedValue {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Null => to.serialize_unit(),
+            Self::Bool(value) => to.serialize_bool(*value),
+            Self::Number(value) => value.serialize(to),
+            Self::Text(value) => to.serialize_str(value),
+            Self::List(items) => to.collect_seq(items),
+            Self::Fields(fields) => to.collect_map(fields.iter().map(|(name, any)| (name, any))),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for OrderedValue {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(ValueVisitor)
+    }
+}
+
+struct ValueVisitor;
+
+impl<'de> Visitor<'de> for ValueVisitor {
+    type Value = OrderedValue;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_unit<E>(self) -> Result<OrderedValue, E> {
+        Ok(OrderedValue::Null)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<OrderedValue, E> {
+        Ok(OrderedValue::Bool(value))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<OrderedValue, E> {
+        Ok(OrderedValue::Number(value.into()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<OrderedValue, E> {
+        Ok(OrderedValue::Number(value.into()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<OrderedValue, E> {
+        Ok(serde_json::Number::from_f64(value).map_or(OrderedValue::Null, OrderedValue::Number))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<OrderedValue, E> {
+        Ok(OrderedValue::Text(value.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<OrderedValue, A::Error> {
+        let mut list = Vec::new();
+        while let Some(item) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(OrderedValue::List(list))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<OrderedValue, A::Error> {
+        let mut found = Vec::new();
+        while let Some(field) = fields.next_entry()? {
+            found.push(field);
+        }
+        Ok(OrderedValue::Fields(found))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn yaml_preserves_fields_and_order() {
+        let body = r#"{"z":1,"a":[{"b":null},2.5,true,-3],"new":"x"}"#;
+        let yaml = JsonOutput::from_wire(Bytes::from_static(body.as_bytes())).yaml().unwrap();
+        assert_eq!(yaml, "z: 1\na:\n- b: null\n- 2.5\n- true\n- -3\nnew: x\n");
+    }
+
+    #[test]
+    fn yaml_escapes_untrusted_text() {
+        for (text, expected) in [
+            ("no", "- \"no\"\n"),
+            ("12", "- \"12\"\n"),
+            ("a: b", "- \"a: b\"\n"),
+            ("\u{1b}[31mred", "- \"\\e[31mred\"\n"),
+            ("two\nlines", "- \"two\\nlines\"\n"),
+            ("", "- \"\"\n"),
+            ("- x", "- \"- x\"\n"),
+            ("# c", "- \"# c\"\n"),
+        ] {
+            assert_eq!(JsonOutput::from_value(&[text]).unwrap().yaml().unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn parse_error_suggests_raw_output() {
+        let failure = JsonOutput::from_wire(Bytes::from_static(b"{")).read::<u8>().unwrap_err();
+        assert!(failure.to_string().ends_with("next: tollgate status -o json"), "{failure}");
+    }
+}

@@ -1,0 +1,179 @@
+//! One mistake gives one error at its own position: follow-on errors are suppressed, unrelated ones
+//! are not.
+
+use super::*;
+
+/// A valid file with every usual kind of cross-reference.
+const VALID: &str = "\
+listeners:
+  http: {address: '127.0.0.1:1'}
+  edge:
+    address: '127.0.0.1:2'
+    trusted_proxies: [10.0.0.1]
+    client_address_from: forwarded
+    others: [{address: '127.0.0.1:3', proxy_protocol: true}]
+limits:
+  plan: {by: [client], rate: 100/m}
+  login: {by: [ip], limit: 5, window: 1m}
+tiers:
+  gold: {plan: 1000/m}
+providers:
+  corp: {jwt: {issuer: 'https://idp.example', audiences: [api]}}
+  keys: {api_key: {from: [{header: x-key}]}}
+  mesh: {certificate: {trust: ['spiffe://a/'], from: xfcc, proxies: [10.0.0.1]}}
+requirements:
+  either: {any: [corp, keys]}
+  both: {all: [either, mesh]}
+upstreams:
+  shop: {endpoints: ['127.0.0.1:4'], balance: hash, hash_by: x-user}
+  nodes: {endpoints: ['127.0.0.1:5'], protocol: http2, health: {by: grpc}}
+routes:
+  - {id: login, match: {path: /login}, require: none, limits: [login], upstream: {service: shop}}
+  - id: orders
+    match: {path: '/orders/:id'}
+    require: either
+    limits: [plan]
+    tiers: {gold: {plan: 50/m}}
+    upstream: {service: shop, path: '/v2/:id'}
+  - {id: rpc, match: {path: '/rpc/*'}, require: both, upstream: {service: nodes}}
+  - {id: old, match: {path: /old}, require: corp, redirect: {path: /new}}
+  - {id: rest, require: deny}
+";
+
+/// What is wrong, by path, in the order of the file.
+fn error_paths(text: &str) -> Vec<String> {
+    match Config::parse("t.yaml", text, Path::new("")) {
+        Ok(_) => Vec::new(),
+        Err(report) => report.issues().iter().map(|issue| issue.path.clone()).collect(),
+    }
+}
+
+#[test]
+fn follow_on_errors_are_suppressed() {
+    assert_eq!(error_paths(VALID), [""; 0]);
+    for (valid, mistake, path) in [
+        ("issuer: 'https://idp.example', ", "", "providers.corp.jwt.issuer"),
+        ("issuer: 'https://idp.example'", "issuer: ''", "providers.corp.jwt.issuer"),
+        ("issuer:", "isuer:", "providers.corp.jwt.isuer"),
+        ("jwt: {", "jwtt: {", "providers.corp.jwtt"),
+        ("audiences: [api]", "audiences: api", "providers.corp.jwt.audiences"),
+        ("audiences: [api]", "audiences: [[]]", "providers.corp.jwt.audiences[0]"),
+        ("{header: x-key}", "{haeder: x-key}", "providers.keys.api_key.from[0].haeder"),
+        ("trust: ['spiffe://a/'], ", "", "providers.mesh.certificate.trust"),
+        ("from: xfcc", "from: xfc", "providers.mesh.certificate.from"),
+        ("{any: [corp, keys]}", "{ayn: [corp, keys]}", "requirements.either.ayn"),
+        ("{any: [corp, keys]}", "{}", "requirements.either"),
+        ("requirements:", "requirement:", "requirement"),
+        ("upstreams:", "upstream:", "upstream"),
+        ("endpoints: ['127.0.0.1:4']", "endpoints: 5", "upstreams.shop.endpoints"),
+        ("balance: hash", "balance: hsah", "upstreams.shop.balance"),
+        ("protocol: http2", "protocol: h2", "upstreams.nodes.protocol"),
+        ("limits:\n", "limit:\n", "limit"),
+        ("rate: 100/m", "rate: often", "limits.plan.rate"),
+        ("rate: 100/m", "rat: 100/m", "limits.plan.rat"),
+        ("window: 1m", "windw: 1m", "limits.login.windw"),
+        ("gold: {plan: 50/m}", "gold: {plan: 50/s}", "routes[1].tiers.gold.plan"),
+        ("trusted_proxies: [10.0.0.1]", "trusted_proxies: 5", "listeners.edge.trusted_proxies"),
+        ("'127.0.0.1:2'", "[2]", "listeners.edge.address"),
+        ("id: orders", "idd: orders", "routes[1].idd"),
+        ("match: {path: '/orders/:id'}", "macth: {path: '/orders/:id'}", "routes[1].macth"),
+        ("{path: '/rpc/*'}", "{path: [rpc]}", "routes[2].match.path"),
+        ("{path: /old}", "{path: '/*', hosts: ['a:1']}", "routes[3].match.hosts[0]"),
+        ("limits: [plan]", "limits: [[]]", "routes[1].limits[0]"),
+        ("redirect: {path: /new}", "redirect: {paht: /new}", "routes[3].redirect.paht"),
+    ] {
+        assert!(VALID.contains(valid), "{valid}");
+        assert_eq!(error_paths(&VALID.replacen(valid, mistake, 1)), [path], "{mistake}");
+    }
+}
+
+#[test]
+fn invalid_member_keeps_cluster_size() {
+    let text = "\
+cluster:
+  node: a
+  data_dir: data
+  durability: disk
+  secret: [5]
+  members:
+    a: {address: '127.0.0.1:1'}
+    b: {address: '127.0.0.1:2'}
+    c: {address: '127.0.0.1:3'}
+";
+    let secret = "cluster.secret";
+    assert_eq!(error_paths(text), [secret]);
+    for (valid, mistake, path) in [
+        ("data_dir: data", "data_dri: data", "cluster.data_dri"),
+        ("a: {address: '127.0.0.1:1'}", "a: 127.0.0.1:1", "cluster.members.a"),
+        ("{address: '127.0.0.1:3'}", "{adress: '127.0.0.1:3'}", "cluster.members.c.adress"),
+        ("members:", "member:", "cluster.member"),
+    ] {
+        let found = error_paths(&text.replacen(valid, mistake, 1));
+        let mut expected = [secret, path];
+        if path.contains("data") {
+            expected.reverse();
+        }
+        assert_eq!(found, expected, "{mistake}");
+    }
+}
+
+#[test]
+fn invalid_element_keeps_other_indices() {
+    let text = "\
+routes:
+  - {id: a, match: {path: /a}, require: none}
+  - nothing
+  - {id: c, match: {path: /c}, require: nobody}
+  - {id: d, match: {path: /c}, require: none, cors: {origins: [[], here]}}
+  - {id: e, match: {path: /c}, require: none}
+";
+    let report = Config::parse("t.yaml", text, Path::new("")).unwrap_err().to_string();
+    let positions: Vec<_> =
+        report.lines().filter_map(|line| line.strip_prefix("t.yaml:")).collect();
+    assert_eq!(positions.len(), 5, "{report}");
+    for (found, expected) in positions.iter().zip([
+        "3:5: routes[1]: expected a mapping",
+        "4:41: routes[2].require: `nobody` is no provider",
+        "5:64: routes[3].cors.origins[0]: expected text",
+        "5:68: routes[3].cors.origins[1]: expected `https://HOST` or `*`",
+        "6:5: routes[4]: never matches: routes[3], `d`, takes all",
+    ]) {
+        assert!(found.starts_with(expected), "{found}\n{expected}");
+    }
+}
+
+#[test]
+fn independent_errors_are_all_reported() {
+    let text = VALID
+        .replacen("issuer: 'https://idp.example', ", "algorithms: [none], ", 1)
+        .replacen("rate: 100/m", "rate: often, by: [client, client]", 1)
+        .replacen("by: [client], ", "", 1)
+        .replacen("'127.0.0.1:4'", "shop", 1)
+        .replacen("id: orders", "allow: 'identity.user =='", 1)
+        .replacen("{id: rpc, ", "{id: rpc, shadow_allow: '==', answer: {status: 1}, ", 1);
+    let expected = [
+        "limits.plan.rate",
+        "limits.plan.by[1]",
+        "providers.corp.jwt.issuer",
+        "providers.corp.jwt.algorithms[0]",
+        "upstreams.shop.endpoints[0]",
+        "routes[1].id",
+        "routes[1].allow",
+        "routes[2]",
+        "routes[2].shadow_allow",
+    ];
+    assert_eq!(error_paths(&text), expected);
+}
+
+#[test]
+fn shared_setting_error_is_reported_once() {
+    let text = "\
+limits: {plan: {by: [client], rate: 100/m}}
+tiers: {gold: {plan: 1/s}}
+authorization: {headers: {x-a: nothing}}
+routes:
+  - {id: a, match: {path: /a}, require: none, limits: [plan]}
+  - {id: b, match: {path: /b}, require: none, limits: [plan]}
+";
+    assert_eq!(error_paths(text), ["tiers.gold.plan", "authorization.headers.x-a"]);
+}

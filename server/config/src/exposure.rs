@@ -1,0 +1,91 @@
+//! Warnings about valid settings that expose more than the operator may intend.
+
+use std::net::SocketAddr;
+
+use tollgate_edge::Service;
+use tollgate_listen::tls::ClientAuth;
+
+use super::Listeners;
+
+/// The warning for a node that [serves nobody](Listeners::serves_nobody).
+pub const SERVES_NOBODY: &str =
+    "nothing is left to listen on but for operators: decide and http are off, and there is no edge";
+
+/// Where a warning's remedy is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// In the configuration's file.
+    File,
+    /// In the environment of the process.
+    Environment,
+}
+
+impl Listeners {
+    /// The listeners on which everybody of a network can spend and block the quota of any client,
+    /// each with its warning.
+    pub fn open_to_all(&self, remedy: Remedy) -> Vec<(&'static str, String)> {
+        let decide = self.decide.filter(|_| self.decide_socket.is_none());
+        let all = [
+            ("decide", decide, &self.decide_tls, &self.decide_allow_from),
+            ("http", self.http, &self.http_tls, &self.http_allow_from),
+        ];
+        let mut open = Vec::new();
+        for (name, address, tls, allow_from) in all {
+            let Some(address) = address.filter(|address| !is_loopback(*address)) else { continue };
+            let clients = tls.as_ref().and_then(|tls| tls.clients.as_ref());
+            let is_closed = clients.is_some_and(|clients| clients.auth == ClientAuth::Require);
+            if is_closed || !allow_from.is_empty() {
+                continue;
+            }
+            let remedy = match remedy {
+                Remedy::File => format!(
+                    "add `allow_from: [10.0.0.0/8]` to listeners.{name}, with the networks of your callers, or \
+                     `address: off`"
+                ),
+                Remedy::Environment => "set TOLLGATE_ALLOW_FROM to the networks of your callers, \
+                                        as 10.0.0.0/8,127.0.0.1"
+                    .to_owned(),
+            };
+            open.push((
+                name,
+                format!(
+                    "anyone who reaches the {name} listener ({address}) can spend and block the \
+                     quota of any client; {remedy}"
+                ),
+            ));
+        }
+        open
+    }
+
+    /// Whether only the admin listener is left.
+    pub fn serves_nobody(&self) -> bool {
+        let decide = self.decide.is_some() || self.decide_socket.is_some();
+        !decide && self.http.is_none() && self.edge.is_none()
+    }
+}
+
+/// A warning if an edge sends its clients' credentials to remote `nodes` in plaintext.
+pub fn nodes_without_tls(nodes: &Service) -> Option<String> {
+    let endpoint = nodes.endpoints.iter().find(|endpoint| !is_local(endpoint))?;
+    nodes.tls.is_none().then(|| {
+        format!(
+            "the edge calls nodes over the network ({endpoint}) without TLS: the credentials of its \
+             clients travel in the clear; name an upstream with `tls` in listeners.edge.decided_by"
+        )
+    })
+}
+
+/// Whether `address`, a host and a port, is on this machine.
+pub(super) fn is_local(address: &str) -> bool {
+    let local = address.parse().ok().map(is_loopback);
+    local.unwrap_or_else(|| address.starts_with("localhost:"))
+}
+
+/// Whether only this machine reaches it.
+pub(super) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+#[cfg(test)]
+#[path = "exposure_tests.rs"]
+mod tests;

@@ -1,0 +1,87 @@
+//! Tests of the exposure warnings.
+
+use std::path::Path;
+
+use super::*;
+use crate::Config;
+
+fn listeners(text: &str) -> Listeners {
+    let text = format!("listeners: {{{text}}}");
+    Config::parse("t.yaml", &text, Path::new("")).unwrap().listeners
+}
+
+/// The listeners that are warned of.
+fn open(text: &str) -> Vec<&'static str> {
+    let open = listeners(text).open_to_all(Remedy::File).into_iter();
+    open.map(|(name, _)| name).collect()
+}
+
+#[test]
+fn listeners_that_everybody_reaches_are_named() {
+    for (text, expected) in [
+        ("", &["decide", "http"][..]),
+        ("decide: {address: '127.0.0.1:1'}, http: {address: '[::1]:1'}", &[]),
+        ("decide: {address: '[::ffff:127.0.0.1]:1'}, http: {address: '10.0.0.1:1'}", &["http"]),
+        ("decide: {allow_from: [10.0.0.0/8]}, http: {address: off}", &[]),
+        ("decide: {socket: rls.sock}", &["http"]),
+        ("decide: {address: off}, http: {allow_from: ['0.0.0.0/0', '::/0']}", &[]),
+    ] {
+        assert_eq!(open(text), expected, "{text}");
+    }
+}
+
+#[test]
+fn only_required_certificates_close_listener() {
+    let dir = tempfile::tempdir().unwrap();
+    let generated = rcgen::generate_simple_self_signed(["node".to_owned()]).unwrap();
+    std::fs::write(dir.path().join("cert"), generated.cert.pem()).unwrap();
+    std::fs::write(dir.path().join("key"), generated.signing_key.serialize_pem()).unwrap();
+    for (clients, is_open) in [
+        ("", true),
+        (", client_ca: cert", true),
+        (", client_ca: cert, client_auth: require", false),
+    ] {
+        let tls = format!("{{cert: cert, key: key{clients}}}");
+        let text = format!("listeners: {{decide: {{tls: {tls}}}, http: {{address: off}}}}");
+        let config = Config::parse("t.yaml", &text, dir.path()).unwrap();
+        let open = config.listeners.open_to_all(Remedy::File);
+        assert_eq!(!open.is_empty(), is_open, "{clients}");
+    }
+}
+
+#[test]
+fn warning_is_one_line_with_remedy() {
+    let at = listeners("http: {address: off}");
+    for (remedy, key) in
+        [(Remedy::File, "listeners.decide"), (Remedy::Environment, "TOLLGATE_ALLOW_FROM")]
+    {
+        let open = at.open_to_all(remedy);
+        let [(_, text)] = &open[..] else { panic!("{open:?}") };
+        assert!(text.contains("[::]:8081") && text.contains(key), "{text}");
+        assert!(!text.contains('\n') && !text.contains("  "), "{text}");
+    }
+}
+
+#[test]
+fn a_node_without_callers_serves_nobody() {
+    let off = "decide: {address: off}, http: {address: off}";
+    assert!(listeners(off).serves_nobody());
+    assert!(!listeners(&format!("{off}, edge: {{address: '127.0.0.1:1'}}")).serves_nobody());
+    assert!(!listeners("decide: {address: off, socket: s}, http: {address: off}").serves_nobody());
+    assert!(!listeners("").serves_nobody());
+}
+
+#[test]
+fn plaintext_remote_nodes_cause_warning() {
+    for (address, has_warning) in [
+        ("127.0.0.1:8081", false),
+        ("localhost:8081", false),
+        ("[::1]:8081", false),
+        ("10.0.0.5:8081", true),
+        ("node.example:8081", true),
+    ] {
+        let warning = nodes_without_tls(&Service::new("nodes", [address.into()]));
+        assert_eq!(warning.is_some(), has_warning, "{address}");
+        assert!(warning.is_none_or(|text| text.contains(address)));
+    }
+}

@@ -1,0 +1,180 @@
+//! Validates a limit's settings, from either file format, and builds its quota.
+//!
+//! Ranges and conflicts are checked here; only the caller knows the keys' names and positions.
+
+use std::time::Duration;
+
+use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+
+use super::quantity::HumanDuration;
+use super::raw::RawAlgorithm;
+
+/// The longest window and the longest penalty: the protocol's year.
+const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// The shortest bound of a penalty's wait; waits are reported in whole seconds.
+const PENALTY_MIN: Duration = Duration::from_secs(1);
+
+/// The longest time until an empty token bucket is full, so that it always fits into the 64 bits of
+/// nanoseconds that the bucket counts in.
+const FILL_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// A limit's settings as written. A missing window or algorithm was invalid and is already
+/// reported.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct QuotaSpec {
+    /// Hits in a window.
+    pub(super) limit: u32,
+    pub(super) window: Option<Duration>,
+    pub(super) algorithm: Option<RawAlgorithm>,
+    /// Absent where nothing was written, like the penalty.
+    pub(super) burst: Option<u32>,
+    pub(super) penalty_max: Option<Duration>,
+    pub(super) cold_start: ColdStartMode,
+}
+
+/// The invalid setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum QuotaField {
+    Limit,
+    Window,
+    Burst,
+    Penalty,
+}
+
+impl QuotaSpec {
+    /// The quota if it is valid; otherwise calls `report` for every error.
+    pub(super) fn quota(&self, mut report: impl FnMut(QuotaField, String)) -> Option<Quota> {
+        let mut is_valid = true;
+        let mut report = |field, message| {
+            is_valid = false;
+            report(field, message);
+        };
+        let window = self.window.and_then(|length| {
+            let window = Window::from_duration(length).filter(|_| length <= DURATION_MAX);
+            if window.is_none() {
+                let found = HumanDuration(length);
+                let message = format!("expected a window from 1ms to 365d, found {found}");
+                report(QuotaField::Window, message);
+            }
+            window
+        });
+        if let Some(max) = self.penalty_max
+            && !(PENALTY_MIN..=DURATION_MAX).contains(&max)
+        {
+            let message = format!("expected 1s to 365d, found {}", HumanDuration(max));
+            report(QuotaField::Penalty, message);
+        }
+        match self.burst {
+            Some(0) => report(QuotaField::Burst, "a burst of 0 would refuse every hit".to_owned()),
+            Some(_) if !matches!(self.algorithm, None | Some(RawAlgorithm::TokenBucket)) => {
+                let message = "`burst` goes with `algorithm: token_bucket` only".to_owned();
+                report(QuotaField::Burst, message);
+            }
+            _ => {}
+        }
+        let algorithm = match self.algorithm? {
+            RawAlgorithm::FixedWindow => Algorithm::FixedWindow,
+            RawAlgorithm::SlidingWindow => Algorithm::SlidingWindow,
+            RawAlgorithm::TokenBucket => {
+                if let Some(window) = window {
+                    self.validate_bucket(window, &mut report);
+                }
+                Algorithm::TokenBucket { burst: self.burst.unwrap_or(self.limit) }
+            }
+        };
+        let window = window.filter(|_| is_valid)?;
+        let quota = Quota::per_unit(self.limit, window.unit());
+        let Self { penalty_max, cold_start, .. } = *self;
+        Some(Quota { window, algorithm, penalty_max, cold_start, ..quota })
+    }
+
+    /// Whether a token bucket can count in whole nanoseconds.
+    fn validate_bucket(&self, window: Window, report: &mut impl FnMut(QuotaField, String)) {
+        if u64::from(self.limit) > window.nanos() {
+            let message = "a token bucket refills at 1000000000 hits a second at most, because it \
+                           counts in nanoseconds";
+            return report(QuotaField::Limit, message.to_owned());
+        }
+        let Some(burst) = self.burst else { return };
+        let share = window.nanos().div_ceil(u64::from(self.limit.max(1)));
+        if u128::from(share) * u128::from(burst) > FILL_MAX.as_nanos() {
+            let message = format!(
+                "a bucket of {burst} hits at this rate would take longer than 100 years to fill"
+            );
+            report(QuotaField::Burst, message);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::limit::Unit;
+
+    use super::*;
+
+    const FIXED: QuotaSpec = QuotaSpec {
+        limit: 10,
+        window: Some(Duration::from_secs(60)),
+        algorithm: Some(RawAlgorithm::FixedWindow),
+        burst: None,
+        penalty_max: None,
+        cold_start: ColdStartMode::Fresh,
+    };
+
+    const BUCKET: QuotaSpec = QuotaSpec { algorithm: Some(RawAlgorithm::TokenBucket), ..FIXED };
+
+    fn valid(spec: &QuotaSpec) -> Quota {
+        spec.quota(|field, message| panic!("{field:?}: {message}")).unwrap()
+    }
+
+    fn errors(spec: &QuotaSpec) -> Vec<QuotaField> {
+        let mut fields = Vec::new();
+        let quota = spec.quota(|field, _| fields.push(field));
+        assert_eq!(quota, None, "{spec:?}");
+        fields
+    }
+
+    #[test]
+    fn whole_units_match_protocol_quota() {
+        assert_eq!(valid(&FIXED), Quota::per_unit(10, Unit::Minute));
+    }
+
+    #[test]
+    fn burst_defaults_to_the_rate() {
+        assert_eq!(valid(&BUCKET).algorithm, Algorithm::TokenBucket { burst: 10 });
+        let burst = valid(&QuotaSpec { burst: Some(3), ..BUCKET });
+        assert_eq!(burst.algorithm, Algorithm::TokenBucket { burst: 3 });
+        assert_eq!(burst.limit, 10);
+    }
+
+    #[test]
+    fn all_range_errors_are_reported() {
+        let second = Some(Duration::from_secs(1));
+        let spec = QuotaSpec {
+            window: Some(Duration::ZERO),
+            burst: Some(0),
+            penalty_max: Some(Duration::from_millis(999)),
+            ..BUCKET
+        };
+        assert_eq!(errors(&spec), [QuotaField::Window, QuotaField::Penalty, QuotaField::Burst]);
+        assert_eq!(errors(&QuotaSpec { burst: Some(5), ..FIXED }), [QuotaField::Burst]);
+        let too_fast = QuotaSpec { limit: 1_000_000_001, window: second, ..BUCKET };
+        assert_eq!(errors(&too_fast), [QuotaField::Limit]);
+        valid(&QuotaSpec { limit: 1_000_000_000, window: second, ..BUCKET });
+        valid(&QuotaSpec { limit: u32::MAX, window: second, ..FIXED });
+    }
+
+    #[test]
+    fn overlong_fill_time_is_refused() {
+        let yearly = QuotaSpec { limit: 1, window: Some(DURATION_MAX), ..BUCKET };
+        valid(&QuotaSpec { burst: Some(100), ..yearly });
+        assert_eq!(errors(&QuotaSpec { burst: Some(101), ..yearly }), [QuotaField::Burst]);
+    }
+
+    #[test]
+    fn earlier_errors_are_not_repeated() {
+        assert_eq!(errors(&QuotaSpec { window: None, ..BUCKET }), []);
+        assert_eq!(errors(&QuotaSpec { algorithm: None, burst: Some(5), ..FIXED }), []);
+    }
+}

@@ -1,0 +1,195 @@
+//! Validates the limits that routes charge, and their per-tier quotas.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tollgate_auth::{LimitAttribute, RouteLimit, Tier};
+use tollgate_core::limit::{Bound, Limit, NamedLimitRef, Quota, Rules};
+
+use super::Validator;
+use crate::document::KeyPath;
+use crate::named_limits;
+use crate::quantity::{HumanDuration, Rate};
+use crate::raw::{RawRoute, RawTiers};
+use crate::report::excerpt;
+use crate::suggest::did_you_mean;
+
+/// Limits of one route: each is a bucket that every request charges.
+const LIMITS_MAX: usize = 16;
+
+/// All chargeable named limits, with the global `tiers` applied. Errors are reported on the routes
+/// that use them.
+pub(super) fn all_named(tiers: &RawTiers, limits: &Rules) -> Box<[RouteLimit]> {
+    let all = named_limits::names(limits).filter_map(|name| {
+        let (limit, NamedLimitRef { name, by }) = named_limits::find(limits, name)?;
+        let fact = |key: &Arc<str>| Some((Arc::clone(key), LimitAttribute::from_key(key)?));
+        let by = by.iter().map(fact).collect::<Option<_>>()?;
+        let quota = quota(limit);
+        let number = |(tier, rates): (&String, &BTreeMap<String, Rate>)| {
+            let quota = quota?.with_limit(rates.get(&*name)?.hits)?;
+            Some(Tier { name: tier.as_str().into(), quota })
+        };
+        let tiers = tiers.iter().filter_map(number).collect();
+        Some(RouteLimit { name: Arc::clone(&name), by, tiers, quota })
+    });
+    all.collect()
+}
+
+const fn quota(limit: &Limit) -> Option<Quota> {
+    match limit.bound {
+        Bound::Limited(quota) => Some(quota),
+        Bound::Unlimited => None,
+    }
+}
+
+impl Validator<'_> {
+    /// The limits of a route.
+    pub(super) fn route_limits(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        route: &RawRoute,
+        tiers: &RawTiers,
+        limits: &Rules,
+    ) -> Box<[RouteLimit]> {
+        let section = key_path.key("limits");
+        if !self.document.is_reported(&section) {
+            self.refuse_unused_tiers(&key_path.key("tiers"), &route.tiers, &route.limits);
+        }
+        let mut all = self.resolve_limits(&section, &route.limits, limits, |_| true);
+        for one in &mut all {
+            let Some((limit, _)) = named_limits::find(limits, &one.name) else { continue };
+            // The route's tiers override the global ones.
+            let global = tiers.iter().filter(|(tier, _)| {
+                !route.tiers.get(*tier).is_some_and(|own| own.contains_key(&*one.name))
+            });
+            let here = key_path.key("tiers");
+            let top = KeyPath::Root.key("tiers");
+            let overrides = route.tiers.iter().map(|tier| (tier, &here));
+            let overrides = overrides.chain(global.map(|tier| (tier, &top)));
+            let mut own = Vec::new();
+            for ((tier, rates), key_path) in overrides {
+                let Some(rate) = rates.get(&*one.name) else { continue };
+                let key_path = key_path.key(tier);
+                own.extend(self.tier(&key_path.key(&one.name), tier, *rate, limit));
+            }
+            one.tiers = own.into();
+        }
+        all.into()
+    }
+
+    /// Limits that are charged before authentication.
+    pub(super) fn pre_auth_limits(
+        &mut self,
+        key: &str,
+        names: &[String],
+        limits: &Rules,
+    ) -> Box<[RouteLimit]> {
+        let section = KeyPath::Root.key("authorization");
+        self.resolve_limits(&section.key(key), names, limits, LimitAttribute::is_pre_auth).into()
+    }
+
+    fn resolve_limits(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        names: &[String],
+        limits: &Rules,
+        is_available: fn(LimitAttribute) -> bool,
+    ) -> Vec<RouteLimit> {
+        if !self.check_len(key_path, names.len(), LIMITS_MAX) {
+            return Vec::new();
+        }
+        let mut all: Vec<RouteLimit> = Vec::new();
+        for (index, name) in names.iter().enumerate() {
+            let key_path = key_path.index(index);
+            let Some((limit, NamedLimitRef { name, by })) = named_limits::find(limits, name) else {
+                if !self.document.has("limits", name) {
+                    let issue = format!("there is no limit `{}`", excerpt(name));
+                    let issue = self.document.issue(&key_path, issue);
+                    let help = did_you_mean(name, named_limits::names(limits));
+                    let help = help.unwrap_or_else(|| "name one of the section `limits`".into());
+                    self.issues.push(issue.with_help(help));
+                }
+                continue;
+            };
+            if all.iter().any(|other| other.name == name) {
+                let message = "this limit is listed twice";
+                self.issues.push(self.document.issue(&key_path, message));
+                continue;
+            }
+            let fact = |key: &Arc<str>| {
+                let fact = LimitAttribute::from_key(key).filter(|fact| is_available(*fact));
+                fact.map(|fact| (Arc::clone(key), fact)).ok_or_else(|| Arc::clone(key))
+            };
+            match by.iter().map(fact).collect::<Result<_, _>>() {
+                Ok(by) => {
+                    let quota = quota(limit);
+                    all.push(RouteLimit { name, by, tiers: Box::default(), quota });
+                }
+                Err(key) => {
+                    let available =
+                        LimitAttribute::ALL.iter().filter(|(_, fact)| is_available(*fact));
+                    let available: Vec<_> = available.map(|(key, _)| *key).collect();
+                    let message = format!(
+                        "counts by `{key}`, which is not known of a request here; there are {}",
+                        available.join(", ")
+                    );
+                    self.issues.push(self.document.issue(&key_path, message));
+                }
+            }
+        }
+        all
+    }
+
+    /// A tier's quota for a limit. It uses the limit's own bucket, so usage survives a change of
+    /// tier.
+    fn tier(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        name: &str,
+        rate: Rate,
+        limit: &Limit,
+    ) -> Option<Tier> {
+        let quota = quota(limit)?;
+        let window = std::time::Duration::from_nanos(quota.window.nanos());
+        if rate.per != window {
+            let message = format!(
+                "expected a number in {}, the limit's own length of time, found {rate}",
+                HumanDuration(window)
+            );
+            self.report_once(key_path, message);
+            return None;
+        }
+        let Some(quota) = quota.with_limit(rate.hits) else {
+            let message = "a token bucket refills at 1000000000 hits a second at most";
+            self.report_once(key_path, message);
+            return None;
+        };
+        Some(Tier { name: name.into(), quota })
+    }
+
+    /// Global tiers may apply to only some routes, but must name limits that exist.
+    pub(super) fn refuse_unknown_limits(&mut self, tiers: &RawTiers, limits: &Rules) {
+        for (tier, rates) in tiers {
+            let unknown = rates.keys().filter(|limit| named_limits::find(limits, limit).is_none());
+            for limit in unknown {
+                if self.document.has("limits", limit) {
+                    continue;
+                }
+                let message = format!("there is no limit `{}`", excerpt(limit));
+                let key_path = KeyPath::Root.key("tiers");
+                let key_path = key_path.key(tier);
+                self.issues.push(self.document.issue(&key_path.key(limit), message));
+            }
+        }
+    }
+
+    fn refuse_unused_tiers(&mut self, key_path: &KeyPath<'_>, tiers: &RawTiers, limits: &[String]) {
+        for (tier, rates) in tiers {
+            for limit in rates.keys().filter(|limit| !limits.contains(limit)) {
+                let message = format!("`{}` is none of the route's `limits`", excerpt(limit));
+                let key_path = key_path.key(tier);
+                self.issues.push(self.document.issue(&key_path.key(limit), message));
+            }
+        }
+    }
+}

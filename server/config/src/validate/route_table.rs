@@ -1,0 +1,130 @@
+//! Builds the edge's routing table.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tollgate_auth::Rule;
+use tollgate_core::path::PathOptions;
+use tollgate_core::route::{Match, Routes};
+use tollgate_edge::{ClientFrom, Protocol, Route, RouteTable, Service, TrustedProxies};
+
+use super::Validator;
+use super::upstreams::Services;
+use crate::Rollout;
+use crate::document::KeyPath;
+use crate::raw::{ROUTES_MAX, RawClientIpSource, RawConfig, RawEdgeListener, RawMember};
+
+/// Timeouts for connecting to a cluster member and for its decision.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+const DECIDE_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Validator<'_> {
+    /// The table of `routes`, which are valid, with what the edge does on each.
+    pub(super) fn route_table(
+        &mut self,
+        raw: &RawConfig,
+        routes: &[(Match, Arc<Rule>)],
+        tolerated: PathOptions,
+        base_dir: &Path,
+    ) -> (RouteTable, Arc<[Rollout]>) {
+        let services = self.services(&raw.upstreams, base_dir);
+        let rollouts = self.rollouts(raw, &services);
+        let section = KeyPath::Root.key("routes");
+        let matches_by_id: HashMap<_, _> =
+            routes.iter().map(|(one, rule)| (&*rule.id, one)).collect();
+        let mut built = HashMap::new();
+        for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
+            let matches = matches_by_id.get(&*route.id).copied();
+
+            let route = self.route(&section.index(index), route, matches, &services, &rollouts);
+            built.insert(Arc::clone(&route.id), route);
+        }
+        let all = routes.iter().map(|(matches, rule)| {
+            let route = built.remove(&*rule.id);
+            let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
+            (matches.clone(), route.unwrap_or_else(without_action))
+        });
+        let all = all.collect();
+        let edge = KeyPath::Root.key("listeners");
+        let edge = edge.key("edge");
+        let route_table = RouteTable {
+            // Unreachable routes were already reported.
+            routes: Routes::new(all).unwrap_or_default(),
+            tolerated,
+            proxies: self.proxies(&edge, &raw.listeners.edge),
+            decided_by: self.decided_by(&edge.key("decided_by"), raw, &services),
+            services: services.into_values().collect(),
+            rollouts: rollouts.edge,
+        };
+        (route_table, rollouts.plans.into())
+    }
+
+    /// The trusted proxies in front of the edge.
+    fn proxies(&mut self, edge: &KeyPath<'_>, raw: &RawEdgeListener) -> TrustedProxies {
+        let client_from = client_from(raw.client_address_from);
+        let has_none = raw.trusted_proxies.is_empty()
+            && !self.document.is_reported(&edge.key("trusted_proxies"));
+        if client_from != ClientFrom::Any && has_none {
+            let message = "goes with `trusted_proxies`, which is not set";
+            self.issues.push(self.document.issue(&edge.key("client_address_from"), message));
+        }
+        let trusted = self.networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
+        TrustedProxies { trusted, client_from }
+    }
+
+    /// The service that a standalone edge calls for decisions.
+    fn decided_by(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &RawConfig,
+        services: &Services,
+    ) -> Option<Arc<Service>> {
+        let name = &raw.listeners.edge.decided_by;
+        if name.is_empty() {
+            return cluster_service(raw).map(Arc::new);
+        }
+        let service = self.find_service(key_path, name, services)?;
+        let is_reported =
+            self.document.is_reported(&KeyPath::Root.key("upstreams").key(name).key("protocol"));
+        if service.protocol != Protocol::Http2 && !is_reported {
+            let message = format!("nodes speak gRPC: set upstreams.{name}.protocol to `http2`");
+            self.issues.push(self.document.issue(key_path, message));
+        }
+        Some(service)
+    }
+}
+
+pub(super) const fn client_from(raw: RawClientIpSource) -> ClientFrom {
+    match raw {
+        RawClientIpSource::Any => ClientFrom::Any,
+        RawClientIpSource::XForwardedFor => ClientFrom::XForwardedFor,
+        RawClientIpSource::Forwarded => ClientFrom::Forwarded,
+    }
+}
+
+/// The cluster members' decide listeners, if they are plaintext. Invalid addresses are reported
+/// elsewhere.
+fn cluster_service(raw: &RawConfig) -> Option<Service> {
+    let decide = &raw.listeners.decide;
+    if raw.cluster.members.is_empty() || !decide.tls.cert.is_empty() || !decide.socket.is_empty() {
+        return None;
+    }
+    let port = |text: &str| text.parse::<SocketAddr>().ok().map(|address| address.port());
+    let endpoint = |member: &RawMember| {
+        let (host, _) = member.address.rsplit_once(':')?;
+        let port = port(&member.listeners.decide).or_else(|| port(&decide.address))?;
+        Some(format!("{host}:{port}").into())
+    };
+    let mut service = Service::new("cluster", raw.cluster.members.values().filter_map(endpoint));
+    if service.endpoints.is_empty() {
+        // Their decide listeners are off.
+        return None;
+    }
+    service.protocol = Protocol::Http2;
+    service.connect_timeout = CONNECT_TIMEOUT;
+    service.response_timeout = DECIDE_TIMEOUT;
+    Some(service)
+}

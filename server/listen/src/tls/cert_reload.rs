@@ -1,0 +1,144 @@
+//! Hot reload of certificates.
+//!
+//! The three small files are polled every second, so no watch is needed and a Kubernetes symlink
+//! swap is an ordinary change. New connections get the new certificate; open ones keep theirs.
+//! Invalid files leave the old one in use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::signal::unix::{SignalKind, signal};
+use tollgate_core::time::{Clock, NANOS_PER_SECOND};
+use tollgate_telemetry::metrics;
+
+use super::acceptor::{AcceptorState, Protocol};
+use super::cert_status::CertStatus;
+use super::settings::{LoadedTls, Tls};
+
+/// How often the files are polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+const DAY_SECONDS: i64 = 86_400;
+
+/// Keeps one listener's certificate in step with its files.
+pub struct CertReloader {
+    acceptor: Arc<AcceptorState>,
+    tls: Tls,
+    protocol: Protocol,
+    /// Only for reporting expiry.
+    clock: Arc<dyn Clock>,
+    status: CertStatus,
+    /// Hash of the content being served.
+    served: u64,
+    /// Hash of content invalid at the last poll; it may still be being written.
+    suspect: Option<u64>,
+    /// Hash of content invalid at two polls.
+    refused: Option<u64>,
+}
+
+impl CertReloader {
+    pub(super) fn new(
+        acceptor: Arc<AcceptorState>,
+        tls: Tls,
+        protocol: Protocol,
+        clock: Arc<dyn Clock>,
+        served: u64,
+    ) -> Self {
+        let not_after = acceptor.current.load().not_after;
+        let status = CertStatus::new(not_after);
+        let new =
+            Self { acceptor, tls, protocol, clock, status, served, suspect: None, refused: None };
+        new.log_loaded(not_after);
+        new
+    }
+
+    /// Whose certificate it is.
+    pub fn listener(&self) -> &'static str {
+        self.acceptor.listener
+    }
+
+    /// What operators see of the certificate.
+    pub fn status(&self) -> CertStatus {
+        self.status.clone()
+    }
+
+    /// Reads the files, and serves what they hold if that is new and valid.
+    fn poll(&mut self) {
+        let hash = self.tls.fingerprint();
+        if hash == self.served {
+            self.suspect = None;
+            if self.refused.take().is_some() {
+                metrics::tls_recovered(self.acceptor.listener);
+                self.status.recover();
+                tracing::info!(event = "tls_recovered", listener = self.acceptor.listener);
+            }
+            return;
+        }
+        if self.refused == Some(hash) {
+            return;
+        }
+        let error = match self.tls.load(self.protocol) {
+            Ok(served) => return self.accept(hash, served),
+            Err(error) => error,
+        };
+        if self.suspect != Some(hash) {
+            self.suspect = Some(hash);
+            return;
+        }
+        let listener = self.acceptor.listener;
+        tracing::error!(event = "tls_rejected", listener, %error, "the old certificate stays");
+        metrics::tls_rejected(listener);
+        self.status.refuse(error.to_string());
+        self.refused = Some(hash);
+    }
+
+    fn accept(&mut self, hash: u64, served: LoadedTls) {
+        let not_after = served.not_after;
+        self.acceptor.current.store(Arc::new(served));
+        (self.served, self.suspect, self.refused) = (hash, None, None);
+        self.status.serve(not_after);
+        self.log_loaded(not_after);
+    }
+
+    /// Reports the served certificate. An expired one is still served: not every peer checks, and a
+    /// clock may be wrong.
+    fn log_loaded(&self, not_after: i64) {
+        let listener = self.acceptor.listener;
+        metrics::tls_loaded(listener, not_after);
+        let now = i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND);
+        let seconds_left = not_after.saturating_sub(now.unwrap_or(i64::MAX));
+        let days_left = seconds_left / DAY_SECONDS;
+        tracing::info!(event = "tls_loaded", listener, not_after, days_left);
+        if seconds_left <= 0 {
+            let advice = "the served certificate has expired: peers that verify it refuse it";
+            tracing::error!(event = "tls_expired", listener, not_after, days_left, "{advice}");
+        }
+    }
+}
+
+/// Runs all reloaders forever. SIGHUP triggers an immediate poll.
+///
+/// # Errors
+/// If the process cannot install a handler for SIGHUP, or a poll panics.
+pub async fn run(mut all: Vec<CertReloader>) -> anyhow::Result<()> {
+    if all.is_empty() {
+        return std::future::pending().await;
+    }
+    let mut hangup = signal(SignalKind::hangup())?;
+    loop {
+        tokio::select! {
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+            Some(()) = hangup.recv() => {}
+        }
+        // A file system that hangs holds up this, and nobody else.
+        let polled = tokio::task::spawn_blocking(move || {
+            all.iter_mut().for_each(CertReloader::poll);
+            all
+        });
+        all = polled.await?;
+    }
+}
+
+#[cfg(test)]
+#[path = "cert_reload_tests.rs"]
+mod tests;

@@ -1,0 +1,88 @@
+//! Describes handshake failures for operators, where rustls's messages are obscure.
+
+use std::error::Error;
+use std::io;
+
+use rustls::AlertDescription as Alert;
+use rustls::{CertificateError, InvalidMessage};
+
+/// Finds the rustls error in an error chain.
+pub fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    let mut next = Some(error);
+    while let Some(error) = next {
+        if let Some(found) = error.downcast_ref::<rustls::Error>() {
+            return Some(found);
+        }
+        // An IO error's source skips the error that it wraps.
+        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        if let Some(found) = inner.and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+            return Some(found);
+        }
+        next = match inner {
+            Some(inner) => Some(inner),
+            None => error.source(),
+        };
+    }
+    None
+}
+
+/// The peer's alert, if it refused our certificate or required one.
+pub fn certificate_alert(error: &rustls::Error) -> Option<Alert> {
+    let rustls::Error::AlertReceived(alert) = error else { return None };
+    let is_about_us = matches!(
+        alert,
+        Alert::CertificateRequired
+            | Alert::NoCertificate
+            | Alert::BadCertificate
+            | Alert::UnsupportedCertificate
+            | Alert::CertificateRevoked
+            | Alert::CertificateExpired
+            | Alert::CertificateUnknown
+            | Alert::UnknownCA
+            | Alert::AccessDenied
+            // Signed by a different CA with the same name.
+            | Alert::DecryptError
+    );
+    is_about_us.then_some(*alert)
+}
+
+/// What went wrong in a handshake.
+pub fn describe_error(error: &io::Error) -> String {
+    use rustls::Error;
+    match find_tls_error(error) {
+        Some(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)) => {
+            "the peer's certificate has none of the names that are let in (client_sans)".to_owned()
+        }
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+            "the peer does not speak TLS".to_owned()
+        }
+        Some(error) => match certificate_alert(error) {
+            Some(alert) => format!("the peer refuses this node's certificate: {alert:?}"),
+            None => error.to_string(),
+        },
+        None => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::Error;
+
+    use super::*;
+
+    #[test]
+    fn handshake_errors_are_readable() {
+        let describe =
+            |error: Error| describe_error(&io::Error::new(io::ErrorKind::InvalidData, error));
+        let unnamed = CertificateError::ApplicationVerificationFailure;
+        assert!(describe(Error::InvalidCertificate(unnamed)).contains("client_sans"));
+        let clear = Error::InvalidMessage(InvalidMessage::InvalidContentType);
+        assert_eq!(describe(clear), "the peer does not speak TLS");
+        assert_eq!(describe(Error::NoCertificatesPresented), "peer sent no certificates");
+        for alert in [Alert::UnknownCA, Alert::DecryptError] {
+            let refused = format!("the peer refuses this node's certificate: {alert:?}");
+            assert_eq!(describe(Error::AlertReceived(alert)), refused);
+        }
+        assert_eq!(describe_error(&io::Error::other("gone")), "gone");
+    }
+}

@@ -1,0 +1,169 @@
+//! Loads certificates and keys from PEM files.
+
+use std::fs::File;
+use std::hash::Hasher as _;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{Error, InconsistentKeys, RootCertStore};
+use siphasher::sip::SipHasher13;
+use tollgate_runtime::files::open_regular;
+
+use crate::secret_permissions;
+
+/// Bytes of a file of certificates; a system's whole bundle has a quarter of it.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Paths of a certificate and its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyPairFiles {
+    /// The certificate chain, leaf first.
+    pub cert: PathBuf,
+    /// Its key: PKCS#1, PKCS#8 or SEC1.
+    pub key: PathBuf,
+}
+
+/// A certificate with the key that belongs to it.
+pub(crate) type Identity = Arc<CertifiedKey>;
+
+/// An invalid certificate or key file. Never contains key material.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {message}", path.display())]
+pub struct PemError {
+    /// The file.
+    pub path: PathBuf,
+    /// What is wrong with it.
+    pub(crate) message: String,
+}
+
+/// The crypto provider for all TLS.
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
+}
+
+impl KeyPairFiles {
+    /// Reads both files; a key that is not the certificate's is an error.
+    ///
+    /// # Errors
+    /// [`PemError`], for the file that is wrong.
+    pub fn load(&self) -> Result<Identity, PemError> {
+        let chain = certificates(&self.cert)?;
+        let invalid = |message: String| PemError { path: self.key.clone(), message };
+        secret_permissions::warn_if_exposed(&self.key);
+        let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?)
+            .map_err(|_| invalid("holds no private key in PEM".to_owned()))?;
+        let identity =
+            CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
+                Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
+                    invalid(format!("is not the key of {}", self.cert.display()))
+                }
+                error => invalid(format!("cannot serve {}: {error}", self.cert.display())),
+            })?;
+        Ok(Arc::new(identity))
+    }
+}
+
+/// Loads the CA certificates in a file.
+///
+/// # Errors
+/// [`PemError`] if it cannot be read, holds none, or holds one that is no CA certificate.
+pub(crate) fn roots(path: &Path) -> Result<RootCertStore, PemError> {
+    let invalid = |message: String| PemError { path: path.to_owned(), message };
+    let mut store = RootCertStore::empty();
+    for certificate in certificates(path)? {
+        store.add(certificate).map_err(|error| invalid(error.to_string()))?;
+    }
+    Ok(store)
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let invalid = |message: &str| PemError { path: path.to_owned(), message: message.to_owned() };
+    let bytes = read(path)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
+    match found {
+        Ok(found) if found.is_empty() => Err(invalid("holds no certificate in PEM")),
+        Ok(found) => Ok(found),
+        Err(_) => Err(invalid("is no PEM file, or one that was cut off")),
+    }
+}
+
+/// A file of certificates or keys, within bounds.
+fn read(path: &Path) -> Result<Vec<u8>, PemError> {
+    let invalid = |message: String| PemError { path: path.to_owned(), message };
+    let file: File = open_regular(path).map_err(|error| invalid(error.to_string()))?;
+    let mut bytes = Vec::new();
+    let limited = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
+    limited.map_err(|error| invalid(error.to_string()))?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(invalid(format!("is longer than {FILE_BYTES_MAX} bytes")));
+    }
+    Ok(bytes)
+}
+
+/// Hashes the files' content; an unreadable file hashes unlike any other.
+pub(super) fn fingerprint<'a>(files: impl IntoIterator<Item = &'a PathBuf>) -> u64 {
+    // Constant keys: the number tells contents apart over time, it guards nothing.
+    let mut hasher = SipHasher13::new();
+    for path in files {
+        match read(path) {
+            Ok(bytes) => {
+                hasher.write(&bytes.len().to_le_bytes());
+                hasher.write(&bytes);
+            }
+            Err(error) => hasher.write(error.message.as_bytes()),
+        }
+    }
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use rcgen::{CertifiedKey as Made, generate_simple_self_signed};
+
+    use super::*;
+
+    fn write_pair(dir: &Path, name: &str) -> KeyPairFiles {
+        let Made { cert, signing_key } = generate_simple_self_signed([name.to_owned()]).unwrap();
+        let pair = KeyPairFiles {
+            cert: dir.join(format!("{name}.crt")),
+            key: dir.join(format!("{name}.key")),
+        };
+        fs::write(&pair.cert, cert.pem()).unwrap();
+        fs::write(&pair.key, signing_key.serialize_pem()).unwrap();
+        pair
+    }
+
+    #[test]
+    fn matching_key_pair_loads() {
+        let dir = tempfile::tempdir().unwrap();
+        let pair = write_pair(dir.path(), "a");
+        assert_eq!(pair.load().unwrap().cert.len(), 1);
+        assert_eq!(roots(&pair.cert).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn errors_name_file_without_leaking_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let (one, other) = (write_pair(dir.path(), "a"), write_pair(dir.path(), "b"));
+        let mixed = KeyPairFiles { cert: one.cert.clone(), key: other.key.clone() };
+        let error = mixed.load().unwrap_err();
+        assert_eq!(error.path, other.key);
+        assert_eq!(error.message, format!("is not the key of {}", one.cert.display()));
+        let missing = KeyPairFiles { cert: dir.path().join("none"), key: one.key.clone() };
+        assert_eq!(missing.load().unwrap_err().path, missing.cert);
+        let swapped = KeyPairFiles { cert: one.key.clone(), key: one.cert.clone() };
+        let text = swapped.load().unwrap_err().to_string();
+        assert!(text.ends_with("holds no certificate in PEM"), "{text}");
+        let secret = fs::read_to_string(&one.key).unwrap();
+        assert!(!secret.lines().any(|line| text.contains(line)));
+        fs::write(&one.cert, vec![b'a'; 2 << 20]).unwrap();
+        assert!(one.load().unwrap_err().message.contains("longer"));
+    }
+}

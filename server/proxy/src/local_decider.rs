@@ -1,0 +1,195 @@
+//! In-process decisions for the edge, identical to those that a proxy gets over gRPC.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, COOKIE, HeaderName, WWW_AUTHENTICATE};
+use http::{HeaderValue, Response, StatusCode};
+use tollgate_auth::{AuthRequest, Authorized, Denial, DenialKind, Headers, ROUTE_KEY};
+use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
+use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
+use tollgate_service::decide::ActiveConfig;
+use tollgate_telemetry::catch_panic::catch_panic_async;
+
+const GRPC: &str = "application/grpc";
+const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+
+/// Typical header count of a denial: rate-limit headers in several styles, and its own.
+const DENIAL_HEADERS: usize = 12;
+
+/// The configuration that both routes and authorizes a request.
+pub(crate) struct Snapshot(pub(super) Arc<ActiveConfig>);
+
+impl Deref for Snapshot {
+    type Target = RouteTable;
+
+    fn deref(&self) -> &RouteTable {
+        &self.0.authorization.table
+    }
+}
+
+/// Decides with the active configuration.
+#[derive(Clone)]
+pub(crate) struct LocalDecider(pub(crate) AuthzService);
+
+impl Decide for LocalDecider {
+    type Snapshot = Snapshot;
+
+    fn snapshot(&self) -> Snapshot {
+        Snapshot(self.0.snapshot())
+    }
+
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+        let auth = auth_request(request);
+        let on_result = |result: AuthzResult<'_>| verdict(request, &auth, &result);
+        let evaluation = self.0.check_with(&snapshot.0, &auth, on_result);
+        let panicked = || {
+            let response = denial_response(request, &Denial::new(DenialKind::Internal, "panic"));
+            Verdict::Denied { response, reason: "panic" }
+        };
+        catch_panic_async(evaluation, panicked).await
+    }
+}
+
+/// Converts the edge's request for the authorizer.
+pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a> {
+    let lines = request.headers.iter();
+    let lines = lines.map(|(name, value)| (name.as_str(), value.as_bytes()));
+    AuthRequest {
+        method: request.method,
+        scheme: request.scheme,
+        host: request.host,
+        target: request.target,
+        headers: Headers::by_line(lines.collect()),
+        source: request.client,
+        principal: request.principal,
+        context: vec![(ROUTE_KEY, request.route)],
+    }
+}
+
+fn verdict(
+    request: &DecisionRequest<'_>,
+    auth: &AuthRequest<'_>,
+    result: &AuthzResult<'_>,
+) -> Verdict {
+    let headers = result.headers.iter();
+    let headers = headers.filter_map(|(name, value)| header(name, value));
+    match &result.verdict.outcome {
+        Ok(allowed) => Verdict::Allowed(Allowed {
+            limit_headers: headers.collect(),
+            ..to_allowed(request, auth, allowed)
+        }),
+        Err(denied) => {
+            let mut response = denial_response(request, denied);
+            response.headers_mut().extend(headers);
+            Verdict::Denied { response, reason: denied.reason }
+        }
+    }
+}
+
+/// The header changes and identity for an allowed request.
+pub(super) fn to_allowed(
+    request: &DecisionRequest<'_>,
+    auth: &AuthRequest<'_>,
+    allowed: &Authorized<'_>,
+) -> Allowed {
+    let (mutations, reserved) = (allowed.mutations(auth), allowed.reserved());
+    let remove = mutations.remove.iter().filter(|name| !reserved.contains(name));
+    let cookies = mutations.cookies.as_deref().and_then(|left| HeaderValue::from_bytes(left).ok());
+    let set = mutations.set.iter().filter_map(|(name, value)| header(name, value));
+    Allowed {
+        reserved: Arc::clone(reserved),
+        remove: remove.filter_map(|name| HeaderName::try_from(*name).ok()).collect(),
+        set: set.chain(cookies.map(|left| (COOKIE, left))).collect(),
+        stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
+        limit_headers: Vec::new(),
+        is_private: !allowed.identity().is_anonymous,
+        user: allowed.identity().user.as_deref().map(Arc::from),
+        client: allowed.identity().client.as_deref().map(Arc::from),
+        first: allowed.first().cloned(),
+        identity: identity_values(request.identity.iter().cloned(), allowed.identity())
+            .map(|(name, value)| (name, value.into()))
+            .collect(),
+    }
+}
+
+fn header(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
+    Some((HeaderName::try_from(name).ok()?, HeaderValue::from_str(value).ok()?))
+}
+
+/// Builds the response for a denial. gRPC clients get a 200 with the status in headers.
+pub(super) fn denial_response(request: &DecisionRequest<'_>, denied: &Denial) -> Response<Bytes> {
+    let mut kinds = request.headers.get_all(CONTENT_TYPE).iter();
+    if kinds.any(|kind| kind.as_bytes().starts_with(GRPC.as_bytes())) {
+        let mut response = Response::new(Bytes::new());
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
+        headers.insert(GRPC_STATUS, u16::from(denied.kind.grpc_code()).into());
+        headers.insert(GRPC_MESSAGE, HeaderValue::from_static(denied.kind.code()));
+        return response;
+    }
+    let mut response = Response::new(Bytes::from(denied.body()));
+    let status = StatusCode::from_u16(denied.kind.status());
+    *response.status_mut() = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let headers = response.headers_mut();
+    headers.reserve(DENIAL_HEADERS);
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    for challenge in &denied.challenges {
+        headers
+            .extend(HeaderValue::from_str(challenge).ok().map(|value| (WWW_AUTHENTICATE, value)));
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use http::HeaderMap;
+    use tollgate_core::time::{ManualClock, Wall};
+    use tollgate_service::authorize::{SharedAuthState, testing};
+
+    use super::*;
+
+    /// Otherwise it would go to one configuration's upstream under the other's rule.
+    #[test]
+    fn request_keeps_its_snapshot_across_reload() {
+        let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
+        let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
+        let edge = LocalDecider(AuthzService::new(Arc::clone(&decider), "edge"));
+        let actions = |snapshot: &Snapshot| {
+            let routes = snapshot.routes.iter().map(|(_, route)| route.action.describe());
+            routes.collect::<Vec<_>>()
+        };
+        let file = |rule, status| {
+            format!(
+                "routes: [{{id: r, require: none, allow: '{rule}', answer: {{status: {status}}}}}]"
+            )
+        };
+        testing::load(&decider, &sources, &file("false", 201));
+        let before = edge.snapshot();
+        testing::load(&decider, &sources, &file("true", 202));
+        for (snapshot, action, is_allowed) in [
+            (before, "answers itself (201)", false),
+            (edge.snapshot(), "answers itself (202)", true),
+        ] {
+            assert_eq!(actions(&snapshot), [Some(action.to_owned())]);
+            let request = DecisionRequest {
+                route: "r",
+                route_hash: "",
+                fails_open: false,
+                method: "GET",
+                scheme: "http",
+                host: "a",
+                target: "/",
+                headers: &headers,
+                client: None,
+                principal: None,
+                identity: &[],
+            };
+            let verdict = edge.decide(&snapshot, &request).now_or_never().unwrap();
+            assert_eq!(matches!(verdict, Verdict::Allowed(_)), is_allowed, "{verdict:?}");
+        }
+    }
+}

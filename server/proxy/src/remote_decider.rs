@@ -1,0 +1,232 @@
+//! Decisions for a standalone edge, which calls nodes over Envoy's ext_authz protocol.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
+use http::{HeaderName, HeaderValue, Response, StatusCode};
+use prost::Message as _;
+use tollgate_auth::{Denial, DenialKind, ROUTE_KEY};
+use tollgate_core::limit::headers::DEGRADED;
+use tollgate_core::time::Clock;
+use tollgate_edge::{Allowed, Decide, DecisionRequest, GrpcClient, GrpcError, Service, Verdict};
+use tollgate_proto::authorization::{
+    self as wire, Address, AttributeContext, CheckRequest, CheckResponse, HeaderValueOption,
+    HttpAttributes, HttpResponse, ValueKind,
+};
+use tollgate_service::authorize::{
+    AuthzService, EDGE_KEY, FIRST_KEY, IDENTITY_KEY, ROUTE_HASH_KEY,
+};
+use tollgate_telemetry::metrics;
+
+use super::local_decider::{Snapshot, auth_request, denial_response, to_allowed};
+
+const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
+
+/// Attempts per request. A node that died meanwhile may have charged it; it is then charged twice,
+/// so no limit is exceeded.
+const ATTEMPTS: u32 = 2;
+
+/// Asks nodes for decisions about requests of the edge's own routes.
+pub(super) struct RemoteDecider {
+    /// Has the routes, and decides nothing.
+    local: AuthzService,
+    caller: GrpcClient,
+    /// The name that nodes report for this edge.
+    name: Arc<str>,
+}
+
+impl RemoteDecider {
+    /// One for a core.
+    pub(super) fn new(local: AuthzService, clock: Arc<dyn Clock>, name: Arc<str>) -> Self {
+        Self { local, caller: GrpcClient::new(clock), name }
+    }
+
+    async fn check(&self, service: &Service, message: &[u8]) -> Result<CheckResponse, GrpcError> {
+        let (mut result, timeout) =
+            (Err(GrpcError::Unavailable), service.response_timeout / ATTEMPTS);
+        for _ in 0..ATTEMPTS {
+            result = self.caller.call(service, PATH, message, timeout).await;
+            if result != Err(GrpcError::Unavailable) {
+                break;
+            }
+        }
+        CheckResponse::decode(result?).map_err(|_| GrpcError::Unreadable)
+    }
+}
+
+impl Decide for RemoteDecider {
+    type Snapshot = Snapshot;
+
+    fn snapshot(&self) -> Snapshot {
+        Snapshot(self.local.snapshot())
+    }
+
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+        let Some(service) = &snapshot.decided_by else {
+            return unavailable(request, "not_configured");
+        };
+        match self.check(service, &check_request(request, &self.name).encode_to_vec()).await {
+            Ok(response) => verdict(request, response),
+            Err(error) => {
+                metrics::count_undecided();
+                tracing::debug!(event = "undecided", %error);
+                let authorizer = &snapshot.0.authorization.authorizer;
+                let passed = request.fails_open.then(|| authorizer.undecided(request.route));
+                let Some(allowed) = passed.flatten() else {
+                    return unavailable(request, "undecided");
+                };
+                let degraded = HeaderName::try_from(DEGRADED).ok();
+                let degraded = degraded.map(|name| (name, HeaderValue::from_static("1")));
+                // Identity headers from the client are still stripped.
+                let grant = to_allowed(request, &auth_request(request), &allowed);
+                Verdict::Allowed(Allowed { limit_headers: degraded.into_iter().collect(), ..grant })
+            }
+        }
+    }
+}
+
+/// `name` is the edge's.
+fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
+    let headers = request.headers.iter().map(|(name, value)| wire::HeaderValue {
+        key: name.as_str().to_owned(),
+        raw_value: value.as_bytes().to_vec(),
+        ..wire::HeaderValue::default()
+    });
+    let http = HttpAttributes {
+        method: request.method.to_owned(),
+        path: request.target.to_owned(),
+        host: request.host.to_owned(),
+        scheme: request.scheme.to_owned(),
+        header_map: Some(wire::HeaderMap { headers: headers.collect() }),
+        ..HttpAttributes::default()
+    };
+    let address = request.client.map(|client| wire::SocketAddress {
+        address: client.to_string(),
+        ..wire::SocketAddress::default()
+    });
+    let address = address.map(|it| wire::AddressOf { address: Some(Address::SocketAddress(it)) });
+    let source = wire::Peer {
+        address,
+        principal: request.principal.unwrap_or_default().to_owned(),
+        ..wire::Peer::default()
+    };
+    let context =
+        [(ROUTE_KEY, request.route), (ROUTE_HASH_KEY, request.route_hash), (EDGE_KEY, name)];
+    let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    if !request.identity.is_empty() {
+        context.insert(IDENTITY_KEY.to_owned(), request.identity.join(","));
+    }
+    let attributes = AttributeContext {
+        source: Some(source),
+        request: Some(wire::Request { http: Some(http), ..wire::Request::default() }),
+        context_extensions: context,
+        ..AttributeContext::default()
+    };
+    CheckRequest { attributes: Some(attributes) }
+}
+
+/// Converts a response. Only status zero with an `ok_response` allows the request.
+fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
+    let code = response.status.map(|status| status.code);
+    let metadata = |name: &str| {
+        let fields = &response.dynamic_metadata.as_ref()?.fields;
+        match fields.get(name)?.kind.as_ref()? {
+            ValueKind::StringValue(text) => Some(text.as_str()),
+            _ => None,
+        }
+    };
+    let [user, client, first] =
+        ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
+    let identity = request.identity.iter();
+    let identity = identity.filter_map(|name| Some((Arc::clone(name), metadata(name)?.into())));
+    let identity = identity.collect();
+    match response.http_response {
+        Some(HttpResponse::OkResponse(ok)) if code == Some(0) => Verdict::Allowed(Allowed {
+            reserved: Arc::default(),
+            remove: ok.headers_to_remove.iter().filter_map(|name| name.parse().ok()).collect(),
+            set: headers(ok.headers).collect(),
+            stripped_parameters: ok.query_parameters_to_remove,
+            limit_headers: headers(ok.response_headers_to_add).collect(),
+            is_private: user.is_some() || client.is_some(),
+            user,
+            client,
+            first,
+            identity,
+        }),
+        Some(HttpResponse::DeniedResponse(denied)) => {
+            let status = denied.status.and_then(|status| u16::try_from(status.code).ok());
+            let status = status.and_then(|status| StatusCode::from_u16(status).ok());
+            let headers: HeaderMap = headers(denied.headers).collect();
+            // A gRPC client gets a 200 with the status in headers.
+            let is_grpc = headers.contains_key("grpc-status");
+            let body = if is_grpc { Bytes::new() } else { denied.body.into() };
+            let mut response = Response::new(body);
+            *response.headers_mut() = headers;
+            if is_grpc {
+                let kind = HeaderValue::from_static("application/grpc");
+                response.headers_mut().insert(CONTENT_TYPE, kind);
+            } else {
+                *response.status_mut() = status.unwrap_or(StatusCode::FORBIDDEN);
+            }
+            Verdict::Denied { response, reason: "denied" }
+        }
+        _ => unavailable(request, "unreadable"),
+    }
+}
+
+fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
+    all.into_iter().filter_map(|option| {
+        let header = option.header?;
+        let value =
+            if header.raw_value.is_empty() { header.value.into() } else { header.raw_value };
+        Some((header.key.parse().ok()?, HeaderValue::from_maybe_shared(Bytes::from(value)).ok()?))
+    })
+}
+
+fn unavailable(request: &DecisionRequest<'_>, reason: &'static str) -> Verdict {
+    let mut response = denial_response(request, &Denial::new(DenialKind::Unavailable, reason));
+    response.headers_mut().insert(RETRY_AFTER, 1.into());
+    Verdict::Denied { response, reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn response_for(kind: &'static str) -> Response<Bytes> {
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]);
+        let request = DecisionRequest {
+            route: "any",
+            route_hash: "",
+            fails_open: false,
+            method: "POST",
+            scheme: "http",
+            host: "a",
+            target: "/",
+            headers: &headers,
+            client: None,
+            principal: None,
+            identity: &[],
+        };
+        match unavailable(&request, "undecided") {
+            Verdict::Denied { response, .. } => response,
+            Verdict::Allowed(grant) => panic!("{grant:?}"),
+        }
+    }
+
+    #[test]
+    fn unavailable_response_matches_client_protocol() {
+        let (plain, grpc) =
+            (response_for("application/json"), response_for("application/grpc+proto"));
+        assert_eq!(plain.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert!(plain.body().starts_with(br#"{"error":"unavailable""#), "{plain:?}");
+        assert_eq!(grpc.status(), StatusCode::OK);
+        assert_eq!(grpc.headers()["grpc-status"], "14");
+        assert!(grpc.body().is_empty(), "{grpc:?}");
+        for response in [plain, grpc] {
+            assert_eq!(response.headers()[RETRY_AFTER], "1");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Encodes and decodes the records of API keys and revocations.
+
+use std::time::Duration;
+
+use prost::Message as _;
+use tollgate_auth::{ApiKey, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash};
+use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
+use tollgate_proto::records as message;
+
+/// A moment of whole seconds.
+pub(super) const fn from_seconds(seconds: u64) -> Wall {
+    Wall::from_nanos(seconds.saturating_mul(NANOS_PER_SECOND))
+}
+
+/// The whole seconds of a moment.
+pub(super) const fn seconds(wall: Wall) -> u64 {
+    wall.as_nanos() / NANOS_PER_SECOND
+}
+
+fn text(text: String) -> Option<Box<str>> {
+    (!text.is_empty()).then(|| text.into_boxed_str())
+}
+
+fn texts(texts: Vec<String>) -> Vec<Box<str>> {
+    texts.into_iter().map(String::into_boxed_str).collect()
+}
+
+/// The value of a key's record.
+pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
+    let optional = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
+    let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
+    let number = |number: &QuotaOverride| message::Number {
+        limit: number.limit.to_string(),
+        hits: number.hits,
+        window_nanos: saturating_nanos(number.per),
+    };
+    let secret = |secret: &KeySecret| message::Secret {
+        pepper: secret.hash.pepper.0,
+        digest: secret.hash.digest().to_vec(),
+        imported: secret.is_imported,
+        created: seconds(secret.created),
+        until: secret.until.map(seconds),
+    };
+    let status = match key.status {
+        KeyStatus::Active => message::Status::Active,
+        KeyStatus::Suspended => message::Status::Suspended,
+        KeyStatus::Revoked => message::Status::Revoked,
+    };
+    message::ApiKey {
+        name: key.name.to_string(),
+        client: key.client.to_string(),
+        user: optional(&key.user),
+        tier: optional(&key.tier),
+        roles: texts(&key.roles),
+        scopes: texts(&key.scopes),
+        numbers: key.overrides.iter().map(number).collect(),
+        status: status.into(),
+        secrets: key.secrets.iter().map(secret).collect(),
+        created: seconds(key.created),
+        expires: key.expires.map(seconds),
+    }
+    .encode_to_vec()
+}
+
+/// Decodes a key record. A corrupt one gives `None` and authenticates nobody.
+pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
+    let key = message::ApiKey::decode(value).ok()?;
+    let number = |number: message::Number| QuotaOverride {
+        limit: number.limit.into(),
+        hits: number.hits,
+        per: Duration::from_nanos(number.window_nanos),
+    };
+    let secret = |secret: message::Secret| {
+        Some(KeySecret {
+            hash: SecretHash::new(PepperId(secret.pepper), &secret.digest)?,
+            is_imported: secret.imported,
+            created: from_seconds(secret.created),
+            until: secret.until.map(from_seconds),
+        })
+    };
+    // An unknown status from a later version is not treated as active.
+    let status = match message::Status::try_from(key.status) {
+        Ok(message::Status::Active) => KeyStatus::Active,
+        Ok(message::Status::Suspended) => KeyStatus::Suspended,
+        Ok(message::Status::Revoked) | Err(_) => KeyStatus::Revoked,
+    };
+    Some(ApiKey {
+        id: id.into(),
+        name: key.name.into(),
+        client: key.client.into(),
+        user: text(key.user),
+        tier: text(key.tier),
+        roles: texts(key.roles),
+        scopes: texts(key.scopes),
+        overrides: key.numbers.into_iter().map(number).collect(),
+        status,
+        secrets: key.secrets.into_iter().map(secret).collect::<Option<_>>()?,
+        created: from_seconds(key.created),
+        expires: key.expires.map(from_seconds),
+    })
+}

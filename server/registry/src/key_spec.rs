@@ -1,0 +1,90 @@
+//! Parameters for creating and updating an API key.
+
+use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
+use tollgate_core::time::Wall;
+
+use super::KeyError;
+
+/// An API key to create.
+#[derive(Clone, Debug, Default)]
+pub struct KeySpec {
+    /// Display name; may be empty.
+    pub name: Box<str>,
+    /// The client that owns it.
+    pub client: Box<str>,
+    /// The user, if it belongs to one.
+    pub user: Option<Box<str>>,
+    /// Selects the client's quotas.
+    pub tier: Option<Box<str>>,
+    /// For policies.
+    pub roles: Vec<Box<str>>,
+    /// Granted scopes.
+    pub scopes: Vec<Box<str>>,
+    /// Per-key quota overrides.
+    pub numbers: Vec<QuotaOverride>,
+    /// Expiry; `None` for never.
+    pub expires: Option<Wall>,
+}
+
+/// A partial update; `None` fields are unchanged.
+#[derive(Clone, Debug, Default)]
+pub struct KeyUpdate {
+    /// The new name.
+    pub name: Option<Box<str>>,
+    /// The new tier; `Some(None)` removes it.
+    pub tier: Option<Option<Box<str>>>,
+    /// The new roles.
+    pub roles: Option<Vec<Box<str>>>,
+    /// The new scopes.
+    pub scopes: Option<Vec<Box<str>>>,
+    /// The new limit overrides.
+    pub numbers: Option<Vec<QuotaOverride>>,
+    /// The new expiry; `Some(None)` removes it.
+    pub expires: Option<Option<Wall>>,
+    /// The new status.
+    pub status: Option<KeyStatus>,
+}
+
+impl KeyUpdate {
+    pub(super) fn apply_to(self, id: &str, key: &mut ApiKey) -> Result<(), KeyError> {
+        // Revocation is final: other operators may not know its reasons.
+        let reactivates = self.status.is_some_and(|status| status != KeyStatus::Revoked);
+        if key.status == KeyStatus::Revoked && reactivates {
+            return Err(KeyError::Revoked(id.to_owned()));
+        }
+        fn set<T>(field: &mut T, value: Option<T>) {
+            if let Some(value) = value {
+                *field = value;
+            }
+        }
+        set(&mut key.name, self.name);
+        set(&mut key.tier, self.tier);
+        set(&mut key.roles, self.roles);
+        set(&mut key.scopes, self.scopes);
+        set(&mut key.overrides, self.numbers);
+        set(&mut key.expires, self.expires);
+        set(&mut key.status, self.status);
+        Ok(())
+    }
+}
+
+impl KeySpec {
+    /// Builds the key, without secrets.
+    pub fn into_key(self, id: &str, now: Wall) -> ApiKey {
+        let Self { name, client, user, tier, roles, scopes, numbers, expires } = self;
+        ApiKey {
+            id: id.into(),
+            name,
+            client,
+            user,
+            tier,
+            roles,
+            scopes,
+            overrides: numbers,
+            status: KeyStatus::Active,
+            secrets: Vec::new(),
+            created: now,
+            expires,
+        }
+    }
+}

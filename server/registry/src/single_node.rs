@@ -1,0 +1,174 @@
+//! A single node's records: a one-member cluster that talks to itself over in-memory pipes.
+//!
+//! This way there is one persistence mechanism, and a cluster can bootstrap from the directory.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+use tollgate_core::command::Bounds;
+use tollgate_core::time::Clock;
+use tollgate_raft::durable::{Durability, boot_id};
+use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
+use tollgate_raft::meta::META_GROUP;
+use tollgate_raft::network::{BoxIo, ClusterSecret, Dial};
+use tollgate_raft::node::{
+    Cluster, DataOptions, NodeOptions, NodeParts, Phase, Timers, system_random,
+};
+use tollgate_raft::snapshot::BlockingExecutor;
+
+use super::Registry;
+
+/// What such a node is called in its folder.
+const NAME: &str = "alone";
+
+/// Bytes on their way from the node to itself.
+const PIPE_BYTES: usize = 64 << 10;
+
+/// Connections that wait to be taken.
+const BACKLOG: usize = 16;
+
+/// With one voter, these only set how soon it elects itself and how often it wakes idly.
+const TIMERS: Timers = Timers {
+    heartbeat: Duration::from_secs(1),
+    election_min: Duration::from_millis(1_500),
+    election_max: Duration::from_millis(1_600),
+};
+
+/// How often startup logs that it is still reading. There is no timeout: nothing else would make it
+/// ready.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A thread with the records of this node.
+pub struct SingleNode {
+    cancel: CancellationToken,
+    thread: JoinHandle<()>,
+}
+
+/// Connects the node to itself.
+struct PipeDialer(tokio::sync::mpsc::Sender<BoxIo>);
+
+impl Dial for PipeDialer {
+    fn dial(&self, _address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+        let queue = self.0.clone();
+        Box::pin(async move {
+            let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
+            let theirs = Box::new(theirs) as BoxIo;
+            queue.send(theirs).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+            Ok(Box::new(ours) as BoxIo)
+        })
+    }
+}
+
+impl SingleNode {
+    /// Starts the thread and waits until `registry` has the directory's records; without a
+    /// directory nothing is persisted. Versions that support `level_max` can read what is written.
+    ///
+    /// # Errors
+    /// The folder cannot be used.
+    pub fn start(
+        dir: Option<PathBuf>,
+        level_max: Option<u32>,
+        registry: &Arc<Registry>,
+        clock: &Arc<dyn Clock>,
+    ) -> anyhow::Result<Self> {
+        let cancel = CancellationToken::new();
+        let (ready, started) = mpsc::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (registry, clock, until) = (Arc::clone(registry), Arc::clone(clock), cancel.clone());
+        let run = move || {
+            runtime.block_on(async {
+                let cluster = match start(dir, level_max, &registry, clock).await {
+                    Ok(cluster) => cluster,
+                    Err(error) => return drop(ready.send(Err(error))),
+                };
+                registry.set_store(cluster.clone());
+                registry.wait_synced().await;
+                drop(ready.send(Ok(())));
+                until.run_until_cancelled(registry.follow_records()).await;
+                cluster.shutdown().await;
+            });
+        };
+        let thread = std::thread::Builder::new().name("registry".to_owned()).spawn(run)?;
+        started.recv().context("the thread of the registry ended")??;
+        Ok(Self { cancel, thread })
+    }
+
+    /// Stops the thread; every acknowledged write is on disk.
+    pub fn shutdown(self) {
+        self.cancel.cancel();
+        if self.thread.join().is_err() {
+            tracing::error!(event = "registry_panicked");
+        }
+    }
+}
+
+async fn start(
+    dir: Option<PathBuf>,
+    level_max: Option<u32>,
+    registry: &Arc<Registry>,
+    clock: Arc<dyn Clock>,
+) -> anyhow::Result<Cluster> {
+    let (pipes, queue) = tokio::sync::mpsc::channel(BACKLOG);
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).context("no random bytes")?;
+    let options = NodeOptions {
+        name: NAME.to_owned(),
+        // It is dialed by nobody else, so the address means nothing.
+        peers: BTreeMap::from([(NAME.to_owned(), "alone:1".to_owned())]),
+        secret: ClusterSecret::new(secret.to_vec()).context("no secret")?,
+        groups: 1,
+        bounds: Bounds { keys_max: 1, bytes_max: 1, reservations_max: 0 },
+        timers: TIMERS,
+        data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),
+        recover_from: None,
+        level_max,
+    };
+    let record_watcher = registry.watcher_factory();
+    let watcher = move |group| match group {
+        META_GROUP => record_watcher(),
+        _ => Arc::new(NoopWatcher) as Arc<dyn ApplyWatcher>,
+    };
+    let incoming = futures_util::stream::unfold(queue, |mut queue| async {
+        let pipe = queue.recv().await?;
+        Some((Ok(pipe), queue))
+    });
+    let cluster = Cluster::start(
+        options,
+        NodeParts {
+            clock,
+            dial: Arc::new(PipeDialer(pipes)),
+            incoming: incoming.boxed(),
+            random: system_random(),
+            seed: None,
+            executor: BlockingExecutor::ThreadPool,
+            boot: boot_id(),
+            watcher: Arc::new(watcher),
+        },
+    )?;
+    match wait_until_loaded(&cluster).await? {
+        Phase::Refused(reason) => anyhow::bail!("the node's records cannot be read: {reason}"),
+        _ => Ok(cluster),
+    }
+}
+
+/// Waits until the node has its records, or cannot have them.
+async fn wait_until_loaded(cluster: &Cluster) -> anyhow::Result<Phase> {
+    let mut phases = cluster.phase();
+    let is_settled = |phase: &Phase| matches!(phase, Phase::Member | Phase::Refused(_));
+    loop {
+        match tokio::time::timeout(PROGRESS_INTERVAL, phases.wait_for(is_settled)).await {
+            Ok(settled) => return Ok(settled?.clone()),
+            Err(_) => {
+                tracing::info!(event = "records_read", "the node's records are still loading")
+            }
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Detects changes to settings that take effect only after a restart.
+
+use tollgate_config::{Config, Listeners};
+
+/// Pairs each key with whether its field differs.
+macro_rules! differing {
+    ($old:expr, $new:expr, $($key:literal: $($field:ident).+,)+) => {
+        [$(($key, $old.$($field).+ != $new.$($field).+)),+]
+    };
+}
+
+/// The restart-only keys that differ between the startup configuration and a new one.
+pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
+    let values = differing!(
+        started, new,
+        "node.workers": node.workers,
+        "node.drain_notice": node.drain_notice,
+        "listeners.decide.address": listeners.decide,
+        "listeners.decide.socket": listeners.decide_socket,
+        "listeners.decide.tls": listeners.decide_tls,
+        "listeners.decide.max_connection_age": listeners.decide_age.max,
+        "listeners.decide.max_connection_age_grace": listeners.decide_age.grace,
+        "listeners.http.tls": listeners.http_tls,
+        "listeners.http.address": listeners.http,
+        "listeners.admin.address": listeners.admin,
+        "listeners.decide.allow_from": listeners.decide_allow_from,
+        "listeners.http.allow_from": listeners.http_allow_from,
+        "listeners.admin.allow_from": listeners.admin_allow_from,
+        "listeners.edge.allow_from": listeners.edge_listener.allow_from,
+        "listeners.edge.address": listeners.edge,
+        "listeners.edge.tls": listeners.edge_listener.tls,
+        "listeners.edge.proxy_protocol": listeners.edge_listener.proxy_protocol,
+        "listeners.edge.redirect_to_https": listeners.edge_listener.to_https,
+        "listeners.edge.others": listeners.edge_others,
+        "listeners.edge.decided_by_token": listeners.edge_token,
+        "listeners.edge.head_bytes_max": listeners.edge_connection.head_bytes_max,
+        "listeners.edge.access_log": listeners.edge_connection.log,
+        "bounds.descriptors_max": bounds.descriptors_max,
+        "bounds.entries_max": bounds.entries_max,
+        "bounds.key_bytes_max": bounds.key_bytes_max,
+        "bounds.value_bytes_max": bounds.value_bytes_max,
+        "bounds.domain_bytes_max": bounds.domain_bytes_max,
+        "bounds.message_bytes_max": bounds.message_bytes_max,
+        "bounds.in_flight_bytes_max": bounds.in_flight_bytes_max,
+        "cluster.feature_level_max": feature_level_max,
+        "ledger.keys_max": ledger.keys_max,
+        "ledger.bytes_max": ledger.bytes_max,
+        "ledger.reservations_max": ledger.reservations_max,
+        "ledger.anonymous_reservations_percent": ledger.anonymous.percent,
+        "ledger.anonymous_hold_max": ledger.anonymous.hold_max,
+        "telemetry.log_format": telemetry.log_format,
+        "telemetry.log_level": telemetry.log_level,
+        "telemetry.statsd": telemetry.statsd,
+        "telemetry.ratelimit_prometheus": telemetry.ratelimit_prometheus,
+    );
+    let mut keys: Vec<_> =
+        values.iter().filter(|(_, differs)| *differs).map(|(key, _)| *key).collect();
+    // A section with a key that the list above lacks is named as a whole.
+    for (section, differs) in sections(started, new) {
+        let is_named = |key: &&str| key.split('.').next() == Some(section);
+        if differs && !keys.iter().any(is_named) {
+            keys.push(section);
+        }
+    }
+    keys
+}
+
+/// Whether each section differs.
+fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 6] {
+    [
+        ("node", started.node != new.node),
+        ("listeners", differ(&started.listeners, &new.listeners)),
+        ("bounds", started.bounds != new.bounds),
+        ("ledger", started.ledger != new.ledger),
+        ("cluster", started.cluster != new.cluster),
+        ("telemetry", started.telemetry != new.telemetry),
+    ]
+}
+
+/// Whether anything differs but the roles of certificates, which a reload replaces.
+fn differ(old: &Listeners, new: &Listeners) -> bool {
+    *old != Listeners { admin_roles: old.admin_roles.clone(), ..new.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn config(text: &str) -> Config {
+        Config::parse("t.yaml", text, Path::new("")).unwrap()
+    }
+
+    #[test]
+    fn changed_restart_keys_are_listed() {
+        let started = config("node: {workers: 1}");
+        let new = config(
+            "node: {workers: 2}
+listeners: {http: {address: '127.0.0.1:9'}, decide: {allow_from: [10.0.0.0/8]}}
+bounds: {entries_max: 3}
+ledger: {keys_max: 1000}
+telemetry: {log_format: json}",
+        );
+        let expected = [
+            "node.workers",
+            "listeners.http.address",
+            "listeners.decide.allow_from",
+            "bounds.entries_max",
+            "ledger.keys_max",
+            "telemetry.log_format",
+        ];
+        assert_eq!(keys(&started, &new), expected);
+    }
+
+    #[test]
+    fn limits_need_no_restart() {
+        let limits = "limits: {demo: {by: [], limit: 1, window: 1s}}";
+        assert_eq!(keys(&config(""), &config(limits)), [""; 0]);
+    }
+
+    #[test]
+    fn roles_of_certificates_need_no_restart() {
+        let started = config("");
+        let mut new = config("");
+        let san = tollgate_listen::tls::San::parse("ops.test").unwrap();
+        let role = tollgate_api::role::Role::Viewer;
+        new.listeners.admin_roles.push(tollgate_config::CertificateRole { san, role });
+        assert_eq!(keys(&started, &new), [""; 0]);
+        new.listeners.tokens_file = Some("tokens.json".into());
+        assert_eq!(keys(&started, &new), ["listeners"]);
+    }
+}

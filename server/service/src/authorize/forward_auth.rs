@@ -1,0 +1,188 @@
+//! Forward authentication over HTTP, for nginx (`auth_request`), Traefik, Caddy, and Envoy's
+//! ext_authz with an `http_service`.
+//!
+//! | path | asked by | what the request was |
+//! |---|---|---|
+//! | `/auth/envoy/…` | Envoy, with `path_prefix: /auth/envoy` | the rest of the path, the method, the host |
+//! | `/auth/forward` | Traefik, Caddy | `X-Forwarded-Method`, `-Proto`, `-Host`, `-Uri`, `-For` |
+//! | `/auth/nginx` | nginx, which sets those headers and takes only 200, 401 and 403 | the same |
+//!
+//! The caller describes the request, so only declared proxies are served.
+
+use std::net::IpAddr;
+
+use http::header::{COOKIE, WWW_AUTHENTICATE};
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, StatusCode};
+use tollgate_auth::{AuthRequest, Authorized, Denial, Headers};
+
+use super::AuthzResult;
+use crate::http::respond::{self, FullResponse};
+
+/// The prefix of all these paths.
+const PATH_PREFIX: &str = "/auth/";
+
+/// Headers that Envoy is to take away from the request.
+const TO_REMOVE: HeaderName = HeaderName::from_static("x-envoy-auth-headers-to-remove");
+
+/// Carries the real status when a proxy does not accept it.
+const STATUS: HeaderName = HeaderName::from_static("x-tollgate-status");
+
+/// Carries the decision id.
+const DECISION: HeaderName = HeaderName::from_static("x-tollgate-decision");
+
+/// The forward-auth convention that a proxy uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProxyKind {
+    /// The request itself, below a prefix.
+    Envoy,
+    /// Headers describe the request.
+    Forward,
+    /// The same, and only three statuses.
+    Nginx,
+}
+
+impl ProxyKind {
+    /// The convention for a path, if any.
+    pub(crate) fn from_path(path: &str) -> Option<Self> {
+        match path.strip_prefix(PATH_PREFIX)? {
+            "forward" => Some(Self::Forward),
+            "nginx" => Some(Self::Nginx),
+            "envoy" => Some(Self::Envoy),
+            rest if rest.starts_with("envoy/") => Some(Self::Envoy),
+            _ => None,
+        }
+    }
+
+    /// Extracts the original request.
+    ///
+    /// # Errors
+    /// A reason code for the malformed request.
+    pub(crate) fn parse_request<'a>(
+        self,
+        head: &'a Parts,
+    ) -> Result<AuthRequest<'a>, &'static str> {
+        let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let lines = lines.collect();
+        // Envoy puts lines of one name together.
+        let headers =
+            if self == Self::Envoy { Headers::merged(lines) } else { Headers::by_line(lines) };
+        let header = |name| single_header(&headers, name);
+        if self == Self::Envoy {
+            let target = head.uri.path_and_query().map_or("", |target| target.as_str());
+            let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
+            let host = header("host")?.ok_or("no_host")?;
+            let method = head.method.as_str();
+            return Ok(AuthRequest {
+                method,
+                host,
+                target,
+                source: client_ip(&headers),
+                headers,
+                ..AuthRequest::default()
+            });
+        }
+        Ok(AuthRequest {
+            method: header("x-forwarded-method")?.ok_or("no_method")?,
+            scheme: header("x-forwarded-proto")?.unwrap_or_default(),
+            host: header("x-forwarded-host")?.ok_or("no_host")?,
+            target: header("x-forwarded-uri")?.ok_or("no_uri")?,
+            source: client_ip(&headers),
+            headers,
+            ..AuthRequest::default()
+        })
+    }
+
+    /// Encodes a verdict.
+    pub(crate) fn respond(
+        self,
+        request: &AuthRequest<'_>,
+        result: &AuthzResult<'_>,
+    ) -> FullResponse {
+        let AuthzResult { verdict, headers, id } = result;
+        let mut response = match &verdict.outcome {
+            Err(denied) => self.refuse(denied),
+            Ok(allowed) => self.allow(request, allowed),
+        };
+        for (name, value) in headers {
+            add_header(&mut response, *name, value);
+        }
+        add_header(&mut response, DECISION, id.to_string());
+        response
+    }
+
+    fn allow(self, request: &AuthRequest<'_>, allowed: &Authorized<'_>) -> FullResponse {
+        let mutations = allowed.mutations(request);
+        let mut response = respond::text(StatusCode::OK, "");
+        for (name, value) in &mutations.set {
+            add_header(&mut response, *name, value.as_bytes());
+        }
+        if self == Self::Envoy {
+            add_header(
+                &mut response,
+                TO_REMOVE,
+                mutations.removed().collect::<Vec<_>>().join(", "),
+            );
+            mutations.cookies.iter().for_each(|left| add_header(&mut response, COOKIE, left));
+            return response;
+        }
+        // A proxy that copies an absent header may keep the client's own.
+        allowed.unset_headers(&mutations).for_each(|name| add_header(&mut response, name, ""));
+        if self == Self::Forward {
+            for (name, value) in allowed.carriers(request, &mutations) {
+                add_header(&mut response, name, &value);
+            }
+        }
+        response
+    }
+
+    /// Encodes a denial.
+    pub(crate) fn refuse(self, denied: &Denial) -> FullResponse {
+        let status = StatusCode::from_u16(denied.kind.status());
+        let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let is_supported = match self {
+            Self::Forward => true,
+            // From 500 on, its `failure_mode_allow` would decide.
+            Self::Envoy => !status.is_server_error(),
+            Self::Nginx => matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
+        };
+        let sent = if is_supported { status } else { StatusCode::FORBIDDEN };
+        let mut response = respond::json(sent, denied.body());
+        for challenge in &denied.challenges {
+            add_header(&mut response, WWW_AUTHENTICATE, challenge.as_bytes());
+        }
+        if self == Self::Nginx || !is_supported {
+            response.headers_mut().insert(STATUS, HeaderValue::from(status.as_u16()));
+        }
+        response
+    }
+}
+
+fn add_header(
+    response: &mut FullResponse,
+    name: impl TryInto<HeaderName>,
+    value: impl AsRef<[u8]>,
+) {
+    if let (Ok(name), Ok(value)) = (name.try_into(), HeaderValue::from_bytes(value.as_ref())) {
+        response.headers_mut().append(name, value);
+    }
+}
+
+/// A header that must appear at most once.
+fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, &'static str> {
+    let mut all = headers.all(name);
+    let (first, second) = (all.next(), all.next());
+    let text = first.map(std::str::from_utf8).transpose().map_err(|_| "unreadable_header")?;
+    if second.is_some() { Err("header_twice") } else { Ok(text) }
+}
+
+/// The proxy's direct client: each hop appends its predecessor.
+fn client_ip(headers: &Headers<'_>) -> Option<IpAddr> {
+    let last = headers.all("x-forwarded-for").last()?;
+    let last = std::str::from_utf8(last).ok()?.rsplit(',').next()?;
+    last.trim().parse().ok()
+}
+
+#[cfg(test)]
+#[path = "forward_auth_tests.rs"]
+mod tests;

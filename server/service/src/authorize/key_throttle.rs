@@ -1,0 +1,119 @@
+//! Throttles brute-force guessing of API keys.
+//!
+//! Keys are verified first, so valid ones never get here. Invalid ones are counted per address:
+//! beyond a threshold they get 429, delayed if the caller will wait. All invalid keys are treated
+//! alike, so nothing reveals which exist.
+//!
+//! Each node counts on its own, in a fixed number of hash slots. A collision throttles invalid keys
+//! sooner, but never a valid one.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tollgate_config::authorization::InvalidKeyLimit;
+use tollgate_core::time::{Monotonic, saturating_nanos};
+use tollgate_runtime::log_throttle::LogThrottle;
+
+use crate::decide::Origin;
+
+/// Of 8 bytes each.
+const SLOTS: usize = 8_192;
+
+/// The most concurrently delayed responses, since each holds a connection or call. Others are
+/// refused at once.
+const DELAYED_MAX: usize = 64;
+
+/// The longest delay.
+const DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// Recent invalid keys, by address.
+pub struct KeyThrottle {
+    /// The time, in nanoseconds, at which each slot's count has drained to zero.
+    slots: Box<[AtomicU64]>,
+    hasher: RandomState,
+    permits: Arc<Semaphore>,
+    warnings: LogThrottle,
+}
+
+/// How long a denial may be delayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DelayPolicy {
+    /// For proxies that may fail open on a late response: a fraction of the time to the deadline,
+    /// and no delay without one.
+    WithinDeadline,
+    /// For the client itself, or a proxy that fails closed: the full delay.
+    Full,
+}
+
+/// A pending response delay.
+pub(super) struct Delay {
+    duration: Duration,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Default for KeyThrottle {
+    fn default() -> Self {
+        Self {
+            slots: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            hasher: RandomState::new(),
+            permits: Arc::new(Semaphore::new(DELAYED_MAX)),
+            warnings: LogThrottle::default(),
+        }
+    }
+}
+
+impl KeyThrottle {
+    /// Counts an invalid key. If its address is over the threshold, returns the wait until the next
+    /// unthrottled attempt.
+    pub(super) fn count(
+        &self,
+        source: Option<IpAddr>,
+        max: InvalidKeyLimit,
+        now: Monotonic,
+    ) -> Option<Duration> {
+        let (window, now) = (saturating_nanos(max.per), now.as_nanos());
+        let (step, end) = (window / u64::from(max.keys.get()), now.saturating_add(window));
+        let slot = self.hasher.hash_one(source.map(Origin::from)) % SLOTS as u64;
+        let slot = self.slots.get(usize::try_from(slot).ok()?)?;
+        let counted = slot.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |until| {
+            let next = until.max(now).saturating_add(step);
+            (next <= end).then_some(next)
+        });
+        let until = counted.err()?;
+        if let Some(number) = self.warnings.count() {
+            let address = source.map(tracing::field::display);
+            tracing::warn!(event = "wrong_keys_slowed", number, address);
+        }
+        Some(Duration::from_nanos(until.saturating_add(step).saturating_sub(end)))
+    }
+
+    /// Reserves a delay, if time and capacity allow.
+    pub(super) fn delay(
+        &self,
+        policy: DelayPolicy,
+        deadline: Option<Monotonic>,
+        now: Monotonic,
+    ) -> Option<Delay> {
+        let duration = match policy {
+            DelayPolicy::WithinDeadline => (deadline?.since(now) / 4).min(DELAY_MAX),
+            DelayPolicy::Full => DELAY_MAX,
+        };
+        let permit = Arc::clone(&self.permits).try_acquire_owned().ok()?;
+        Some(Delay { duration, _permit: permit })
+    }
+}
+
+impl Delay {
+    /// Sleeps for the delay.
+    pub(super) async fn wait(self) {
+        tokio::time::sleep(self.duration).await;
+    }
+}
+
+#[cfg(test)]
+#[path = "key_throttle_tests.rs"]
+mod tests;

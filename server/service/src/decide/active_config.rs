@@ -1,0 +1,128 @@
+//! The active configuration.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+use tollgate_config::{Domains, ResponseOptions};
+use tollgate_core::descriptor::{Descriptor, INLINE_DOMAIN, Request};
+use tollgate_core::key::{Key, KeySecret};
+use tollgate_core::limit::{Domain, HeaderStyle, LimitSet, NAMED_DOMAIN};
+use tollgate_core::plan::{Label, Operation, Plan};
+use tollgate_telemetry::statistics::LimitStats;
+
+use crate::authorize::Authorization;
+
+/// The active configuration. A reload replaces it atomically, so no decision sees parts of two.
+#[derive(Debug)]
+pub struct ActiveConfig {
+    /// The limits, by domain.
+    pub limits: LimitSet,
+    /// How responses are built.
+    pub responses: ResponseOptions,
+    /// False until there are limits for the first time: nothing is decided then.
+    is_loaded: bool,
+    /// Routes and authorization rules.
+    pub authorization: Arc<Authorization>,
+    /// Domains that get no decisions.
+    unavailable: UnavailableDomains,
+    /// Stats of each limit that is named by its path, indexed by `Limit::id`; created on the first
+    /// hit.
+    pub(super) stats: Box<[OnceLock<Arc<LimitStats>>]>,
+}
+
+/// Domains whose rules exist but could not be loaded. Their requests get no decision, so that none
+/// passes for lack of a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnavailableDomains {
+    /// Domains that never had valid rules.
+    pub domains: BTreeSet<Arc<str>>,
+    /// Every domain without rules, because some rules could not be attributed to a domain.
+    pub others: bool,
+}
+
+impl ActiveConfig {
+    /// Compiles the domains of a configuration.
+    pub fn new(domains: Domains, responses: ResponseOptions, secret: &KeySecret) -> Self {
+        let limits = LimitSet::new(domains, secret);
+        let stats = (0..limits.limit_count()).map(|_| OnceLock::new()).collect();
+        Self {
+            limits,
+            responses,
+            is_loaded: true,
+            authorization: Arc::default(),
+            unavailable: UnavailableDomains::default(),
+            stats,
+        }
+    }
+
+    /// A placeholder until the first valid configuration. It decides nothing, so nothing passes for
+    /// lack of a rule.
+    pub fn unloaded(responses: ResponseOptions, secret: &KeySecret) -> Self {
+        Self { is_loaded: false, ..Self::new(Domains::new(), responses, secret) }
+    }
+
+    /// Sets the authorization rules; without them everything is denied.
+    pub fn with_authorization(self, authorization: Arc<Authorization>) -> Self {
+        Self { authorization, ..self }
+    }
+
+    /// Sets the domains that get no decisions.
+    pub fn with_unavailable(self, unavailable: UnavailableDomains) -> Self {
+        Self { unavailable, ..self }
+    }
+
+    /// The part retained after a reload: the routes and the limits that they name.
+    pub(super) fn routes_only(&self, secret: &KeySecret) -> Self {
+        let named = self.limits.domain(NAMED_DOMAIN);
+        let named = named.map(|one| (Arc::clone(one.name()), one.rules.clone(), one.options));
+        let limits = Self::new(named.into_iter().collect(), self.responses.clone(), secret);
+        limits.with_authorization(Arc::clone(&self.authorization))
+    }
+
+    /// Whether it decides requests in `domain`.
+    pub fn can_decide(&self, domain: &str) -> bool {
+        let UnavailableDomains { domains, others } = &self.unavailable;
+        let is_unavailable = !domains.is_empty() && domains.contains(domain);
+        self.is_loaded
+            && !is_unavailable
+            && (!others || domain == INLINE_DOMAIN || self.limits.domain(domain).is_some())
+    }
+
+    /// Whether a valid configuration has been loaded.
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded
+    }
+
+    /// Calls `then` with the operation of a configured limit that leads to the bucket `key`, of
+    /// which `text` is the label. A bucket keeps neither its limit nor its number, so its label's
+    /// entries are matched again by the same code as a request's. None where the label is
+    /// truncated, the rule is gone, or the caller supplied the limit.
+    pub fn with_operation<R>(
+        &self,
+        key: Key,
+        text: &str,
+        then: impl FnOnce(&Operation<'_>) -> R,
+    ) -> Option<R> {
+        self.with_plan(key, text, |_, operation| then(operation))
+    }
+
+    /// Like [`Self::with_operation`], but also passes the operation's plan.
+    pub(super) fn with_plan<R>(
+        &self,
+        key: Key,
+        text: &str,
+        then: impl FnOnce(&Plan<'_>, &Operation<'_>) -> R,
+    ) -> Option<R> {
+        let (domain, entries) = Label::parse(text)?;
+        let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
+        let request = Request { domain, descriptors: &descriptors, hits_addend: 0 };
+        let plan = Plan::new(&self.limits, &request);
+        let matched = plan.operations.iter().find(|operation| operation.key == key);
+        matched.map(|operation| then(&plan, operation))
+    }
+
+    /// Which headers this domain's answers carry.
+    pub fn headers(&self, domain: &Domain) -> HeaderStyle {
+        domain.options.headers.unwrap_or(self.responses.headers)
+    }
+}

@@ -1,0 +1,107 @@
+//! Why a decision could not be made, on either kind of ledger.
+
+use tollgate_core::command::CommandError;
+use tollgate_core::store::StoreFullError;
+
+use super::replicated_ledger::LedgerError;
+
+/// A decision could not be made; the caller's failure mode applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecideError {
+    /// The ledger is at its key or byte limit and nothing can be evicted.
+    #[error("the ledger is full: raise ledger.keys_max or ledger.bytes_max")]
+    LedgerFull,
+    /// No valid configuration has been loaded yet. The text is the reference service's.
+    #[error("no rate limit configuration loaded")]
+    NotLoaded,
+    /// The replicated ledger's queue is full, or the call timed out in it. Nothing was executed.
+    #[error("too many calls are waiting for the cluster")]
+    Overloaded,
+    /// The replicated ledger has no reachable leader. Nothing was executed.
+    #[error("the cluster has no leader")]
+    NoLeader,
+    /// The deadline passed before the call was sent. Nothing was executed.
+    #[error("the deadline passed before the call was sent to the cluster")]
+    NotSent,
+    /// This node was removed from its cluster and decides nothing, regardless of `on_unavailable`.
+    /// Nothing was executed.
+    #[error("this node was removed from its cluster")]
+    Removed,
+    /// The replicated ledger did not answer in time. It may have been executed.
+    #[error("the cluster did not answer in time")]
+    TimedOut,
+    /// The idempotency key was used for another request. Nothing was executed.
+    #[error("the idempotency key was used for another request in the last 10 seconds")]
+    Conflict,
+    /// No more idempotency keys can be remembered. Nothing was executed.
+    #[error("too many idempotency keys are stored")]
+    IdempotencyFull,
+    /// The replicated ledger could not decode the call, or its reply did not match: a bug.
+    #[error("internal error")]
+    Internal,
+}
+
+impl DecideError {
+    /// Whether the replicated ledger is unavailable, so that `on_unavailable` applies.
+    pub(super) fn is_unavailable(self) -> bool {
+        matches!(self, Self::Overloaded | Self::NoLeader | Self::NotSent | Self::TimedOut)
+    }
+
+    /// Whether something may have been executed, as far as the error alone can tell.
+    pub fn may_be_executed(self) -> bool {
+        matches!(self, Self::TimedOut | Self::Internal)
+    }
+
+    /// A reason code for metrics and JSON bodies; part of the API.
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::LedgerFull => "ledger_full",
+            Self::NotLoaded => "not_loaded",
+            Self::Overloaded => "overloaded",
+            Self::NoLeader => "no_leader",
+            Self::NotSent => "deadline_exceeded",
+            Self::Removed => "removed",
+            Self::TimedOut => "timed_out",
+            Self::Conflict => "idempotency_conflict",
+            Self::IdempotencyFull => "idempotency_full",
+            Self::Internal => "internal",
+        }
+    }
+}
+
+impl From<StoreFullError> for DecideError {
+    fn from(_: StoreFullError) -> Self {
+        Self::LedgerFull
+    }
+}
+
+impl From<LedgerError> for DecideError {
+    fn from(error: LedgerError) -> Self {
+        match error {
+            LedgerError::Overloaded => Self::Overloaded,
+            LedgerError::NoLeader => Self::NoLeader,
+            LedgerError::NotSent => Self::NotSent,
+            LedgerError::Removed => Self::Removed,
+            LedgerError::TimedOut => Self::TimedOut,
+            LedgerError::Rejected(rejection) => rejection.into(),
+        }
+    }
+}
+
+impl From<CommandError> for DecideError {
+    fn from(rejection: CommandError) -> Self {
+        match rejection {
+            CommandError::Full => Self::LedgerFull,
+            CommandError::Conflict => Self::Conflict,
+            CommandError::IdempotencyFull => Self::IdempotencyFull,
+            // The group was just created; retrying is safe.
+            CommandError::NotReady => Self::NoLeader,
+            CommandError::ReplyExpired => Self::TimedOut,
+            // A retry gets the capacity of another batch.
+            CommandError::RepliesFull => Self::Overloaded,
+            CommandError::ReservationsFull
+            | CommandError::UnknownReservation
+            | CommandError::Malformed => Self::Internal,
+        }
+    }
+}

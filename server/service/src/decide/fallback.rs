@@ -1,0 +1,165 @@
+//! Fallback decisions while a replicated ledger is unavailable, by each limit's `on_unavailable`.
+//!
+//! It applies only to charges. Reservations, refunds and resets are replicated or not done at all.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use tollgate_core::bucket::Outcome;
+use tollgate_core::decision::{Code, Decision, Modes};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::OnUnavailable;
+use tollgate_core::plan::{Operation, Plan};
+use tollgate_core::store::{Bounds, StoreFullError};
+use tollgate_core::time::{Clock, Monotonic, Now};
+use tollgate_telemetry::metrics;
+
+use super::{
+    ActiveConfig, ChargeResult, DecideError, Decider, LedgerError, LocalLedger, is_atomic,
+};
+
+/// The retry delay for requests denied without being counted. A leader is elected sooner.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// How long all calls must succeed before recovery is logged, so that a flapping ledger does not
+/// log each time.
+const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
+
+/// Node-local counters and the replicated ledger's availability.
+pub(super) struct Fallback {
+    bounds: Bounds,
+    /// Created on first use.
+    ledger: OnceLock<LocalLedger>,
+    is_unavailable: AtomicBool,
+    /// Time of the last failed call, in monotonic nanoseconds.
+    failed_at: AtomicU64,
+}
+
+impl Fallback {
+    /// Counters that hold at most `bounds`.
+    pub(super) fn new(bounds: Bounds) -> Self {
+        let (is_unavailable, failed_at) = (AtomicBool::new(false), AtomicU64::new(0));
+        Self { bounds, ledger: OnceLock::new(), is_unavailable, failed_at }
+    }
+
+    /// Frees expired buckets.
+    pub(super) fn sweep(&self, now: Now) {
+        if let Some(ledger) = self.ledger.get() {
+            ledger.sweep(now);
+        }
+    }
+
+    /// Records a call's result and logs changes of availability.
+    pub(super) fn record(&self, result: Result<(), &LedgerError>, clock: &dyn Clock) {
+        let failure = result.err().map(|error| DecideError::from(*error));
+        match failure.filter(|error| error.is_unavailable()) {
+            Some(error) => {
+                self.failed_at.store(clock.monotonic().as_nanos(), Ordering::Relaxed);
+                if !self.is_unavailable.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(event = "ledger_out_of_reach", reason = error.reason());
+                }
+            }
+            None if self.is_unavailable.load(Ordering::Relaxed) => {
+                let failed_at = Monotonic::from_nanos(self.failed_at.load(Ordering::Relaxed));
+                let is_steady = clock.monotonic().since(failed_at) >= RECOVERY_PERIOD;
+                if is_steady && self.is_unavailable.swap(false, Ordering::Relaxed) {
+                    tracing::warn!(event = "ledger_in_reach");
+                }
+            }
+            None => {}
+        }
+    }
+
+    fn ledger(&self, now: Now) -> &LocalLedger {
+        self.ledger.get_or_init(|| LocalLedger::new(self.bounds, now))
+    }
+}
+
+impl Decider {
+    /// Decides a plan by its limits' `on_unavailable` after the ledger failed with `error`. Returns
+    /// the error if any limit asks for it.
+    pub(super) fn charge_fallback<'a>(
+        &self,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        voters: u32,
+        error: DecideError,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let modes = active.responses.modes;
+        let policies: Vec<_> = plan.operations.iter().map(|one| policy_for(one, modes)).collect();
+        if policies.contains(&OnUnavailable::Error) {
+            metrics::count_unavailable_answer(OnUnavailable::Error);
+            return Err(error);
+        }
+        let now = self.local_now();
+        let local: Vec<_> = std::iter::zip(&plan.operations, &policies)
+            .filter(|(_, policy)| **policy == OnUnavailable::Local)
+            .map(|(one, _)| Operation { quota: one.quota.shared_by(voters), ..*one })
+            .collect();
+        let merge = |local: &[Outcome]| merge_outcomes(plan, &policies, local);
+        let passes =
+            |local: &[Outcome]| Decision::new(plan, &merge(local), modes).overall == Code::Ok;
+        let local = self.charge_local(&local, is_atomic(plan), now, passes)?;
+        policies.iter().copied().for_each(metrics::count_unavailable_answer);
+        let outcomes = merge(&local);
+        let decision = Decision::new(plan, &outcomes, modes);
+        Ok(ChargeResult { outcomes, decision, now, is_replay: false })
+    }
+
+    fn charge_local(
+        &self,
+        local: &[Operation<'_>],
+        is_atomic: bool,
+        now: Now,
+        passes: impl FnOnce(&[Outcome]) -> bool,
+    ) -> Result<Vec<Outcome>, StoreFullError> {
+        match local {
+            [] => Ok(Vec::new()),
+            _ if is_atomic => self.fallback.ledger(now).charge_all_or_none(local, now, passes),
+            _ => local.iter().map(|one| self.fallback.ledger(now).charge(one, now)).collect(),
+        }
+    }
+}
+
+/// An operation's `on_unavailable` policy. A shadow limit never causes an error; a caller-supplied
+/// limit has the default.
+fn policy_for(operation: &Operation<'_>, modes: Modes) -> OnUnavailable {
+    let Some(limit) = operation.limit else { return OnUnavailable::Error };
+    match (limit.on_unavailable, operation.charge) {
+        (OnUnavailable::Error, _) if limit.shadow || modes.shadow => OnUnavailable::Allow,
+        // A refund is never over the limit.
+        (OnUnavailable::Deny, Charge::Refund(_)) => OnUnavailable::Allow,
+        (policy, _) => policy,
+    }
+}
+
+/// The outcome of each operation, given the locally counted ones in order. A missing one is over
+/// the limit.
+fn merge_outcomes(plan: &Plan<'_>, policies: &[OnUnavailable], local: &[Outcome]) -> Vec<Outcome> {
+    let mut local = local.iter().copied();
+    let over = Outcome {
+        over: true,
+        before: 0,
+        after: 0,
+        remaining: 0,
+        reset_after: RETRY_AFTER,
+        retry_after: Some(RETRY_AFTER),
+    };
+    let outcome = |(operation, policy): (&Operation<'_>, &OnUnavailable)| match policy {
+        OnUnavailable::Error | OnUnavailable::Deny => over,
+        OnUnavailable::Allow => Outcome {
+            over: false,
+            remaining: operation.quota.burst(),
+            reset_after: Duration::ZERO,
+            retry_after: None,
+            ..over
+        },
+        OnUnavailable::Local => local.next().unwrap_or(over),
+    };
+    std::iter::zip(&plan.operations, policies).map(outcome).collect()
+}
+
+#[cfg(test)]
+#[path = "fallback_tests.rs"]
+mod tests;

@@ -1,0 +1,218 @@
+//! Test deciders, on a local ledger or on a fake replicated one with a single replica.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tollgate_core::bucket::Bucket;
+use tollgate_core::command::{self, Call, Command, HashSlot, Reply};
+use tollgate_core::key::{Key, KeySecret, ReservationId};
+use tollgate_core::replica::{self, Batch, Replica};
+use tollgate_core::store::{self, Slot};
+use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_testing::block_on::BlockOn as _;
+
+use super::*;
+
+/// The group bits of a reservation id.
+const ALL_GROUPS: u8 = 0b111;
+
+/// Ticks in a full sweep.
+const TICKS: u32 = 30;
+
+/// Which ledger a decider is on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LedgerKind {
+    /// A local ledger.
+    Local,
+    /// A fake ledger whose replies are never ready immediately.
+    Replicated,
+}
+
+impl LedgerKind {
+    /// A decider with an empty ledger.
+    pub fn decider(
+        self,
+        active: ActiveConfig,
+        secret: KeySecret,
+        bounds: store::Bounds,
+        clock: Arc<dyn Clock>,
+    ) -> Decider {
+        match self {
+            Self::Local => Decider::new(active, secret, bounds, clock),
+            Self::Replicated => {
+                FakeLedger::new(bounds, RESERVATIONS_MAX, &clock).decider(active, secret, clock)
+            }
+        }
+    }
+}
+
+/// Sets the decider's maximum open reservations.
+pub fn with_reservations_max(decider: Decider, max: usize) -> Decider {
+    let Ledger::Replicated(ledger) = decider.ledger() else {
+        return decider.with_reservations_max(max);
+    };
+    let (keys_max, bytes_max) = (1 << 20, 1 << 30);
+    let bounds = command::Bounds { keys_max, bytes_max, reservations_max: max };
+    let call = Call { idempotency: None, command: Command::SetBounds(bounds) };
+    assert_eq!(ledger.submit(call, None).block_on().unwrap().response, Reply::Done);
+    decider
+}
+
+/// Runs each of the named functions as a test, once on each kind of ledger.
+#[macro_export]
+macro_rules! on_both {
+    ($($name:ident),+ $(,)?) => {
+        mod local_ledger {
+            $(#[test] fn $name() { super::$name($crate::decide::testing::LedgerKind::Local) })+
+        }
+        mod replicated_ledger {
+            $(#[test] fn $name() { super::$name($crate::decide::testing::LedgerKind::Replicated) })+
+        }
+    };
+}
+pub use on_both;
+
+/// A single-replica ledger that replies asynchronously and can be made to fail.
+pub struct FakeLedger {
+    replica: Arc<Mutex<Replica>>,
+    time: Arc<LogClock>,
+    clock: Arc<dyn Clock>,
+    id_secret: KeySecret,
+    next_id: AtomicU64,
+    /// Errors to return for the next calls instead of executing them.
+    failures: Arc<Mutex<VecDeque<LedgerError>>>,
+    /// How long every answer takes.
+    delay: Mutex<Duration>,
+}
+
+impl FakeLedger {
+    /// An empty replica.
+    pub fn new(
+        bounds: store::Bounds,
+        reservations_max: usize,
+        clock: &Arc<dyn Clock>,
+    ) -> Arc<Self> {
+        let time = LogClock::new(clock.monotonic(), clock.wall());
+        let fake = Self {
+            replica: Arc::default(),
+            time: Arc::new(time),
+            clock: Arc::clone(clock),
+            id_secret: KeySecret::new([77; 16]),
+            next_id: AtomicU64::new(0),
+            failures: Arc::default(),
+            delay: Mutex::default(),
+        };
+        let store::Bounds { keys_max, bytes_max } = bounds;
+        let bounds = command::Bounds { keys_max, bytes_max, reservations_max };
+        let reply = fake.execute(Call { idempotency: None, command: Command::SetBounds(bounds) });
+        assert_eq!(reply.response, Reply::Done);
+        Arc::new(fake)
+    }
+
+    /// A decider that charges this ledger.
+    pub fn decider(
+        self: Arc<Self>,
+        active: ActiveConfig,
+        secret: KeySecret,
+        clock: Arc<dyn Clock>,
+    ) -> Decider {
+        let fallback = store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 };
+        Decider::replicated(active, secret, self, fallback, clock)
+    }
+
+    /// Fails the next call with `failure`.
+    pub fn fail(&self, failure: LedgerError) {
+        self.failures.lock().push_back(failure);
+    }
+
+    /// Delays all later replies; needs a runtime.
+    pub fn delay(&self, delay: Duration) {
+        *self.delay.lock() = delay;
+    }
+
+    fn execute(&self, call: Call) -> LedgerReply {
+        execute(&self.replica, self.now(), call)
+    }
+}
+
+fn execute(replica: &Mutex<Replica>, at: Now, call: Call) -> LedgerReply {
+    let reply = replica.lock().apply(&Batch { at, session: None, calls: vec![call] });
+    let replica::CallResult { reply: answer, at, is_repeated } = reply[0].clone();
+    LedgerReply { response: answer, at, is_replay: is_repeated }
+}
+
+impl ReplicatedStore for FakeLedger {
+    fn submit(
+        &self,
+        call: Call,
+        _: Option<Monotonic>,
+    ) -> BoxFuture<'static, Result<LedgerReply, LedgerError>> {
+        let failure = self.failures.lock().pop_front();
+        let (replica, time) = (Arc::clone(&self.replica), Arc::clone(&self.time));
+        let (clock, delay) = (Arc::clone(&self.clock), *self.delay.lock());
+        let reply = async move {
+            // Execute in call order, and never reply on the first poll.
+            let reply = match failure {
+                Some(failure) => Err(failure),
+                None => Ok(execute(&replica, time.now(clock.monotonic()), call)),
+            };
+            tokio::task::yield_now().await;
+            tokio::task::yield_now().await;
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await; // tidy: virtual time
+            }
+            reply
+        };
+        reply.boxed()
+    }
+
+    fn reservation_id(&self, _: &[HashSlot]) -> ReservationId {
+        let number = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.id_secret.replicated_reservation_id(1, number, ALL_GROUPS)
+    }
+
+    fn voters(&self) -> u32 {
+        3
+    }
+
+    fn now(&self) -> Now {
+        self.time.now(self.clock.monotonic())
+    }
+
+    fn totals(&self) -> Totals {
+        // Tick as the leader does every second, until the sweep is complete.
+        for _ in 0..TICKS {
+            self.execute(Call { idempotency: None, command: Command::Tick });
+        }
+        let mut totals = Totals::default();
+        totals += self.replica.lock().totals();
+        totals
+    }
+
+    fn bucket(&self, key: Key) -> Option<Bucket> {
+        self.replica.lock().bucket(key)
+    }
+
+    fn held(&self, key: Key, _: Now) -> u64 {
+        self.replica.lock().held(key).total()
+    }
+
+    fn holders(&self, key: Key, max: usize) -> Vec<ReservationId> {
+        self.replica.lock().holders(key).take(max).collect()
+    }
+
+    fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>)) {
+        OpenReservation::visit_replica(&self.replica.lock(), visit);
+    }
+
+    fn visit(&self, visit: &mut dyn FnMut(&Slot<'_>, Now)) {
+        let replica = self.replica.lock();
+        let now = replica.latest();
+        replica.slots().for_each(|slot| visit(&slot, now));
+    }
+}

@@ -1,0 +1,269 @@
+//! Errors of the native API and their mapping to gRPC and HTTP.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use http::StatusCode;
+use tollgate_core::idempotency::RETENTION;
+use tollgate_listen::budget::BudgetError;
+use tollgate_proto::v1::{CheckError, FieldError, RequestError, to_duration};
+use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
+
+use crate::decide::{DecideError, ReserveError, SettleError};
+
+/// The `ErrorInfo.domain` of these reasons.
+const DOMAIN: &str = "tollgate";
+
+/// Why a call failed. Each reason code is part of the API: `docs/native-api.md` has the table.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NativeError {
+    /// The message is refused.
+    #[error(transparent)]
+    Refused(#[from] RequestError),
+    /// A JSON body that cannot be read as the message; the field where it is known.
+    #[error("{message}")]
+    Unreadable {
+        /// What is wrong.
+        message: String,
+        /// Where.
+        field: Option<String>,
+    },
+    /// There is no open reservation of this name.
+    #[error("there is no open reservation of this name: it expired, or was committed or cancelled")]
+    UnknownReservation,
+    /// There is no counter of this key (administration only).
+    #[error("no counter {0}: it may have expired or been reset")]
+    NoCounter(String),
+    /// An operator's call about keys or tokens is refused.
+    #[error("{message}")]
+    Admin {
+        /// Its reason code.
+        reason: &'static str,
+        /// Its code.
+        code: Code,
+        /// What is wrong.
+        message: String,
+    },
+    /// The caller is not authenticated.
+    #[error(transparent)]
+    Unauthenticated(#[from] AuthnError),
+    /// The caller lacks permission.
+    #[error(transparent)]
+    PermissionDenied(#[from] ForbiddenError),
+    /// The idempotency key was used for another request.
+    #[error("the idempotency key was used for another request in the last 10 seconds")]
+    IdempotencyConflict,
+    /// No more keys can be remembered.
+    #[error("the node stores too many idempotency keys")]
+    IdempotencyFull,
+    /// No more reservations can be made.
+    #[error("too many open reservations: raise ledger.reservations_max")]
+    ReservationsFull,
+    /// Callers without credentials at one address can make no more reservations.
+    #[error("{}", ReserveError::OriginFull)]
+    OriginFull,
+    /// The caller's deadline has passed.
+    #[error("the deadline passed before it was decided")]
+    DeadlineExceeded,
+    /// No decision can be made now.
+    #[error("{error}")]
+    Unavailable {
+        /// Why.
+        error: DecideError,
+        /// Something may have been charged.
+        executed: bool,
+    },
+    /// The in-flight memory budget is exhausted.
+    #[error(transparent)]
+    OverBudget(#[from] BudgetError),
+    /// The node ended the stream; no request was at fault.
+    #[error("the stream has ended: the node is draining, or it was idle for too long")]
+    StreamEnded,
+    /// A panic.
+    #[error("internal error")]
+    Internal,
+}
+
+impl NativeError {
+    /// The reason code for JSON bodies and metrics.
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => "bad_request",
+            Self::Refused(RequestError::UnknownLimit(_)) => "unknown_limit",
+            Self::UnknownReservation => "unknown_reservation",
+            Self::NoCounter(_) => "no_counter",
+            Self::Admin { reason, .. } => reason,
+            Self::Unauthenticated(AuthnError::Stale) => "stale_tokens",
+            Self::Unauthenticated(_) => "unauthenticated",
+            Self::PermissionDenied(_) => "permission_denied",
+            Self::IdempotencyConflict => "idempotency_conflict",
+            Self::IdempotencyFull => "idempotency_full",
+            Self::ReservationsFull => "reservations_full",
+            Self::OriginFull => "address_full",
+            Self::DeadlineExceeded => "deadline_exceeded",
+            Self::Unavailable { error, .. } => error.reason(),
+            Self::OverBudget(_) => "no_room",
+            Self::StreamEnded => "stream_ended",
+            Self::Internal => "internal",
+        }
+    }
+
+    /// The gRPC code.
+    pub fn code(&self) -> Code {
+        match self {
+            Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => {
+                Code::InvalidArgument
+            }
+            Self::Refused(RequestError::UnknownLimit(_))
+            | Self::UnknownReservation
+            | Self::NoCounter(_) => Code::NotFound,
+            Self::Admin { code, .. } => *code,
+            Self::Unauthenticated(AuthnError::Stale) => Code::Unavailable,
+            Self::Unauthenticated(_) => Code::Unauthenticated,
+            Self::PermissionDenied(_) => Code::PermissionDenied,
+            Self::IdempotencyConflict => Code::AlreadyExists,
+            Self::IdempotencyFull
+            | Self::ReservationsFull
+            | Self::OriginFull
+            | Self::OverBudget(_) => Code::ResourceExhausted,
+            Self::DeadlineExceeded => Code::DeadlineExceeded,
+            Self::Unavailable { .. } | Self::StreamEnded => Code::Unavailable,
+            Self::Internal => Code::Internal,
+        }
+    }
+
+    /// The HTTP status.
+    pub fn http_status(&self) -> StatusCode {
+        if *self == Self::OriginFull {
+            // The node still has capacity for other callers.
+            return StatusCode::TOO_MANY_REQUESTS;
+        }
+        match self.code() {
+            Code::InvalidArgument => StatusCode::BAD_REQUEST,
+            Code::NotFound => StatusCode::NOT_FOUND,
+            Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+            Code::PermissionDenied => StatusCode::FORBIDDEN,
+            Code::AlreadyExists => StatusCode::CONFLICT,
+            Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+            Code::ResourceExhausted | Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        }
+    }
+
+    /// The field that is wrong, if one is.
+    pub fn field(&self) -> Option<&str> {
+        match self {
+            Self::Refused(RequestError::Malformed(malformed)) => Some(&malformed.field),
+            Self::Unreadable { field, .. } => field.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Whether it may have changed something.
+    pub fn may_be_executed(&self) -> bool {
+        matches!(self, Self::Internal | Self::Unavailable { executed: true, .. })
+    }
+
+    /// How long to wait before it is worth another try, where that is known.
+    pub fn retry_after(&self) -> Option<Duration> {
+        // By then all current entries have expired.
+        matches!(self, Self::IdempotencyFull).then_some(RETENTION)
+    }
+
+    /// The error as the result of one check in a batch or stream.
+    pub(super) fn to_check_error(&self) -> CheckError {
+        CheckError {
+            code: self.code() as i32,
+            reason: self.grpc_reason(),
+            message: self.to_string(),
+            executed: self.may_be_executed(),
+            retry_after: self.retry_after().map(to_duration),
+        }
+    }
+
+    /// `ErrorInfo.reason`.
+    fn grpc_reason(&self) -> String {
+        self.reason().to_ascii_uppercase()
+    }
+}
+
+impl From<&NativeError> for Status {
+    fn from(failure: &NativeError) -> Self {
+        let mut details = ErrorDetails::new();
+        let executed = (!failure.may_be_executed()).then(|| ("executed".into(), "no".into()));
+        let metadata: HashMap<String, String> = executed.into_iter().collect();
+        details.set_error_info(failure.grpc_reason(), DOMAIN, metadata);
+        if let Some(field) = failure.field() {
+            details.add_bad_request_violation(field, failure.to_string());
+        }
+        if let Some(wait) = failure.retry_after() {
+            details.set_retry_info(Some(wait));
+        }
+        let mut status = Self::with_error_details(failure.code(), failure.to_string(), details);
+        if status.code() == Code::Unauthenticated {
+            // As over HTTP (RFC 9110, 11.6.1).
+            let bearer = MetadataValue::from_static("Bearer");
+            status.metadata_mut().insert("www-authenticate", bearer);
+        }
+        status
+    }
+}
+
+impl From<NativeError> for Status {
+    fn from(failure: NativeError) -> Self {
+        Self::from(&failure)
+    }
+}
+
+impl From<AccessError> for NativeError {
+    fn from(refusal: AccessError) -> Self {
+        match refusal {
+            AccessError::Unauthenticated(rejected) => rejected.into(),
+            AccessError::Forbidden(forbidden) => forbidden.into(),
+        }
+    }
+}
+
+impl From<FieldError> for NativeError {
+    fn from(malformed: FieldError) -> Self {
+        Self::Refused(malformed.into())
+    }
+}
+
+impl From<DecideError> for NativeError {
+    fn from(error: DecideError) -> Self {
+        match error {
+            DecideError::Conflict => Self::IdempotencyConflict,
+            DecideError::IdempotencyFull => Self::IdempotencyFull,
+            DecideError::NotSent => Self::DeadlineExceeded,
+            DecideError::Internal => Self::Internal,
+            error => Self::Unavailable { error, executed: error.may_be_executed() },
+        }
+    }
+}
+
+impl From<ReserveError> for NativeError {
+    fn from(error: ReserveError) -> Self {
+        match error {
+            ReserveError::Full => Self::ReservationsFull,
+            ReserveError::OriginFull => Self::OriginFull,
+            ReserveError::Unavailable(error) => error.into(),
+        }
+    }
+}
+
+impl From<SettleError> for NativeError {
+    fn from(error: SettleError) -> Self {
+        match error {
+            SettleError::Unknown => Self::UnknownReservation,
+            SettleError::Unavailable(error) => error.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "error_tests.rs"]
+mod tests;

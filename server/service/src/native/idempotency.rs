@@ -1,0 +1,150 @@
+//! Caches the last ten seconds of responses by idempotency key, in shards with a lock each. A
+//! replicated ledger has its own cache, and this one stays empty.
+//!
+//! A shard stays locked while its operation runs, which awaits nothing, so a concurrent duplicate
+//! gets the first one's response. Lock it before the ledger's locks, never after.
+
+use std::future::Future;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use parking_lot::Mutex;
+use prost::Message;
+use tollgate_core::command::Idempotency;
+use tollgate_core::descriptor::Entry;
+use tollgate_core::idempotency::{Bounds, IdempotencyError, IdempotencyKey, ResponseCache};
+use tollgate_core::key::{Fingerprint, KeySecret, Shape};
+use tollgate_core::time::LogTime;
+
+use super::{CallContext, Deadline, NativeApi, NativeError};
+use crate::decide::CallOptions;
+
+/// Enough shards that cores rarely contend.
+const SHARDS: usize = 64;
+
+/// Keys of the whole node: ten thousand operations a second with a key each.
+const KEYS_MAX: usize = 100_000;
+
+/// Bytes of their answers.
+const BYTES_MAX: usize = 128 * 1_024 * 1_024;
+
+/// Bytes of one answer at most: a request's hundred descriptors, each with a name.
+const RESPONSE_BYTES_MAX: usize = 64 * 1_024;
+
+/// Cached responses, in their gRPC encoding.
+#[derive(Debug)]
+pub(super) struct ShardedCache {
+    shards: Box<[Mutex<ResponseCache<Bytes>>]>,
+}
+
+impl Default for ShardedCache {
+    fn default() -> Self {
+        Self::new(Bounds {
+            keys_max: KEYS_MAX,
+            bytes_max: BYTES_MAX,
+            response_bytes_max: RESPONSE_BYTES_MAX,
+        })
+    }
+}
+
+impl ShardedCache {
+    fn new(bounds: Bounds) -> Self {
+        let shard = Bounds {
+            keys_max: bounds.keys_max.div_ceil(SHARDS),
+            bytes_max: bounds.bytes_max.div_ceil(SHARDS),
+            ..bounds
+        };
+        Self {
+            shards: (0..SHARDS)
+                .map(|_| Mutex::new(ResponseCache::new(shard, Bytes::len)))
+                .collect(),
+        }
+    }
+
+    /// A keyed hash, so that callers cannot choose the shard.
+    fn shard(
+        &self,
+        key: IdempotencyKey<'_>,
+        secret: &KeySecret,
+    ) -> Option<&Mutex<ResponseCache<Bytes>>> {
+        let mut hasher = secret.hasher("");
+        hasher.entry(Entry { key: "idempotency", value: key.as_str() });
+        let hash = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index: 0 }).low();
+        self.shards.get(hash as usize % self.shards.len())
+    }
+
+    /// Drops expired entries; call it periodically.
+    pub(super) fn sweep(&self, now: LogTime) {
+        self.shards.iter().for_each(|shard| shard.lock().sweep(now));
+    }
+}
+
+impl NativeApi {
+    /// Executes an operation or replays its last response. The canonical message and `verb`
+    /// identify the request. A replicated ledger deduplicates across nodes itself, so the key is
+    /// passed to `execute`.
+    pub(super) async fn idempotent<T, M, F>(
+        &self,
+        key: &str,
+        verb: &str,
+        call: CallContext<'_>,
+        canonical: impl FnOnce() -> M,
+        execute: impl FnOnce(CallOptions) -> F,
+    ) -> Result<T, NativeError>
+    where
+        T: Message + Default,
+        M: Message,
+        F: Future<Output = Result<T, NativeError>>,
+    {
+        let deadline = call.deadline.map(|Deadline(end)| end);
+        let key = tollgate_proto::v1::idempotency_key(key)?;
+        let Some(key) = key else {
+            return execute(CallOptions { deadline, idempotency_key: None }).await;
+        };
+        let key = IdempotencyKey::parse(key).map_err(|_| NativeError::Internal)?;
+        let decider = &self.shared.decider;
+        let mut bytes = verb.as_bytes().to_vec();
+        bytes.push(0);
+        bytes.extend(canonical().encode_to_vec());
+        let fingerprint = decider.secret().fingerprint(&bytes);
+        if decider.ledger().is_replicated() {
+            let idempotency_key = Some(Idempotency { key: key.as_str().into(), fingerprint });
+            return execute(CallOptions { deadline, idempotency_key }).await;
+        }
+        self.idempotent_local(key, fingerprint, || {
+            execute(CallOptions { deadline, idempotency_key: None })
+        })
+    }
+
+    /// A local ledger responds immediately, so the lock is never held across a wait.
+    fn idempotent_local<T, F>(
+        &self,
+        key: IdempotencyKey<'_>,
+        fingerprint: Fingerprint,
+        execute: impl FnOnce() -> F,
+    ) -> Result<T, NativeError>
+    where
+        T: Message + Default,
+        F: Future<Output = Result<T, NativeError>>,
+    {
+        let decider = &self.shared.decider;
+        let shard = self.idempotency.shard(key, decider.secret()).ok_or(NativeError::Internal)?;
+        let mut shard = shard.lock();
+        let response = shard.get_or_execute(key, fingerprint, decider.now().log, || {
+            let response = execute().now_or_never().unwrap_or(Err(NativeError::Internal));
+            response.map(|response| Bytes::from(response.encode_to_vec()))
+        });
+        drop(shard);
+        match response {
+            Ok(response) => T::decode(response).map_err(|_| NativeError::Internal),
+            Err(IdempotencyError::Conflict) => Err(NativeError::IdempotencyConflict),
+            Err(IdempotencyError::Full) => Err(NativeError::IdempotencyFull),
+            Err(IdempotencyError::Failed(failure)) => Err(failure),
+        }
+    }
+
+    /// Drops expired responses. To be called about once a second by one owner.
+    pub fn tick(&self) {
+        self.idempotency.sweep(self.shared.decider.now().log);
+    }
+}

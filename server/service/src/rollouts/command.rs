@@ -1,0 +1,238 @@
+//! Operator commands on a rollout.
+
+use std::sync::Arc;
+
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_core::traffic::{Change, Phase, PhaseError, Rollout};
+use tollgate_raft::node::WriteError;
+use tollgate_registry::{Registry, RolloutRecord};
+
+/// Attempts at a change that loses to a concurrent write.
+const ATTEMPTS_MAX: usize = 5;
+
+/// Most rollouts stored: twice as many as a configuration may have.
+const ROLLOUTS_MAX: usize = 200;
+
+/// Finished, unconfigured rollouts beyond this count are pruned, oldest first. Another node's file
+/// may still have one, and its edges follow the record.
+const PRUNE_THRESHOLD: usize = 100;
+
+/// An operator's command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RolloutCommand {
+    /// Starts the rollout.
+    Start,
+    /// Changes a started rollout.
+    Change(Change),
+}
+
+/// Why a command failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// No configuration has it.
+    #[error("there is no rollout `{0}` in the configuration")]
+    Unknown(String),
+    /// It was started but is no longer configured.
+    #[error(
+        "the configuration has no rollout `{name}` from `{from}` to `{to}` any more: all that can be done with it is \
+         `tollgate canary abort {name}`"
+    )]
+    NotConfigured {
+        /// The rollout.
+        name: String,
+        /// The stable service.
+        from: String,
+        /// The canary service.
+        to: String,
+    },
+    /// It is configured but not started.
+    #[error("the rollout `{0}` has not begun: `tollgate canary start {0}`")]
+    NotStarted(String),
+    /// An abort of a rollout that was not started.
+    #[error("the rollout `{0}` has not begun: the old version has all requests")]
+    NothingToAbort(String),
+    /// More rollouts would not fit in one message to the edges.
+    #[error("there are {ROLLOUTS_MAX} rollouts, and all are under way or configured")]
+    TooMany,
+    /// It is already running.
+    #[error("the rollout `{0}` is under way: abort it first to begin anew")]
+    InProgress(String),
+    /// It was already promoted.
+    #[error(
+        "`{to}` has all requests already: make it the `service` of the routes, and take the rollout `{name}` out \
+         of the configuration"
+    )]
+    Promoted {
+        /// The rollout.
+        name: String,
+        /// The canary service.
+        to: String,
+    },
+    /// Not allowed in the current phase.
+    #[error(transparent)]
+    InvalidPhase(#[from] PhaseError),
+    /// Every attempt lost to a concurrent write.
+    #[error("it was changed concurrently")]
+    Conflict,
+    /// It could not be written.
+    #[error(transparent)]
+    NotWritten(#[from] WriteError),
+}
+
+impl ChangeError {
+    /// Whether the write may have been applied despite the error.
+    pub const fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::NotWritten(WriteError::NoResponse))
+    }
+}
+
+/// A rollout before a change, if it was there, and after it.
+pub(crate) type Transition = (Option<RolloutRecord>, RolloutRecord);
+
+impl RolloutCommand {
+    /// Computes the transition without writing it.
+    ///
+    /// # Errors
+    /// [`ChangeError`].
+    pub fn preview(
+        self,
+        registry: &Registry,
+        configured: &[tollgate_config::Rollout],
+        name: &str,
+        reason: &str,
+        now: Wall,
+    ) -> Result<Transition, ChangeError> {
+        let spec = configured.iter().find(|rollout| *rollout.name == *name);
+        let current = registry.rollout(name);
+        let Self::Change(change) = self else {
+            let spec = spec.ok_or_else(|| ChangeError::Unknown(name.to_owned()))?;
+            return start(current, registry.rollouts_count(), spec, reason, now);
+        };
+        let current = current.ok_or_else(|| match spec {
+            Some(_) if change == Change::Abort => ChangeError::NothingToAbort(name.to_owned()),
+            Some(_) => ChangeError::NotStarted(name.to_owned()),
+            None => ChangeError::Unknown(name.to_owned()),
+        })?;
+        if !current.is_in(configured) && change != Change::Abort {
+            let (from, to) = (current.from.to_string(), current.to.to_string());
+            return Err(ChangeError::NotConfigured { name: name.to_owned(), from, to });
+        }
+        if (current.state.phase, change) == (Phase::RolledBack, Change::Abort) {
+            // A node may have rolled it back already.
+            return Ok((Some(current.clone()), current));
+        }
+        let next = current.with_state(
+            current.state.change(&current.plan, change)?,
+            reason.to_owned(),
+            now,
+        );
+        Ok((Some(current), next))
+    }
+
+    /// Applies the command.
+    ///
+    /// # Errors
+    /// [`ChangeError`].
+    pub async fn apply(
+        self,
+        registry: &Registry,
+        configured: &[tollgate_config::Rollout],
+        name: &str,
+        reason: &str,
+        now: Wall,
+    ) -> Result<Transition, ChangeError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let changed = self.preview(registry, configured, name, reason, now)?;
+            let is_done = changed.0.as_ref() == Some(&changed.1);
+            if is_done || registry.write_rollout(&changed.1).await? {
+                if self == Self::Start {
+                    prune(registry, configured).await;
+                }
+                return Ok(changed);
+            }
+        }
+        Err(ChangeError::Conflict)
+    }
+}
+
+/// Prunes rollouts of earlier configurations, so the list sent to edges does not keep growing.
+async fn prune(registry: &Registry, configured: &[tollgate_config::Rollout]) {
+    let is_gone = |one: &RolloutRecord| {
+        one.is_finished() && !configured.iter().any(|rollout| rollout.name == one.name)
+    };
+    let all = registry.rollouts();
+    let excess = all.len().saturating_sub(PRUNE_THRESHOLD);
+    let mut gone: Vec<_> = all.into_iter().filter(is_gone).collect();
+    gone.sort_by_key(|rollout| rollout.changed);
+    let gone: Vec<_> = gone.into_iter().take(excess).map(|rollout| rollout.name).collect();
+    if !gone.is_empty()
+        && let Err(error) = registry.delete_rollouts(&gone).await
+    {
+        tracing::debug!(event = "rollouts_not_forgotten", %error);
+    }
+}
+
+fn start(
+    current: Option<RolloutRecord>,
+    count: usize,
+    spec: &tollgate_config::Rollout,
+    reason: &str,
+    now: Wall,
+) -> Result<Transition, ChangeError> {
+    if current.is_none() && count >= ROLLOUTS_MAX {
+        return Err(ChangeError::TooMany);
+    }
+    let tollgate_config::Rollout { name, plan, from, to } = spec;
+    let is_same = |current: &&RolloutRecord| current.is_in(std::slice::from_ref(spec));
+    if let Some(current) = current.as_ref().filter(is_same) {
+        let (name, to) = (name.to_string(), to.to_string());
+        match current.state.phase {
+            Phase::Progressing | Phase::Paused => return Err(ChangeError::InProgress(name)),
+            Phase::Promoted => return Err(ChangeError::Promoted { name, to }),
+            Phase::RolledBack => {}
+        }
+    }
+    // Reconnecting edges accept only newer epochs, even from a cluster that lost its records, so
+    // epochs start from the clock.
+    let clock = now.as_nanos() / (NANOS_PER_SECOND / 1_000);
+    let epoch =
+        current.as_ref().map_or(0, |current| current.state.epoch.saturating_add(1)).max(clock);
+    let state = Rollout::start(plan, epoch);
+    let next = match &current {
+        // Replaces the existing record.
+        Some(current) => RolloutRecord {
+            plan: plan.clone(),
+            from: Arc::clone(from),
+            to: Arc::clone(to),
+            started: now,
+            ..current.with_state(state, reason.to_owned(), now)
+        },
+        None => RolloutRecord {
+            reason: reason.to_owned(),
+            ..RolloutRecord::new(
+                Arc::clone(name),
+                state,
+                plan.clone(),
+                Arc::clone(from),
+                Arc::clone(to),
+                now,
+            )
+        },
+    };
+    Ok((current, next))
+}
+
+/// Describes the state: `25%, progressing`.
+pub(crate) fn describe(state: &Rollout) -> String {
+    format!("{}, {}", state.weight, phase(state.phase))
+}
+
+/// The name of a phase in the API and the log.
+pub const fn phase(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Progressing => "progressing",
+        Phase::Paused => "paused",
+        Phase::Promoted => "promoted",
+        Phase::RolledBack => "rolled_back",
+    }
+}

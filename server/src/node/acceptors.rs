@@ -1,0 +1,137 @@
+//! The listeners' accept loops, allow lists and connection counts.
+
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use tollgate_admin::{Api, SocketServer};
+use tollgate_config::Config;
+use tollgate_listen::allow_from::AllowFrom;
+use tollgate_runtime::cores::{Acceptor, Cores};
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::stream::Listener;
+use tollgate_service::native::NativeApi;
+use tollgate_telemetry::metrics;
+
+use super::listeners::{AdminCores, CallerCores};
+use super::telemetry;
+
+/// The peers that each listener accepts.
+#[derive(Clone)]
+pub(super) struct AllowLists {
+    decide: AllowFrom,
+    http: AllowFrom,
+    admin: AllowFrom,
+    /// One per address. With the PROXY protocol these are the proxies; the edge checks their
+    /// clients.
+    edge: Vec<AllowFrom>,
+}
+
+impl AllowLists {
+    pub(super) fn new(config: &Config) -> Self {
+        let at = &config.listeners;
+        let edge = tollgate_proxy::LISTENER_NAMES.into_iter().zip(at.edges()).map(
+            |(name, (_, entrance))| match &entrance.proxy_protocol {
+                Some(proxies) => AllowFrom::proxies(name, proxies),
+                None => AllowFrom::new(name, &entrance.allow_from),
+            },
+        );
+        Self {
+            decide: AllowFrom::new("decide", &at.decide_allow_from),
+            http: AllowFrom::new("http", &at.http_allow_from),
+            admin: AllowFrom::new("admin", &at.admin_allow_from),
+            edge: edge.collect(),
+        }
+    }
+}
+
+/// The acceptors of all listeners.
+#[derive(Clone)]
+pub(super) struct Acceptors {
+    allowed: AllowLists,
+    decide: Option<Arc<Acceptor>>,
+    http: Option<Arc<Acceptor>>,
+    admin: Arc<Acceptor>,
+    /// One for each address.
+    edge: Vec<Arc<Acceptor>>,
+    socket: Option<tollgate_admin::SocketConnections>,
+    page: Option<Arc<Acceptor>>,
+    api: Arc<Api>,
+    native: NativeApi,
+}
+
+impl Acceptors {
+    pub(super) fn new(
+        callers: &CallerCores,
+        operators: &AdminCores,
+        page: Option<Arc<Acceptor>>,
+        api: Arc<Api>,
+        native: NativeApi,
+        allowed: AllowLists,
+    ) -> Self {
+        Self {
+            allowed,
+            page,
+            decide: callers.decide.as_ref().map(Cores::acceptor),
+            http: callers.http.as_ref().map(Cores::acceptor),
+            admin: operators.admin.acceptor(),
+            edge: callers.edge.as_ref().map_or_else(Vec::new, |it| it.acceptors().to_vec()),
+            socket: operators.socket.as_ref().map(SocketServer::connections),
+            api,
+            native,
+        }
+    }
+
+    /// Open connections on the decide, http and edge listeners.
+    pub(super) fn caller_connections(&self) -> usize {
+        let all = self.decide.iter().chain(&self.http).chain(&self.edge);
+        all.map(|acceptor| acceptor.connections()).sum()
+    }
+
+    /// Accepts connections of callers until the drain, on each listener that there is.
+    pub(super) async fn accept(
+        &self,
+        decide: Option<Listener>,
+        http: Option<Listener>,
+        edge: Vec<Listener>,
+        draining: DrainSignal,
+    ) -> anyhow::Result<()> {
+        let acceptors = self.decide.iter().chain(&self.http).chain(&self.edge);
+        let AllowLists { decide: decide_allow, http: http_allow, edge: edge_allow, .. } =
+            &self.allowed;
+        let decide = decide.map(|listener| (listener, decide_allow));
+        let http = http.map(|listener| (listener, http_allow));
+        let listeners = decide.into_iter().chain(http).chain(edge.into_iter().zip(edge_allow));
+        let accept = acceptors.zip(listeners).map(|(acceptor, (listener, allowed))| {
+            acceptor.accept_from(listener, draining.clone(), move |peer| allowed.allows(peer))
+        });
+        try_join_all(accept).await?;
+        Ok(())
+    }
+
+    /// Accepts connections of operators, likewise.
+    pub(super) async fn accept_operators(
+        &self,
+        listener: Listener,
+        draining: DrainSignal,
+    ) -> std::io::Result<()> {
+        let allowed = &self.allowed.admin;
+        self.admin.accept_from(listener, draining, |peer| allowed.allows(peer)).await
+    }
+
+    /// Updates the connection gauges and drops expired idempotency entries.
+    pub(super) fn measure(&self) {
+        self.native.tick();
+        let socket = self.socket.as_ref().map_or(0, tollgate_admin::SocketConnections::count);
+        let page = self.page.as_ref().map(|page| (telemetry::LISTENER, page.connections()));
+        let open = [("admin", self.admin.connections()), ("admin_socket", socket)];
+        let decide = self.decide.iter().map(|acceptor| ("decide", acceptor));
+        let http = self.http.iter().map(|acceptor| ("http", acceptor));
+        let callers =
+            decide.chain(http).chain(tollgate_proxy::LISTENER_NAMES.into_iter().zip(&self.edge));
+        let callers = callers.map(|(listener, acceptor)| (listener, acceptor.connections()));
+        for (listener, connections) in open.into_iter().chain(callers).chain(page) {
+            metrics::set_connections(listener, connections);
+            self.api.listeners().set_connections(listener, connections);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Graceful shutdown: announce, drain callers, and close the admin listener last.
+//!
+//! 1. *Announce*: health checks fail (gRPC `NOT_SERVING`, `/readyz` 503, `/healthcheck` 500), and
+//!    every listener goes on as before, for the notice. After SIGINT there is none.
+//! 2. *Callers*: decide and http accept nothing more; what is in flight is answered, within a
+//!    bound.
+//! 3. *Operators*: admin and its socket end last.
+//!
+//! A second signal ends the process at once. See `docs/adr/2026-11-24-drain.md`.
+
+use std::time::Duration;
+
+use tollgate_runtime::drain::{Drain, ShutdownSignal, Signals};
+use tollgate_service::grpc::Health;
+
+use super::acceptors::Acceptors;
+use super::hot_restart::HotRestart;
+
+/// The exit status of a process that a second signal ended.
+const FORCED_EXIT_CODE: i32 = 130;
+
+/// The phases of shutdown, each of which starts once.
+#[derive(Debug, Default)]
+pub(super) struct Shutdown {
+    /// Another process is about to take over: the admin socket is free for it.
+    pub(super) admin_socket: Drain,
+    /// The other process has taken over and serves operators.
+    pub(super) handed_over: Drain,
+    pub(super) announced: Drain,
+    pub(super) callers: Drain,
+    pub(super) operators: Drain,
+}
+
+impl Shutdown {
+    /// Stops the admin listener and socket, last of all.
+    pub(super) fn stop_admin(&self) {
+        self.operators.start();
+        self.admin_socket.start();
+    }
+
+    /// Waits for a signal or hot restart, then runs shutdown until callers are no longer accepted.
+    pub(super) async fn run(
+        &self,
+        signals: &mut Signals,
+        health: &Health,
+        notice: Duration,
+        acceptors: &Acceptors,
+        handover: Option<HotRestart>,
+    ) -> anyhow::Result<()> {
+        let handed_over = async {
+            match handover {
+                Some(handover) => handover.wait_for_successor(&self.admin_socket).await,
+                None => std::future::pending().await,
+            }
+        };
+        let received = tokio::select! {
+            received = signals.next() => received,
+            () = handed_over => {
+                let connections = acceptors.caller_connections();
+                tracing::info!(event = "hot_restart_done", connections, "finishing calls in flight");
+                self.handed_over.start();
+                self.callers.start();
+                return Ok(());
+            }
+        };
+        // A person waits at a terminal. An orchestrator waits in any case, and for its callers this
+        // node may still be the one to connect to.
+        let is_hurried = received == ShutdownSignal::Interrupt;
+        if is_hurried {
+            self.callers.expedite();
+            self.operators.expedite();
+        }
+        let notice = if is_hurried { Duration::ZERO } else { notice };
+        let (signal, notice_ms) = (received.name(), notice.as_millis());
+        tracing::info!(event = "draining", signal, notice_ms, "health checks report draining");
+        self.announced.start();
+        health.stop().await;
+        tokio::select! {
+            () = tokio::time::sleep(notice) => {}
+            received = signals.next() => force_exit(received),
+        }
+        let connections = acceptors.caller_connections();
+        tracing::info!(event = "closing", connections, "finishing calls in flight");
+        self.callers.start();
+        Ok(())
+    }
+}
+
+/// Waits for cores to end, unless a second signal says not to.
+pub(super) async fn join(
+    signals: &mut Signals,
+    join: impl FnOnce() + Send + 'static,
+) -> anyhow::Result<()> {
+    let joined = tokio::task::spawn_blocking(join);
+    wait(signals, async { Ok(joined.await?) }).await
+}
+
+/// Waits for a shutdown step; a second signal exits instead.
+pub(super) async fn wait(
+    signals: &mut Signals,
+    step: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    tokio::select! {
+        step = step => step,
+        received = signals.next() => force_exit(received),
+    }
+}
+
+fn force_exit(received: ShutdownSignal) -> ! {
+    tracing::warn!(event = "drain_cut_off", signal = received.name(), "second signal");
+    std::process::exit(FORCED_EXIT_CODE)
+}

@@ -1,0 +1,239 @@
+//! Serves the admin listener and socket while the node joins its cluster or reads its stored state:
+//! liveness, why it is not ready, and metrics. An orchestrator must neither send it traffic nor
+//! restart it.
+//!
+//! No credentials are needed: the status holds only what `/readyz` and `/stats` show to everyone.
+
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use http::request::Parts;
+use http::{Method, StatusCode};
+use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_api::socket::AdminSocket;
+use tollgate_api::view::{ConfigView, LedgerView, ListenerView, Status};
+use tollgate_cluster::{ClusterHandle, JoinProgress};
+use tollgate_config::Config;
+use tollgate_core::time::{Clock, Monotonic};
+use tollgate_listen::allow_from::AllowFrom;
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::{Protocol, TlsAcceptor};
+use tollgate_registry::{Registry, SingleNode};
+use tollgate_runtime::connections::EvictionPolicy;
+use tollgate_runtime::cores::{BoxServe, Cores, Options};
+use tollgate_runtime::drain::Drain;
+use tollgate_runtime::stream::Listener;
+use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer, respond};
+use tollgate_telemetry::time_format;
+
+/// Enough for probes and an operator.
+const OPTIONS: Options = Options {
+    name: "admin",
+    count: 1,
+    connections_max: 64,
+    eviction: EvictionPolicy::Any,
+    drain_max: Duration::from_secs(1),
+};
+
+/// The admin sockets served during startup, which the node then takes over.
+#[derive(Clone)]
+pub(super) struct StartupAdmin<'a> {
+    pub(super) admin: &'a TcpListener,
+    pub(super) socket: Option<&'a AdminSocket>,
+    /// Where the configuration comes from.
+    pub(super) source: String,
+    pub(super) metrics: PrometheusHandle,
+}
+
+/// Serves until it is closed.
+pub(super) struct StartupListener {
+    closing: Drain,
+    accepting: JoinHandle<std::io::Result<()>>,
+    /// Those of the listener and of the socket.
+    cores: [Cores; 2],
+}
+
+impl StartupListener {
+    /// Starts serving on the admin sockets.
+    pub(super) fn open(
+        early: StartupAdmin<'_>,
+        config: &Config,
+        budget: MemoryBudget,
+        clock: &Arc<dyn Clock>,
+        progress: &JoinProgress,
+    ) -> anyhow::Result<Self> {
+        let acceptor = match &config.listeners.admin_tls {
+            None => TlsAcceptor::plaintext(),
+            // The files are read again when the node is a member.
+            Some(tls) => {
+                let acceptor =
+                    TlsAcceptor::tls("admin", tls, Protocol::Http1, budget, Arc::clone(clock));
+                acceptor.context("listeners.admin.tls")?.0
+            }
+        };
+        let closing = Drain::new();
+        let listener = early.admin.try_clone()?;
+        let socket = early.socket.map(AdminSocket::try_clone).transpose()?;
+        let address = listener.local_addr()?;
+        let allowed = AllowFrom::new("admin", &config.listeners.admin_allow_from);
+        let handler = StartupHandler {
+            progress: progress.clone(),
+            metrics: early.metrics.clone(),
+            status: Arc::new(status(early, config, address)),
+            clock: Arc::clone(clock),
+            since: clock.monotonic(),
+        };
+        let start = |acceptor| {
+            let (handler, bounds) = (handler.clone(), Http1Bounds::default());
+            let serve = HttpServer { handler, bounds, budget, acceptor, draining: closing.watch() };
+            Cores::start(OPTIONS, move |_| BoxServe::new(serve.clone()))
+        };
+        let cores = [start(acceptor)?, start(TlsAcceptor::plaintext())?];
+        let [tcp, unix] = cores.each_ref().map(Cores::acceptor);
+        let until = closing.watch();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let accept = move || {
+            let socket = async {
+                match socket {
+                    Some(socket) => unix.accept(Listener::Unix(socket), until.clone()).await,
+                    None => Ok(()),
+                }
+            };
+            let is_allowed = |peer| allowed.allows(peer);
+            let tcp = tcp.accept_from(listener.into(), until.clone(), is_allowed);
+            let both = async { tokio::try_join!(tcp, socket) };
+            runtime.block_on(both).map(|((), ())| ())
+        };
+        let accepting = std::thread::Builder::new().name("porch".to_owned()).spawn(accept)?;
+        tracing::info!(event = "alive", %address, "/readyz tells what the node waits for");
+        Ok(Self { closing, accepting, cores })
+    }
+
+    /// Finishes requests in flight and leaves the listener to the node.
+    pub(super) fn close(self) {
+        self.closing.start();
+        if !matches!(self.accepting.join(), Ok(Ok(()))) {
+            tracing::warn!(event = "startup_listener_not_closed");
+        }
+        self.cores.into_iter().for_each(Cores::join);
+    }
+}
+
+/// Becomes a member of the node's cluster, if it has one; probes and operators are answered
+/// meanwhile.
+pub(super) fn join_cluster(
+    config: &Config,
+    member: Option<&str>,
+    recover_from: Option<PathBuf>,
+    early: StartupAdmin<'_>,
+    budget: MemoryBudget,
+    clock: &Arc<dyn Clock>,
+    registry: &Arc<Registry>,
+) -> anyhow::Result<Option<ClusterHandle>> {
+    if config.cluster.is_none() {
+        return Ok(None);
+    }
+    let progress = JoinProgress::default();
+    let listener = StartupListener::open(early, config, budget, clock, &progress)?;
+    let joined = ClusterHandle::join(config, member, recover_from, clock, registry, progress);
+    listener.close();
+    joined
+}
+
+/// Reads a single node's stored records. That may be slow, so probes are served meanwhile.
+pub(super) fn start_single_node(
+    config: &Config,
+    early: StartupAdmin<'_>,
+    budget: MemoryBudget,
+    clock: &Arc<dyn Clock>,
+    registry: &Arc<Registry>,
+) -> anyhow::Result<SingleNode> {
+    let dir = config.node.data.clone();
+    let has_data = dir.as_ref().is_some_and(|dir| dir.exists());
+    let listener = || StartupListener::open(early, config, budget, clock, &JoinProgress::default());
+    let listener = has_data.then(listener).transpose()?;
+    let node = SingleNode::start(dir, config.feature_level_max, registry, clock);
+    let node = node.context("node.data_dir");
+    listener.into_iter().for_each(StartupListener::close);
+    node
+}
+
+/// The status of a node that is still starting.
+fn status(early: StartupAdmin<'_>, config: &Config, address: SocketAddr) -> Status {
+    let listener = |name: &str, address: String| ListenerView {
+        name: name.to_owned(),
+        address,
+        connections: 0,
+        connections_max: Some(OPTIONS.connections_max),
+        tls: None,
+    };
+    let socket = early.socket.map(|socket| socket.path().display().to_string());
+    let socket = socket.map(|path| listener("admin_socket", path));
+    let tollgate_config::Ledger { keys_max, bytes_max, .. } = config.ledger;
+    Status {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        pid: std::process::id(),
+        listeners: [listener("admin", address.to_string())].into_iter().chain(socket).collect(),
+        config: ConfigView { source: early.source, ..ConfigView::default() },
+        ledger: LedgerView { keys_max, bytes_max, ..LedgerView::default() },
+        ..Status::default()
+    }
+}
+
+/// Answers probes and `tollgate status`.
+#[derive(Clone)]
+struct StartupHandler {
+    progress: JoinProgress,
+    metrics: PrometheusHandle,
+    /// The constant part of the status.
+    status: Arc<Status>,
+    clock: Arc<dyn Clock>,
+    since: Monotonic,
+}
+
+impl StartupHandler {
+    fn status(&self) -> FullResponse {
+        let status = Status {
+            uptime_seconds: time_format::seconds(self.clock.monotonic().since(self.since)),
+            troubles: self.progress.problems(),
+            ..Status::clone(&self.status)
+        };
+        match serde_json::to_vec(&status) {
+            Ok(body) => respond::json(StatusCode::OK, body),
+            Err(error) => {
+                let status = StatusCode::INTERNAL_SERVER_ERROR;
+                respond::error(status, "internal", &error.to_string())
+            }
+        }
+    }
+}
+
+impl Handler for StartupHandler {
+    async fn handle(&self, head: Parts, _: Body) -> FullResponse {
+        let is_read = matches!(head.method, Method::GET | Method::HEAD);
+        match head.uri.path() {
+            "/livez" | "/readyz" | "/metrics" | "/v1/status" if !is_read => {
+                respond::method_not_allowed("GET, HEAD")
+            }
+            "/livez" => respond::text(StatusCode::OK, "OK\n"),
+            "/v1/status" => self.status(),
+            // Alerts must also see a node that never becomes a member.
+            "/metrics" => {
+                self.progress.refresh_metrics();
+                respond::text(StatusCode::OK, self.metrics.render())
+            }
+            "/readyz" => {
+                let reason = self.progress.problems().join("\n");
+                respond::text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
+            }
+            _ => {
+                let reason = self.progress.problems().join("; ");
+                respond::error(StatusCode::SERVICE_UNAVAILABLE, "not_ready", &reason)
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The long-running commands: the demo, `serve` and `edge`.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use tollgate_admin::openapi;
+use tollgate_cli::environment::value;
+use tollgate_cli::error::{CliError, CliResult, next};
+use tollgate_cli::exit::{Cause, Exit};
+use tollgate_cli::output::{self, sanitize};
+use tollgate_cli::{AddressArgs, Launch, env_flags};
+use tollgate_config::Config;
+use tollgate_config::environment::{self, Settings};
+use tollgate_listen::tls::PemError;
+use tollgate_registry::access::TokensFileError;
+use tollgate_reload::LoadedConfig;
+
+use crate::demo::Demo;
+use crate::log;
+use crate::node::{self, Greeting};
+
+/// Runs a command that needs the server's code.
+///
+/// # Errors
+/// What went wrong, for a person to read.
+pub fn launch(command: Launch) -> CliResult {
+    match command {
+        Launch::Demo(addresses) => run_demo(&addresses),
+        Launch::Serve { config, node, recover_from } => serve(&config, node, recover_from),
+        Launch::ServeWithoutFile { is_ratelimit } => serve_without_file(is_ratelimit),
+        Launch::Edge { config, take_over } => edge(&config, take_over),
+        Launch::Openapi => openapi(),
+    }
+}
+
+fn run_demo(addresses: &AddressArgs) -> CliResult {
+    let failed = |error: anyhow::Error| CliError::from_error(Cause::Other, &error, next::STATUS);
+    let demo = Demo::open().map_err(failed)?;
+    let mut config = Config::embedded(|text| demo.fill(text));
+    let listeners = &mut config.listeners;
+    for (listener, flag, variable) in [
+        (listeners.decide.as_mut(), addresses.decide_address, "TOLLGATE_DECIDE_ADDRESS"),
+        (listeners.http.as_mut(), addresses.http_address, "TOLLGATE_HTTP_ADDRESS"),
+        (Some(&mut listeners.admin), addresses.admin_address, "TOLLGATE_ADMIN_ADDRESS"),
+        (listeners.edge.as_mut(), addresses.edge_address, "TOLLGATE_EDGE_ADDRESS"),
+    ] {
+        let Some(listener) = listener else { continue };
+        match env_flags::address(flag, variable, listener.port(), |name| std::env::var_os(name)) {
+            Ok(Some(address)) => *listener = address,
+            // These ports are often taken, and any port will do for a demo.
+            Ok(None) if TcpListener::bind(*listener).is_err() => listener.set_port(0),
+            Ok(None) => {}
+            Err(message) => return Err(CliError::new(Cause::Usage, message, "tollgate --help")),
+        }
+    }
+    log::init(&config.telemetry);
+    let loaded = LoadedConfig::embedded(config);
+    let loaded = loaded.map_err(|report| CliError::new(Cause::Other, report, next::STATUS))?;
+    exit_status(node::run(loaded, Greeting::Banner(demo)), next::STATUS)
+}
+
+/// What to try where a node does not know which member it is.
+const SERVE_NEXT: &str = "tollgate serve --config FILE --node NAME";
+
+fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> CliResult {
+    let (loaded, check_command) = load(file)?;
+    let node = node.or_else(|| env_flags::text("TOLLGATE_NODE", |name| std::env::var_os(name)));
+    let loaded = match loaded.as_member(node) {
+        Ok(loaded) => LoadedConfig { recover_from, ..loaded },
+        Err(error) => return Err(CliError::new(Cause::Usage, error.to_string(), SERVE_NEXT)),
+    };
+    log::init(&loaded.config.telemetry);
+    warn_of_overridden();
+    exit_status(node::run(loaded, Greeting::Quiet), check_command)
+}
+
+fn edge(file: &Path, takes_over: bool) -> CliResult {
+    let (loaded, check_command) = load(file)?;
+    let loaded = loaded.as_edge(takes_over).map_err(|error| {
+        CliError::new(Cause::Configuration, error.to_string(), "tollgate edge --help")
+    })?;
+    log::init(&loaded.config.telemetry);
+    exit_status(node::run(loaded, Greeting::Quiet), check_command)
+}
+
+/// Loads a file; also returns the command that checks it.
+fn load(file: &Path) -> Result<(LoadedConfig, String), CliError> {
+    let check_command = sanitize(&format!("tollgate check {}", file.display()));
+    match tollgate_reload::load(file) {
+        Ok(loaded) => Ok((loaded, check_command)),
+        Err(report) => {
+            output::print_err(&report.to_string());
+            let message = "nothing was started: the configuration is wrong";
+            Err(CliError::new(Cause::Configuration, message, check_command))
+        }
+    }
+}
+
+/// Maps a node's result to an exit status; `check` is suggested for configuration errors.
+fn exit_status(
+    result: anyhow::Result<()>,
+    check: impl Into<std::borrow::Cow<'static, str>>,
+) -> CliResult {
+    let error = match result {
+        Ok(()) => return Ok(Exit::Success),
+        Err(error) => error,
+    };
+    // `check` does not read the tokens.
+    let tokens = error.chain().find_map(|cause| cause.downcast_ref::<TokensFileError>());
+    let hint = tokens.map(|tokens| format!("ls -l {}", sanitize(&tokens.path().to_string_lossy())));
+    match (error, hint) {
+        (error, Some(hint)) => Err(CliError::from_error(Cause::Configuration, &error, hint)),
+        // A certificate is a part of the configuration.
+        (error, None) if error.chain().any(|cause| cause.is::<PemError>()) => {
+            Err(CliError::from_error(Cause::Configuration, &error, check))
+        }
+        (error, None) => Err(CliError::from_error(Cause::Other, &error, next::STATUS)),
+    }
+}
+
+/// The configuration file used without `--config`.
+const DEFAULT_CONFIG: &str = "tollgate.yaml";
+
+/// Runs a node without `--config`: from the default file if it exists, unless the variables are in
+/// use or the binary was started as `ratelimit`; otherwise from the variables.
+fn serve_without_file(is_reference: bool) -> CliResult {
+    let path = Path::new(DEFAULT_CONFIG);
+    let skip_reason = if !path.exists() {
+        None
+    } else if is_reference {
+        Some("this was started as `ratelimit`".to_owned())
+    } else {
+        let in_use = environment::usage_reason(
+            |name| std::env::var_os(name).is_some(),
+            |path| path.exists(),
+        );
+        match in_use {
+            Some(why) => Some(why),
+            None => return serve(path, None, None),
+        }
+    };
+    let Settings { config, health, xds } = match environment::read(value) {
+        Ok(settings) => settings,
+        Err(report) => {
+            output::print_err(&report.to_string());
+            let message = "nothing was started: a variable is wrong";
+            return Err(CliError::new(Cause::Configuration, message, next::CHECK_ENVIRONMENT));
+        }
+    };
+    log::init(&config.telemetry);
+    if let Some(why) = skip_reason {
+        let then = "the variables decide; `--config` reads the file";
+        tracing::warn!(event = "file_not_read", file = DEFAULT_CONFIG, why, "{then}");
+    }
+    warn_of_ignored();
+    let loaded = match xds {
+        Some(settings) => LoadedConfig::xds(config, settings, health),
+        None => LoadedConfig::environment(config, health),
+    };
+    exit_status(node::run(loaded, Greeting::Quiet), next::CHECK_ENVIRONMENT)
+}
+
+/// Warns of variables that do nothing here.
+fn warn_of_ignored() {
+    let ignored = environment::ignored(&value);
+    if !ignored.is_empty() {
+        let names = ignored.join(", ");
+        tracing::warn!(event = "environment_ignored", names, "they do nothing here");
+    }
+}
+
+/// Warns of variables that the configuration file overrides.
+fn warn_of_overridden() {
+    let overridden = environment::overridden(&value);
+    if !overridden.is_empty() {
+        let names = overridden.join(", ");
+        tracing::warn!(event = "environment_overridden", names, "the file wins");
+    }
+}
+
+fn openapi() -> CliResult {
+    let text = openapi::yaml();
+    let text =
+        text.map_err(|error| CliError::new(Cause::Other, error.to_string(), next::STATUS))?;
+    output::print_out(&text)?;
+    Ok(Exit::Success)
+}
