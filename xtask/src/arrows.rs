@@ -1,8 +1,10 @@
-//! `cargo xtask arrows`: which workspace crate may depend on which.
+//! `cargo xtask arrows`: which workspace crate may depend on which, and no cycles of modules.
 //!
 //! The table below is the architecture. It covers normal, dev and build dependencies alike, and
 //! every member must have a row, so a new crate is a decision and not an accident. It looks at
 //! declared dependencies only: what an external crate brings along is for deny.toml.
+
+mod cycles;
 
 use std::fs;
 
@@ -18,32 +20,56 @@ enum Allowed {
 }
 use Allowed::{Any, Only};
 
-const SERVER_DEPS: &[&str] = &[
-    "tollgate-core",
-    "tollgate-proto",
-    "tollgate-runtime",
-    "tollgate-raft",
-    "tollgate-auth",
-    "tollgate-client",
-    "tollgate-edge",
-    "tollgate-json",
-];
-
-/// The allowed dependencies. A row may precede its crate.
-const ALLOWED_DEPS: [(&str, Allowed); 14] = [
-    ("tollgate-core", Only(&[])),
-    ("tollgate-proto", Only(&["tollgate-core"])),
-    ("tollgate-runtime", Only(&["tollgate-core"])),
-    ("tollgate-raft", Only(&["tollgate-core", "tollgate-proto", "tollgate-runtime"])),
+/// The allowed dependencies, from the bottom up, without the prefix `tollgate-`.
+#[rustfmt::skip]
+const ALLOWED_DEPS: &[(&str, Allowed)] = &[
+    ("core", Only(&[])),
+    ("proto", Only(&["core"])),
+    ("runtime", Only(&["core"])),
+    ("raft", Only(&["core", "proto", "runtime"])),
     ("base2histogram", Only(&[])),
-    ("tollgate-auth", Only(&["tollgate-core", "tollgate-runtime"])),
-    ("tollgate-client", Only(&["tollgate-core", "tollgate-proto", "tollgate-runtime"])),
-    ("tollgate-json", Only(&[])),
-    ("tollgate-edge", Only(&["tollgate-core", "tollgate-json", "tollgate-runtime"])),
-    ("tollgate-server", Only(SERVER_DEPS)),
-    ("tollgate-tests", Any),
-    ("tollgate-benches", Any),
-    ("tollgate-fuzz", Any),
+    ("auth", Only(&["core", "runtime"])),
+    ("client", Only(&["core", "proto"])),
+    ("json", Only(&[])),
+    ("edge", Only(&["core", "json", "runtime"])),
+    ("testing", Only(&[])),
+    ("api", Only(&["auth", "core", "runtime"])),
+    ("telemetry", Only(&["auth", "core", "edge", "proto"])),
+    ("listen", Only(&["auth", "core", "runtime", "telemetry", "testing"])),
+    ("config", Only(&[
+        "api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
+        "testing",
+    ])),
+    ("cli", Only(&["api", "config", "core", "listen", "runtime"])),
+    ("registry", Only(&[
+        "api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
+        "testing",
+    ])),
+    ("service", Only(&[
+        "api", "auth", "client", "config", "core", "edge", "listen", "proto", "raft", "registry",
+        "runtime", "telemetry", "testing",
+    ])),
+    ("reload", Only(&[
+        "api", "config", "core", "listen", "proto", "registry", "runtime", "service", "telemetry",
+    ])),
+    ("proxy", Only(&[
+        "auth", "config", "core", "edge", "listen", "proto", "runtime", "service", "telemetry",
+    ])),
+    ("admin", Only(&[
+        "api", "auth", "config", "core", "edge", "listen", "proto", "raft", "registry", "reload",
+        "runtime", "service", "telemetry", "testing",
+    ])),
+    ("cluster", Only(&[
+        "admin", "api", "config", "core", "listen", "raft", "registry", "runtime", "service",
+        "telemetry",
+    ])),
+    ("server", Only(&[
+        "admin", "api", "cli", "cluster", "config", "core", "edge", "listen", "proxy", "registry",
+        "reload", "runtime", "service", "telemetry", "testing",
+    ])),
+    ("tests", Any),
+    ("benches", Any),
+    ("fuzz", Any),
     ("xtask", Only(&[])),
 ];
 
@@ -64,6 +90,7 @@ const BANNED_IN_CORE: [&str; 9] = [
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let mut findings = Vec::new();
     for package in &workspace.packages {
+        findings.extend(cycles::check(workspace, package)?);
         for (written, message) in violations(package) {
             let line = written.map_or(1, |written| manifest_line(package, written));
             findings.push(Finding::new(workspace.relative(&package.manifest), line, message));
@@ -71,14 +98,14 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     }
     match report(&mut findings) {
         0 => Ok(()),
-        count => bail!("{count} wrong between crates; xtask/src/arrows.rs holds the table"),
+        count => bail!("{count} forbidden dependencies; xtask/src/arrows.rs has the rules"),
     }
 }
 
 /// A package's violations, each with the dependency concerned.
 fn violations(package: &Package) -> Vec<(Option<&str>, String)> {
     let name = &package.name;
-    let Some((_, allowed)) = ALLOWED_DEPS.iter().find(|(member, _)| member == name) else {
+    let Some((_, allowed)) = ALLOWED_DEPS.iter().find(|(member, _)| *member == short(name)) else {
         let message = format!("`{name}` has no row in the table of arrows; give it one");
         return vec![(None, message)];
     };
@@ -93,7 +120,7 @@ fn check_dependency(name: &str, allowed: &Allowed, dependency: &Dependency) -> O
     if *is_local {
         return match allowed {
             Any => None,
-            Only(list) if list.contains(&on.as_str()) => None,
+            Only(list) if list.contains(&short(on)) => None,
             Only([]) => Some(format!("`{name}` may depend on no crate of ours, not on `{on}`")),
             Only(list) => {
                 Some(format!("`{name}` may depend on {}, not on `{on}` ({kind})", list.join(", ")))
@@ -112,6 +139,10 @@ fn manifest_line(package: &Package, written: &str) -> usize {
         rest.is_some_and(|rest| rest.trim_start().starts_with(['.', '=']))
     };
     text.lines().position(names).map_or(1, |index| index + 1)
+}
+
+fn short(name: &str) -> &str {
+    name.strip_prefix("tollgate-").unwrap_or(name)
 }
 
 #[cfg(test)]
@@ -136,6 +167,7 @@ mod tests {
         assert!(violations(&package("tollgate-tests", "tollgate-server", true)).is_empty());
         assert_eq!(violations(&package("tollgate-edge", "tollgate-raft", true)).len(), 1);
         assert_eq!(violations(&package("tollgate-core", "tollgate-proto", true)).len(), 1);
+        assert_eq!(violations(&package("tollgate-cli", "tollgate-service", true)).len(), 1);
         assert_eq!(violations(&package("xtask", "tollgate-core", true)).len(), 1);
     }
 

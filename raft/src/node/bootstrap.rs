@@ -281,7 +281,7 @@ pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
         Phase::Joining { cluster, reported_by, .. } => tracing::info!(
             event = "cluster_joining",
             %cluster,
-            told_by = reported_by,
+            "told_by" = reported_by,
             "node {name} waits for a majority of this cluster to admit it"
         ),
         Phase::Resuming { missing } if missing.is_empty() => {}

@@ -266,7 +266,7 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
                 had = observed.index,
                 term = last.map_or(0, |last| last.leader_id.term),
                 had_term = observed.leader_id.term,
-                told_by = member.name,
+                "told_by" = member.name,
                 "the data folder lacks what this node had: it is a new node, which gets its counters from \
                  the others. Never start a node from a copy of its folder"
             );

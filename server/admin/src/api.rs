@@ -19,8 +19,9 @@ use tollgate_reload::ConfigStatus;
 use tollgate_service::decide::{DecideError, Decider};
 use tollgate_service::edge_control::AttachedEdges;
 use tollgate_service::error::CallError;
-use tollgate_service::http::{FullResponse, respond};
+use tollgate_service::http::FullResponse;
 use tollgate_service::native::NativeError;
+use tollgate_service::respond;
 use tonic::Code;
 
 use super::cluster::ClusterAdmin;

@@ -19,7 +19,7 @@ use tollgate_raft::network::{BoxIo, Dial, TcpDial};
 use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_telemetry::metrics;
 
-use super::peers::LISTENER;
+use super::LISTENER;
 
 /// The first byte of an alert of TLS (RFC 8446 §5.1). No answer of HTTP/2 begins with it: that
 /// would be a frame of more than a mebibyte.

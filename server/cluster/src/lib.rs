@@ -31,6 +31,9 @@ pub use self::ledger::ReplicatedLedger;
 use self::peers::PeerTransport;
 use self::thread::ClusterThread;
 
+/// What the listener is called in logs and metrics.
+const LISTENER: &str = "peer";
+
 /// Why a node could not join its cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinError {
@@ -69,7 +72,7 @@ impl ClusterHandle {
         let listener = listener.with_context(|| format!("cluster.listen: {listen}"))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        tracing::info!(event = "listening", listener = peers::LISTENER, %address);
+        tracing::info!(event = "listening", listener = LISTENER, %address);
         telemetry::describe();
         let options = NodeOptions { recover_from, ..options(cluster, name, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;

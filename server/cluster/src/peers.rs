@@ -12,11 +12,9 @@ use tollgate_listen::tls::{self, CertReloader, PEER_HANDSHAKE_MAX, Protocol, Tls
 use tollgate_raft::network::{AUTH_TIMEOUT, Dial, Incoming, incoming_with};
 use tollgate_runtime::stream::{Peer, Stream};
 
+use super::LISTENER;
 use super::dialer::PeerDialer;
 use super::lazy_accept::LazyAccept;
-
-/// What the listener is called in logs and metrics.
-pub(super) const LISTENER: &str = "peer";
 
 // A handshake must not keep an unauthenticated connection open longer than Raft allows.
 const _: () = assert!(PEER_HANDSHAKE_MAX.as_nanos() <= AUTH_TIMEOUT.as_nanos());

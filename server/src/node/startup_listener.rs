@@ -27,7 +27,8 @@ use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{BoxServe, Cores, Options};
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Listener;
-use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer, respond};
+use tollgate_service::http::{Body, FullResponse, Handler, Http1Bounds, HttpServer};
+use tollgate_service::respond;
 use tollgate_telemetry::time_format;
 
 /// Enough for probes and an operator.

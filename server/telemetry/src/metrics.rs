@@ -24,7 +24,7 @@ pub use self::process::process;
 pub use self::traffic::{
     EndpointGauges, RolloutGauges, count_verdict, rollout_requests, set_attached,
 };
-use crate::statistics::{Statistics, Totals};
+use crate::ledger::Totals;
 
 /// Calls that panicked.
 pub const PANICS: &str = "tollgate_call_panics_total";
@@ -94,13 +94,6 @@ pub fn install() -> PrometheusHandle {
     handle
 }
 
-/// All of `/metrics`, with gauges up to date.
-pub fn render(recorder: &PrometheusHandle, totals: &Totals, statistics: &Statistics) -> String {
-    set_ledger(totals);
-    recorder.run_upkeep();
-    recorder.render() + &statistics.metrics()
-}
-
 /// Initializes the statsd flush counters to zero.
 pub(crate) fn init_statsd() {
     for result in ["ok", "failed"] {
@@ -148,7 +141,7 @@ pub fn count_over_budget() {
 }
 
 /// Brings the gauges up to date; called before rendering.
-pub fn set_ledger(totals: &Totals) {
+pub(crate) fn set_ledger(totals: &Totals) {
     gauge!(KEYS).set(totals.keys as f64);
     gauge!(BYTES).set(totals.bytes as f64);
     counter!(EXPIRED).absolute(totals.stats.expired);

@@ -8,7 +8,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_reload::ConfigStatus;
 use tollgate_service::decide::Decider;
 use tollgate_service::http::connection::{Body, Handler};
-use tollgate_service::http::respond::{self, FullResponse};
+use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::TimeUnit;
@@ -45,11 +45,7 @@ impl RatelimitPage {
         let loads = self.status.snapshot().loads();
         let mut page = self.decider.statistics().ratelimit_metrics(loads, self.unit);
         page.push_str(&metrics::process());
-        page.push_str(&metrics::render(
-            &self.metrics,
-            &self.decider.totals(),
-            self.decider.statistics(),
-        ));
+        page.push_str(&self.decider.statistics().render(&self.metrics, &self.decider.totals()));
         page
     }
 }

@@ -14,9 +14,8 @@ use tollgate_listen::budget::{MemoryBudget, MeteredBody};
 use tollgate_listen::call_peer;
 use tollgate_registry::access::{AccessControl, AccessError, Actor, AuthnError, Caller};
 use tollgate_service::http::connection::{Body, BodyError, Http1Bounds};
-use tollgate_service::http::respond::{self, FullResponse};
+use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic_async;
-use tollgate_telemetry::metrics;
 
 use super::connection_auth::ConnectionAuth;
 use crate::listener::grpc;
@@ -209,7 +208,7 @@ impl Admin {
     fn render_metrics(&self) -> String {
         self.api.refresh_cluster_metrics();
         let decider = self.api.decider();
-        metrics::render(&self.metrics, &decider.totals(), decider.statistics())
+        decider.statistics().render(&self.metrics, &decider.totals())
     }
 }
 

@@ -14,7 +14,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::DecisionId;
 use super::limits::Headers;
-use crate::decide::Origin;
+use crate::origin::Origin;
 
 /// The most characters logged of an untrusted value.
 const CHARS_MAX: usize = 256;

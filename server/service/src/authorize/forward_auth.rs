@@ -17,7 +17,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::{AuthRequest, Authorized, Denial, Headers};
 
 use super::AuthzResult;
-use crate::http::respond::{self, FullResponse};
+use crate::respond::{self, FullResponse};
 
 /// The prefix of all these paths.
 const PATH_PREFIX: &str = "/auth/";

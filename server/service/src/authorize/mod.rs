@@ -9,7 +9,6 @@ mod build;
 mod decision_log;
 mod envoy;
 mod forward_auth;
-mod key_throttle;
 mod limits;
 mod passthrough;
 #[cfg(test)]
@@ -19,16 +18,11 @@ mod shared_state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use tollgate_auth::{AuthRequest, Authorizer, Denial, DenialKind, RouteLimit, Verdict};
-use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
-use tollgate_config::{IssueSettings, Rollout};
+use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
 use tollgate_core::limit::headers::RETRY_AFTER;
 use tollgate_core::time::Monotonic;
-use tollgate_edge::RouteTable;
 use tollgate_telemetry::metrics::AuthCounters;
 
 pub use self::build::authorization;
@@ -38,8 +32,6 @@ pub(crate) use self::envoy::{
     denied as envoy_denial, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
-pub use self::key_throttle::KeyThrottle;
-use self::key_throttle::{Delay, DelayPolicy};
 pub use self::limits::MatchedLimits;
 use self::limits::{Headers, LimitResult, RequestLimits};
 pub use self::passthrough::HttpAuthz;
@@ -47,63 +39,10 @@ use self::passthrough::Passthrough;
 use self::route_version::RouteVersion;
 pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::shared_state::SharedAuthState;
+pub use crate::auth_config::Authorization;
 use crate::decide::{ActiveConfig, Decider};
-
-/// The active authorization state. The default denies everything.
-#[derive(Default)]
-pub struct Authorization {
-    /// The routes and authentication providers.
-    pub authorizer: Authorizer,
-    /// The same routes, with where the edge sends their requests.
-    pub table: Arc<RouteTable>,
-    /// The hash of each route's configuration, by id.
-    pub hashes: HashMap<Arc<str>, Arc<str>>,
-    /// Limits charged for every request before authentication.
-    pub before: Box<[RouteLimit]>,
-    /// Limits on failed authentications.
-    pub failed: Box<[RouteLimit]>,
-    /// All named limits.
-    pub named: Box<[RouteLimit]>,
-    /// Per-client and per-user limits, whose quotas can be overridden.
-    pub personal: Box<[RouteLimit]>,
-    /// Tiers that have quotas; sorted.
-    pub tiers: Arc<[Box<str>]>,
-    /// How API keys are issued.
-    pub issuing: IssueSettings,
-    /// The staleness bound for API keys and revocations; `None` for unbounded.
-    pub staleness_max: Option<Duration>,
-    /// The throttle for invalid API keys, and its threshold per address; `None` disables it.
-    pub wrong_keys: Option<(Arc<KeyThrottle>, InvalidKeyLimit)>,
-    /// What to do when a standalone edge uses an unknown route version.
-    pub on_route_mismatch: OnRouteMismatch,
-    /// Which decisions are logged.
-    pub log: DecisionLog,
-    /// New versions of services that may take over.
-    pub rollouts: Arc<[Rollout]>,
-}
-
-impl Authorization {
-    /// Whether the route of this name has this hash.
-    pub(crate) fn has_route(&self, route: &str, hash: &str) -> bool {
-        self.hashes.get(route).is_some_and(|own| **own == *hash)
-    }
-
-    /// Whether `other` has the same version of each route.
-    pub(crate) fn routes_are_in(&self, other: &Self) -> bool {
-        self.hashes.iter().all(|(route, hash)| other.has_route(route, hash))
-    }
-
-    /// How many routes there are.
-    pub(crate) fn route_count(&self) -> usize {
-        self.hashes.len()
-    }
-
-    /// The named limit as this route charges it, else its global definition.
-    fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
-        let all = self.authorizer.limits(route).iter().chain(&self.named);
-        all.into_iter().find(|limit| *limit.name == *name)
-    }
-}
+pub use crate::key_throttle::KeyThrottle;
+use crate::key_throttle::{Delay, DelayPolicy};
 
 /// A verdict, with its response headers and decision id.
 pub struct AuthzResult<'a> {
@@ -112,13 +51,6 @@ pub struct AuthzResult<'a> {
     /// Rate limit headers.
     pub headers: Headers,
     pub(crate) id: DecisionId,
-}
-
-/// Omits the contents, which include keys.
-impl std::fmt::Debug for Authorization {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Authorization").field("log", &self.log).finish_non_exhaustive()
-    }
 }
 
 /// Authorizes requests against the active configuration.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use futures_util::FutureExt as _;
+use tollgate_auth::Authorizer;
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
 

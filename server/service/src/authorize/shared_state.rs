@@ -18,7 +18,7 @@ use tollgate_edge::RouteTable;
 use tollgate_registry::Registry;
 use tollgate_runtime::clock::SystemClock;
 
-use super::key_throttle::KeyThrottle;
+use crate::key_throttle::KeyThrottle;
 
 /// How long a start or reload waits for keys; a JWT that arrives before them gets a retryable
 /// error.

@@ -10,7 +10,7 @@ use tollgate_core::limit::{Domain, HeaderStyle, LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_telemetry::statistics::LimitStats;
 
-use crate::authorize::Authorization;
+use crate::auth_config::Authorization;
 
 /// The active configuration. A reload replaces it atomically, so no decision sees parts of two.
 #[derive(Debug)]

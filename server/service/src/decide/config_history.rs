@@ -100,7 +100,7 @@ mod tests {
     use tollgate_config::ResponseOptions;
 
     use super::*;
-    use crate::authorize::Authorization;
+    use crate::auth_config::Authorization;
 
     const SECRET: KeySecret = KeySecret::new([3; 16]);
 

@@ -5,8 +5,6 @@
 //! settled one since, so the counts are reconciled with the ledger before an address is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -16,9 +14,9 @@ use tollgate_core::key::ReservationId;
 use tollgate_core::reservation::PARTS_MEAN_MAX;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::log_throttle::LogThrottle;
-use tollgate_runtime::stream::subscriber_prefix;
 
 use super::{ActiveConfig, CallOptions, Decider, ReserveError, ReserveResult};
+use crate::origin::Origin;
 
 /// The duration that weighs as one reservation. A longer one weighs more, because it holds its hits
 /// longer.
@@ -29,26 +27,6 @@ const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A reservation this recent may not have reached this node's replica.
 const REPLICATION_LAG: Duration = Duration::from_secs(10);
-
-/// An anonymous caller's source: an IPv4 address, or an IPv6 /64, which one subscriber owns
-/// entirely.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Origin(IpAddr);
-
-impl From<IpAddr> for Origin {
-    fn from(address: IpAddr) -> Self {
-        Self(subscriber_prefix(address))
-    }
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            IpAddr::V4(address) => address.fmt(f),
-            IpAddr::V6(network) => write!(f, "{network}/64"),
-        }
-    }
-}
 
 /// Reservations of callers without credentials.
 #[derive(Debug)]

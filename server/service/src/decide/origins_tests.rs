@@ -1,5 +1,6 @@
 //! Tests of the per-address bound on anonymous reservations.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use tollgate_config::ResponseOptions;

@@ -23,8 +23,8 @@ use tollgate_registry::{EdgeReport, Registry, RolloutsVersion, decode_stats};
 use tollgate_runtime::drain::DrainSignal;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::attached::{AttachedEdges, EdgeInfo, EdgeSlot};
 use super::challenge;
+use crate::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 
 /// Timeout for an edge's hello, and for its challenge response.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

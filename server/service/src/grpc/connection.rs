@@ -21,7 +21,7 @@ use tollgate_runtime::stream::{Peer, Stream};
 use tower::Service;
 
 use super::executor::CallExecutor;
-use crate::decide::Origin;
+use crate::origin::Origin;
 
 /// What one HTTP/2 connection may use.
 #[derive(Clone, Copy, Debug)]

@@ -27,8 +27,8 @@ use tonic::body::Body;
 use tower::Service;
 
 use super::fail_closed::{RefuseFn, refuser_for};
-use crate::decide::Origin;
 use crate::native::STREAM_IDLE_MAX;
+use crate::origin::Origin;
 
 /// Memory of a pending call besides its message: 16 KiB of head and its own state.
 const CALL_BYTES: usize = 16 * 1_024;

@@ -22,7 +22,7 @@ use tollgate_runtime::time_slice;
 
 use super::FullResponse;
 use super::http1_only::Http1Only;
-use crate::decide::Origin;
+use crate::origin::Origin;
 
 /// The only path that needs the caller's origin; others skip that cost.
 const RESERVE: &str = "/v1/reserve";

@@ -19,10 +19,10 @@ use tollgate_telemetry::statistics::Stopwatch;
 
 use super::NativeHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
-use super::respond::{self, FullResponse};
 use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::error::CallError;
 use crate::grpc::RateLimit;
+use crate::respond::{self, FullResponse};
 
 /// Answers callers.
 #[derive(Clone)]

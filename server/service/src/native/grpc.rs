@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::batch::decision_count;
 use super::stream::ResponseStream;
 use super::{CallContext, Deadline, NativeApi, NativeError};
-use crate::decide::Origin;
+use crate::origin::Origin;
 
 /// How long a stream may be silent. Longer than any steady caller's pause; what a silent stream
 /// holds is free again after it.

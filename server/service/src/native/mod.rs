@@ -31,8 +31,9 @@ pub use self::error::NativeError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
 use self::idempotency::ShardedCache;
-use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider, Origin};
+use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider};
 use crate::error::CallError;
+use crate::origin::Origin;
 
 /// When a caller stops waiting for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

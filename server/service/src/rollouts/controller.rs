@@ -16,8 +16,8 @@ use tollgate_telemetry::metrics::{self, RolloutGauges};
 
 use super::command::describe;
 use super::follow::{RolloutFollower, collect_reports};
+use crate::attached_edges::AttachedEdges;
 use crate::decide::Decider;
-use crate::edge_control::AttachedEdges;
 
 /// How often records are polled: an abort reaches all nodes within this plus the cluster's
 /// heartbeat.

@@ -7,7 +7,6 @@
 mod calls;
 mod exposition;
 mod histogram;
-mod ledger;
 mod legs;
 mod limit_registry;
 mod limit_stats;
@@ -20,10 +19,11 @@ mod unknown_domains;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use metrics_exporter_prometheus::PrometheusHandle;
+
 pub(crate) use self::calls::{CallStats, CallTotals};
 pub use self::calls::{CallTimer, LatencyRecorder, Stopwatch};
 use self::exposition::Page;
-pub use self::ledger::Totals;
 pub use self::legs::LegName;
 use self::legs::LegStats;
 pub use self::limit_registry::{LimitRegistry, Origin};
@@ -33,6 +33,8 @@ pub use self::reference_names::LoadCounts;
 pub use self::route_mismatches::RouteMismatch;
 use self::route_mismatches::RouteMismatches;
 use self::unknown_domains::UnknownDomains;
+pub use crate::ledger::Totals;
+use crate::metrics::set_ledger;
 
 /// Everything that is counted.
 #[derive(Debug, Default)]
@@ -61,6 +63,13 @@ pub struct Statistics {
 }
 
 impl Statistics {
+    /// All of `/metrics`, with the ledger's gauges up to date.
+    pub fn render(&self, recorder: &PrometheusHandle, totals: &Totals) -> String {
+        set_ledger(totals);
+        recorder.run_upkeep();
+        recorder.render() + &self.metrics()
+    }
+
     /// The part of `/metrics` that the process's recorder does not render.
     pub(crate) fn metrics(&self) -> String {
         let mut page = Page::default();

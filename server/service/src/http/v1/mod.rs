@@ -22,9 +22,9 @@ use tollgate_telemetry::statistics::Stopwatch;
 
 pub use self::object::Object;
 use super::connection::{Body, BodyError};
-use super::respond::{self, FullResponse};
-use crate::decide::Origin;
 use crate::native::{CallContext, NativeApi, NativeError};
+use crate::origin::Origin;
+use crate::respond::{self, FullResponse};
 
 /// Maximum length of a parse error, which echoes names and values from the body.
 const ERROR_BYTES_MAX: usize = 512;

@@ -18,7 +18,7 @@ use tollgate_config::authorization::InvalidKeyLimit;
 use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_runtime::log_throttle::LogThrottle;
 
-use crate::decide::Origin;
+use crate::origin::Origin;
 
 /// Of 8 bytes each.
 const SLOTS: usize = 8_192;
@@ -41,7 +41,7 @@ pub struct KeyThrottle {
 
 /// How long a denial may be delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum DelayPolicy {
+pub(crate) enum DelayPolicy {
     /// For proxies that may fail open on a late response: a fraction of the time to the deadline,
     /// and no delay without one.
     WithinDeadline,
@@ -50,7 +50,7 @@ pub(super) enum DelayPolicy {
 }
 
 /// A pending response delay.
-pub(super) struct Delay {
+pub(crate) struct Delay {
     duration: Duration,
     _permit: OwnedSemaphorePermit,
 }
@@ -69,7 +69,7 @@ impl Default for KeyThrottle {
 impl KeyThrottle {
     /// Counts an invalid key. If its address is over the threshold, returns the wait until the next
     /// unthrottled attempt.
-    pub(super) fn count(
+    pub(crate) fn count(
         &self,
         source: Option<IpAddr>,
         max: InvalidKeyLimit,
@@ -92,7 +92,7 @@ impl KeyThrottle {
     }
 
     /// Reserves a delay, if time and capacity allow.
-    pub(super) fn delay(
+    pub(crate) fn delay(
         &self,
         policy: DelayPolicy,
         deadline: Option<Monotonic>,
@@ -109,7 +109,7 @@ impl KeyThrottle {
 
 impl Delay {
     /// Sleeps for the delay.
-    pub(super) async fn wait(self) {
+    pub(crate) async fn wait(self) {
         tokio::time::sleep(self.duration).await;
     }
 }

@@ -5,9 +5,6 @@
 //! still agree. The local ledger takes the same operations from a [`Plan`](crate::plan) without
 //! owning them.
 
-mod combiner;
-mod from_plan;
-
 use std::time::Duration;
 
 use crate::bucket::Outcome;

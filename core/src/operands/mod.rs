@@ -3,6 +3,9 @@
 //! The store and reservations consume them, and commands return results of both, so they are
 //! defined below all three. Their public path is in [`command`](crate::command).
 
+mod combiner;
+mod from_plan;
+
 use std::sync::Arc;
 
 use crate::decision::{DescriptorMatch, Modes};

@@ -1,0 +1,77 @@
+//! The authorization part of a configuration snapshot: routes, providers and their limits.
+//!
+//! It is data only. `decide` swaps it together with the limits, and `authorize` evaluates it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tollgate_auth::{Authorizer, RouteLimit};
+use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
+use tollgate_config::{IssueSettings, Rollout};
+use tollgate_edge::RouteTable;
+
+use crate::key_throttle::KeyThrottle;
+
+/// The active authorization state. The default denies everything.
+#[derive(Default)]
+pub struct Authorization {
+    /// The routes and authentication providers.
+    pub authorizer: Authorizer,
+    /// The same routes, with where the edge sends their requests.
+    pub table: Arc<RouteTable>,
+    /// The hash of each route's configuration, by id.
+    pub hashes: HashMap<Arc<str>, Arc<str>>,
+    /// Limits charged for every request before authentication.
+    pub before: Box<[RouteLimit]>,
+    /// Limits on failed authentications.
+    pub failed: Box<[RouteLimit]>,
+    /// All named limits.
+    pub named: Box<[RouteLimit]>,
+    /// Per-client and per-user limits, whose quotas can be overridden.
+    pub personal: Box<[RouteLimit]>,
+    /// Tiers that have quotas; sorted.
+    pub tiers: Arc<[Box<str>]>,
+    /// How API keys are issued.
+    pub issuing: IssueSettings,
+    /// The staleness bound for API keys and revocations; `None` for unbounded.
+    pub staleness_max: Option<Duration>,
+    /// The throttle for invalid API keys, and its threshold per address; `None` disables it.
+    pub wrong_keys: Option<(Arc<KeyThrottle>, InvalidKeyLimit)>,
+    /// What to do when a standalone edge uses an unknown route version.
+    pub on_route_mismatch: OnRouteMismatch,
+    /// Which decisions are logged.
+    pub log: DecisionLog,
+    /// New versions of services that may take over.
+    pub rollouts: Arc<[Rollout]>,
+}
+
+impl Authorization {
+    /// Whether the route of this name has this hash.
+    pub(crate) fn has_route(&self, route: &str, hash: &str) -> bool {
+        self.hashes.get(route).is_some_and(|own| **own == *hash)
+    }
+
+    /// Whether `other` has the same version of each route.
+    pub(crate) fn routes_are_in(&self, other: &Self) -> bool {
+        self.hashes.iter().all(|(route, hash)| other.has_route(route, hash))
+    }
+
+    /// How many routes there are.
+    pub(crate) fn route_count(&self) -> usize {
+        self.hashes.len()
+    }
+
+    /// The named limit as this route charges it, else its global definition.
+    pub(crate) fn limit(&self, name: &str, route: &str) -> Option<&RouteLimit> {
+        let all = self.authorizer.limits(route).iter().chain(&self.named);
+        all.into_iter().find(|limit| *limit.name == *name)
+    }
+}
+
+/// Omits the contents, which include keys.
+impl std::fmt::Debug for Authorization {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Authorization").field("log", &self.log).finish_non_exhaustive()
+    }
+}
