@@ -4,11 +4,12 @@
 //! size, one decision, upstream target and headers, the upstream call, response headers.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, HeaderName, ORIGIN};
+use http::header::HeaderName;
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
@@ -23,27 +24,31 @@ use crate::access_record::{AccessRecord, RequestObserver};
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
 use crate::connection_context::ConnectionContext;
-use crate::cors::Cors;
-use crate::decide::{Allowed, Decide, DecisionRequest, Verdict};
-use crate::failure::{BODY_TOO_LONG, EdgeError};
+use crate::decide::{Allowed, Decide};
+use crate::failure::EdgeError;
 use crate::framing::{ActiveRequest, FramingError};
 use crate::grpc::{grpc_status, is_grpc};
 use crate::headers::hop_by_hop;
 use crate::headers::request_id::{IdGenerator, is_valid_id};
 use crate::http2_request::{BodyDiscarder, validate_headers};
-use crate::preflight;
 use crate::proxies::ClientSource;
-use crate::request_context::{self, NO_HOST, NO_ROUTE, RequestContext, method_not_allowed};
+use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
-use crate::route_table::{Action, RouteTable};
+use crate::route_table::RouteTable;
 use crate::routing::{self, RoutedRequest};
 use crate::upstream::{Upload, Upstreams};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
+const PROTECTED_HEADER: EdgeError = EdgeError::new(
+    StatusCode::BAD_REQUEST,
+    "connection_header",
+    "Connection names a header that is not for the connection alone",
+);
+
 /// State shared by all connections of one core.
 pub struct Edge<D> {
-    decide: D,
+    pub(crate) decide: D,
     pub(crate) upstreams: Upstreams,
     pub(crate) buffers: BufferBudget,
     pub(crate) ids: IdGenerator,
@@ -147,18 +152,8 @@ impl<D: Decide> Edge<D> {
         };
         // Over HTTP/1 that is the connection's business.
         unread.filter(|_| active.is_none()).into_iter().for_each(|body| self.discarder.add(body));
-        let mut response = result.unwrap_or_else(|failure| {
-            // The framing layer may have refused the body meanwhile.
-            let refused = active.as_ref().and_then(ActiveRequest::refused);
-            let failure = refused.map_or(failure, EdgeError::from);
-            record.reason = failure.reason;
-            record.status = failure.status;
-            ResponseBody::local(if is_grpc {
-                failure.to_grpc_response()
-            } else {
-                failure.to_response()
-            })
-        });
+        let mut response = result
+            .unwrap_or_else(|failure| error_response(failure, active.as_ref(), is_grpc, record));
         response.headers_mut().insert(REQUEST_ID, id);
         *response.version_mut() = response_version(record.version, response.body());
         if record.reason.is_empty() {
@@ -205,16 +200,9 @@ impl<D: Decide> Edge<D> {
         let table: &RouteTable = snapshot;
         let downstream = &conn.client;
         let Parts { method, uri, version, mut headers, mut extensions, .. } = head;
-        if method == Method::CONNECT || method == Method::TRACE {
-            return Err(method_not_allowed(Some(
-                "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS".into(),
-            )));
-        }
-        let hop_options =
-            hop_by_hop::strip_hop_by_hop(&mut headers).map_err(|hop_by_hop::ProtectedError| {
-                let message = "Connection names a header that is not for the connection alone";
-                EdgeError::new(StatusCode::BAD_REQUEST, "connection_header", message)
-            })?;
+        check_method(&method)?;
+        let hop_options = hop_by_hop::strip_hop_by_hop(&mut headers)
+            .map_err(|hop_by_hop::ProtectedError| PROTECTED_HEADER)?;
         let target = uri.path_and_query().map_or("/", PathAndQuery::as_str);
         if target == "*" {
             return asterisk_form(&method);
@@ -222,17 +210,9 @@ impl<D: Decide> Edge<D> {
         let path = normalize(target, table.tolerated).map_err(request_context::ambiguous_path)?;
         let authority = request_context::authority(&uri, &headers, version)?;
         let raw_host = authority.to_str().map_err(|_| NO_HOST)?;
-        let host = match raw_host {
-            // A request without a host matches only routes for all hosts.
-            "" if version == Version::HTTP_10 => "".into(),
-            _ => route::normalize_host(raw_host).ok_or(NO_HOST)?,
-        };
+        let host = routing_host(raw_host, version)?;
         downstream.check_host(&host)?;
-        let found = downstream
-            .peer
-            .map(|peer| downstream.trusted_proxies(table).resolve_client(peer, &headers));
-        let (client, source) =
-            found.map_or((None, ClientSource::Connection), |(it, by)| (Some(it), by));
+        let (client, source) = client_address(downstream, table, &headers);
         exchange.record.client = client;
         let found = routing::find_route(table, &host, &path, &method, &headers, client);
         if let Some(to_https) = &downstream.to_https {
@@ -278,126 +258,54 @@ impl<D: Decide> Edge<D> {
         })
         .await
     }
+}
 
-    /// Answers preflights and adds CORS headers to other responses.
-    async fn with_cors(
-        &self,
-        cors: &Cors,
-        ctx: &RoutedRequest<'_>,
-        parts: RequestParts,
-        exchange: Exchange<'_, D::Snapshot>,
-    ) -> Result<Response<ResponseBody>, EdgeError> {
-        let headers = &parts.headers;
-        if preflight::method(ctx.method, headers).is_some() {
-            let mut response = cors.preflight_response(headers);
-            cors.apply_headers(response.headers_mut(), headers.get(ORIGIN), true);
-            return Ok(ResponseBody::local(response));
-        }
-        let (origin, is_grpc) = (headers.get(ORIGIN).cloned(), is_grpc(headers));
-        let active = exchange.active;
-        let record = exchange.record;
-        let exchange = Exchange { record: &mut *record, ..exchange };
-        let result = self.with_error_format(ctx, parts, exchange).await;
-        // Errors get CORS headers too, or scripts could not read when to retry.
-        let mut response = match result {
-            Err(failure) if is_grpc || active.is_some_and(|it| it.refused().is_some()) => {
-                return Err(failure);
-            }
-            result => record.or_local_reply(result),
-        };
-        cors.apply_headers(response.headers_mut(), origin.as_ref(), false);
-        Ok(response)
+/// Records a failure and builds the response that reports it.
+fn error_response(
+    failure: EdgeError,
+    active: Option<&ActiveRequest>,
+    is_grpc: bool,
+    record: &mut AccessRecord,
+) -> Response<ResponseBody> {
+    // The framing layer may have refused the body meanwhile.
+    let refused = active.and_then(ActiveRequest::refused);
+    let failure = refused.map_or(failure, EdgeError::from);
+    record.reason = failure.reason;
+    record.status = failure.status;
+    ResponseBody::local(if is_grpc { failure.to_grpc_response() } else { failure.to_response() })
+}
+
+/// Refuses the methods that no route serves.
+#[inline]
+fn check_method(method: &Method) -> Result<(), EdgeError> {
+    if *method == Method::CONNECT || *method == Method::TRACE {
+        return Err(method_not_allowed(Some(
+            "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS".into(),
+        )));
     }
+    Ok(())
+}
 
-    /// Runs the route, applying its error format if it has one.
-    async fn with_error_format(
-        &self,
-        ctx: &RoutedRequest<'_>,
-        parts: RequestParts,
-        exchange: Exchange<'_, D::Snapshot>,
-    ) -> Result<Response<ResponseBody>, EdgeError> {
-        match &ctx.route.errors {
-            None => self.run_route(ctx, parts, exchange).await,
-            Some(format) => self.format_errors(format, ctx, parts, exchange).await,
-        }
-    }
-
-    /// Gets the decision and runs the route's action.
-    pub(crate) async fn run_route(
-        &self,
-        ctx: &RoutedRequest<'_>,
-        parts: RequestParts,
-        exchange: Exchange<'_, D::Snapshot>,
-    ) -> Result<Response<ResponseBody>, EdgeError> {
-        if let Action::None = ctx.route.action {
-            return Err(NO_ROUTE);
-        }
-        if let Some(max) = ctx.route.action.body_bytes_max()
-            && content_length(&parts.headers).is_some_and(|length| length > max)
-        {
-            return Err(BODY_TOO_LONG);
-        }
-        let allowed = match self.decide(ctx, &parts.headers, exchange.snapshot).await {
-            Verdict::Allowed(allowed) => allowed,
-            Verdict::Denied { response, reason } => {
-                exchange.record.reason = reason;
-                exchange.record.status = response.status();
-                return Ok(ResponseBody::local(response));
-            }
-        };
-        exchange.record.subject = allowed.subject();
-        match &ctx.route.action {
-            Action::None => Err(NO_ROUTE),
-            Action::Forward(forward) => match &forward.transform {
-                None => self.forward(ctx, forward, parts, allowed, exchange).await,
-                Some(transform) => {
-                    Box::pin(self.transform(ctx, forward, transform, parts, allowed, exchange))
-                        .await
-                }
-            },
-            Action::Compose(compose) => {
-                Box::pin(self.compose(ctx, compose, parts, allowed, exchange)).await
-            }
-            Action::Redirect(redirect) => {
-                let response = ResponseBody::local(redirect.to_response(ctx)?);
-                Ok(finalize_response(response, ctx, allowed))
-            }
-            Action::Reply(reply) => {
-                Ok(finalize_response(ResponseBody::local(reply.to_response()), ctx, allowed))
-            }
-        }
-    }
-
-    async fn decide(
-        &self,
-        ctx: &RoutedRequest<'_>,
-        headers: &HeaderMap,
-        snapshot: &D::Snapshot,
-    ) -> Verdict {
-        let path = &*ctx.path.path;
-        let target = match ctx.path.query {
-            Some(query) => Cow::Owned(format!("{path}?{query}")),
-            None => Cow::Borrowed(path),
-        };
-        let request = DecisionRequest {
-            route: &ctx.route.id,
-            route_hash: &ctx.route.hash,
-            fails_open: ctx.route.fails_open,
-            method: ctx.method.as_str(),
-            scheme: ctx.downstream.scheme(),
-            host: ctx.host,
-            target: &target,
-            headers,
-            client: ctx.client,
-            principal: ctx.downstream.principal.as_deref(),
-            identity: &ctx.route.identity,
-        };
-        self.decide.decide(snapshot, &request).await
+/// The normalized host that routes are matched against.
+#[inline]
+fn routing_host(raw_host: &str, version: Version) -> Result<Cow<'_, str>, EdgeError> {
+    match raw_host {
+        // A request without a host matches only routes for all hosts.
+        "" if version == Version::HTTP_10 => Ok("".into()),
+        _ => route::normalize_host(raw_host).ok_or(NO_HOST),
     }
 }
 
-fn content_length(headers: &HeaderMap) -> Option<u64> {
-    headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+/// The client's address, resolved through trusted proxies, and where it was taken from.
+#[inline]
+fn client_address(
+    downstream: &Downstream,
+    table: &RouteTable,
+    headers: &HeaderMap,
+) -> (Option<IpAddr>, ClientSource) {
+    let Some(peer) = downstream.peer else { return (None, ClientSource::Connection) };
+    let (client, source) = downstream.trusted_proxies(table).resolve_client(peer, headers);
+    (Some(client), source)
 }
 
 /// Adds rate limit, caching and route headers to a response.

@@ -9,6 +9,7 @@ use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 
+use crate::access_record::AccessRecord;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::{AttemptGuard, Dispatch};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
@@ -58,11 +59,8 @@ impl<D: Decide> Edge<D> {
         let dispatch =
             Dispatch { forward, client: ctx.client, deadline, trailers: hop_options.trailers };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
-        let mut head = RequestHead {
-            method: forward.method.as_ref().unwrap_or(ctx.method).clone(),
-            uri,
-            headers,
-        };
+        let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
+        let mut head = RequestHead { method, uri, headers };
         let is_h1 = service.protocol == Protocol::Http1;
         if let (Some(client), Some(active), &Method::GET, true) =
             (upgrade, exchange.active, ctx.method, is_h1)
@@ -102,10 +100,7 @@ impl<D: Decide> Edge<D> {
         record.record_outcome(&result, deadline);
         let result = match (result, forward.fallback.as_deref()) {
             (Err(error), Some(fallback))
-                if error.is_upstream_fault()
-                    && !record.reached_upstream
-                    && upload.is_replayable()
-                    && !fallback.is(service) =>
+                if can_fall_back(error, record, upload) && !fallback.is(service) =>
             {
                 Box::pin(self.fall_back(&dispatch, fallback, error, &head, upload, record)).await
             }
@@ -157,6 +152,11 @@ impl<D: Decide> Edge<D> {
         // Last, so that nothing overrides them.
         set_identity_headers(headers, allowed);
     }
+}
+
+/// Whether a failed request may go to a fallback: no upstream got it, and its body can be resent.
+fn can_fall_back(error: UpstreamError, record: &AccessRecord, upload: &Upload) -> bool {
+    error.is_upstream_fault() && !record.reached_upstream && upload.is_replayable()
 }
 
 /// Replaces the identity headers. Also drops `Expect`, which the edge handles itself.

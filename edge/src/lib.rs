@@ -38,6 +38,7 @@ mod redirect;
 mod request_context;
 mod response;
 mod rewrite;
+mod route_action;
 mod route_table;
 mod routing;
 mod supervisor;

@@ -19,7 +19,6 @@ use crate::fault_injector::FaultInjector;
 use crate::held_port::HeldPort;
 use crate::network::{LinkEndpoint, Links};
 use crate::process::{Process, Signal};
-use crate::wait::{self, Probe};
 
 /// The names of the nodes.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -295,27 +294,6 @@ impl Cluster {
         self.rejoin(name, process).await
     }
 
-    /// Waits until every node sees exactly these voters in every group.
-    ///
-    /// # Errors
-    /// When that takes too long.
-    pub async fn wait_members(&self, names: &[&str]) -> anyhow::Result<()> {
-        for node in &self.nodes {
-            wait::until("members", HEALTHY_TIMEOUT, async || {
-                let status = match node.status() {
-                    Ok(status) => status,
-                    Err(error) => return Probe::NotYet(format!("{error:#}")),
-                };
-                let members = status["members"].as_array().into_iter().flatten();
-                let members: Vec<_> = members.filter_map(|one| one["name"].as_str()).collect();
-                let is_match = members == names && status["is_whole"] == true;
-                if is_match { Probe::Ready(()) } else { Probe::NotYet(status.to_string()) }
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
     /// Replaces a node's certificate and trusted CAs (in PEM).
     ///
     /// # Errors
@@ -343,23 +321,6 @@ impl Cluster {
     /// When they were started without.
     pub fn faults(&self) -> anyhow::Result<&FaultInjector> {
         self.faults.as_ref().context("a cluster that cannot fail")
-    }
-
-    /// Waits until every group has a leader that every node knows.
-    ///
-    /// # Errors
-    /// When that takes too long.
-    pub async fn wait_healthy(&self) -> anyhow::Result<()> {
-        for node in &self.nodes {
-            let healthy =
-                wait::until("a whole cluster", HEALTHY_TIMEOUT, async || match node.status() {
-                    Ok(status) if status["is_whole"] == true => Probe::Ready(()),
-                    Ok(status) => Probe::NotYet(status.to_string()),
-                    Err(error) => Probe::NotYet(format!("{error:#}")),
-                });
-            healthy.await.with_context(|| node.process.log_tail())?;
-        }
-        Ok(())
     }
 
     /// The folder with its files.

@@ -9,6 +9,7 @@ pub mod ads;
 pub mod binary;
 pub mod certificates;
 pub mod cluster;
+mod cluster_health;
 mod cluster_leader;
 mod cluster_node;
 pub mod curl;

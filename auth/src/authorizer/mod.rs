@@ -9,6 +9,8 @@
 
 mod authorized;
 mod provider;
+#[cfg(test)]
+mod provider_tests;
 mod route_limit;
 mod rule;
 #[cfg(test)]

@@ -15,34 +15,13 @@
 use std::time::Duration;
 
 use super::breaker_config::{BreakerConfig, Cause, HalfOpen, Outcome, State};
+use super::breaker_permit::{OpenError, Permit};
 use super::rolling_window::{Count, RollingWindow};
 use crate::time::{Monotonic, saturating_nanos};
 
 /// Delay after a probe that its client abandoned. It doubles each time, or a hanging endpoint would
 /// get one probe per impatient client.
 const PROBE_BACKOFF: Duration = Duration::from_secs(1);
-
-/// Permission to send one request. Its result must always be reported to [`Breaker::record`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Permit {
-    epoch: u64,
-    /// Whether this request decides if others follow.
-    pub is_probe: bool,
-}
-
-impl Permit {
-    /// A permit for a request that found the breaker closed in this epoch.
-    pub const fn for_epoch(epoch: u64) -> Self {
-        Self { epoch, is_probe: false }
-    }
-}
-
-/// The breaker is open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OpenError {
-    /// Time until the next request may be sent.
-    pub retry_after: Duration,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {

@@ -6,6 +6,7 @@
 //! pure: the edge and the cluster supply locks, time and randomness.
 
 pub mod breaker_config;
+mod breaker_permit;
 mod canary_analysis;
 pub mod circuit_breaker;
 pub mod emergency_brake;
@@ -20,7 +21,8 @@ pub mod verdict;
 pub mod weight;
 
 pub use self::breaker_config::{BreakerConfig, Cause, ErrorRate, HalfOpen, Outcome, State};
-pub use self::circuit_breaker::{Breaker, OpenError, Permit};
+pub use self::breaker_permit::{OpenError, Permit};
+pub use self::circuit_breaker::Breaker;
 pub use self::emergency_brake::EmergencyBrake;
 pub use self::outlier_detection::{OutlierDetection, Sample};
 pub use self::retry_budget::RetryBudget;

@@ -3,7 +3,8 @@
 use tollgate_core::time::{ManualClock, Wall};
 
 use super::*;
-use crate::upstream::service::{EJECTION, PickContext};
+use crate::upstream::load_balancer::PickContext;
+use crate::upstream::service::EJECTION;
 use crate::upstream::{Service, maglev};
 
 const fn at(seconds: u64) -> Monotonic {

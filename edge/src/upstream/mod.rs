@@ -16,6 +16,7 @@ mod health_check;
 mod http1;
 mod http2;
 mod lenient_stream;
+mod load_balancer;
 mod maglev;
 mod outlier_detection;
 mod pool;

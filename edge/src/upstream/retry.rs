@@ -15,7 +15,8 @@ use tollgate_core::traffic::{Outcome, Permit};
 use super::attempt_error::{AttemptError, Delivery};
 use super::classify::{is_unavailable, outcome};
 use super::endpoint::{Endpoint, InFlightGuard};
-use super::service::{Balance, PickContext, PickError};
+use super::load_balancer::{PickContext, PickError};
+use super::service::Balance;
 use super::timeouts::Deadlines;
 use super::{
     Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,

@@ -11,6 +11,7 @@ mod client;
 pub(crate) mod convert;
 mod forward_client;
 mod forward_server;
+mod interceptor;
 mod peer;
 mod refusals;
 mod secret;

@@ -14,18 +14,18 @@ use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::peer_server::{self, PeerServer};
 use tollgate_proto::peer::snapshot_request::Part;
-use tonic::service::Interceptor;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::convert;
 use super::forward_server;
+use super::interceptor::AuthInterceptor;
 use super::peer::{
     CONNECTION_WINDOW, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW,
 };
-use super::refusals::{NOT_A_MEMBER, Refusal, RefusalStats};
-use super::secret::{ClusterSecret, RejectedPeers};
-use super::transport::{AuthFlag, Incoming, bounded};
+use super::refusals::{NOT_A_MEMBER, RefusalStats};
+use super::secret::ClusterSecret;
+use super::transport::{Incoming, bounded};
 use crate::codec::{self, MalformedError};
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::meta::ClusterId;
@@ -116,35 +116,6 @@ pub(crate) async fn serve(
         .serve_with_incoming_shutdown(service, incoming, shutdown.cancelled_owned());
     if let Err(error) = served.await {
         tracing::error!(event = "peer_listener_ended", %error);
-    }
-}
-
-/// Checks the cluster secret before any of the message is read.
-#[derive(Clone)]
-struct AuthInterceptor {
-    secret: ClusterSecret,
-    rejected: Arc<RejectedPeers>,
-    refusals: Arc<RefusalStats>,
-}
-
-impl AuthInterceptor {
-    fn new(secret: ClusterSecret, refusals: Arc<RefusalStats>) -> Self {
-        Self { secret, rejected: Arc::default(), refusals }
-    }
-}
-
-impl Interceptor for AuthInterceptor {
-    fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        if !self.secret.verify(request.metadata()) {
-            let _ = self.refusals.count(Refusal::WrongSecret);
-            self.rejected.add(request.metadata());
-            return Err(Status::unauthenticated("not the secret of this cluster"));
-        }
-        self.rejected.remove(request.metadata());
-        if let Some(flag) = request.extensions().get::<AuthFlag>() {
-            flag.set();
-        }
-        Ok(request)
     }
 }
 

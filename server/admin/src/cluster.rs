@@ -11,7 +11,8 @@ use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::http::v1::Object;
 
-use super::api::{Api, ApiError};
+use super::api::Api;
+use super::error::ApiError;
 
 /// The cluster operations behind the admin API.
 pub trait ClusterAdmin: Send + Sync {

@@ -13,7 +13,7 @@ use tollgate_proto::ratelimit::{self, Bounds};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_telemetry::time_format;
 
-use super::api::ApiError;
+use super::error::ApiError;
 use super::{counter_row, limits};
 
 /// Explains the request in `body`, a `RateLimitRequest` in JSON.

@@ -15,7 +15,7 @@ use tollgate_service::authorize::MatchedLimits;
 use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
 use tollgate_telemetry::time_format;
 
-use super::api::ApiError;
+use super::error::ApiError;
 use super::services;
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.

@@ -1,13 +1,11 @@
 //! An in-memory admin API for tests, with a token of each kind and real connections.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use http::header::AUTHORIZATION;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt as _, Full};
@@ -15,10 +13,8 @@ use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use metrics_exporter_prometheus::PrometheusBuilder;
-use parking_lot::Mutex;
 use tokio::net::UnixStream;
 use tollgate_api::role::{Permission, Role};
-use tollgate_api::view::{ClusterView, GatewayView};
 use tollgate_auth::Peppers;
 use tollgate_config::{IssueSettings, ResponseOptions};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
@@ -30,7 +26,6 @@ use tollgate_core::traffic::{Plan, Rollout};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::TlsAcceptor;
-use tollgate_raft::node::{ChangeError, ClusterChange};
 use tollgate_registry::access::{AccessControl, PeerIdentity, TokenSpec};
 use tollgate_registry::{Registry, RevocationRecord, RolloutRecord, Subject};
 use tollgate_reload::ConfigStatus;
@@ -41,8 +36,8 @@ use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
 use tollgate_service::http::Http1Bounds;
 use tollgate_testing::block_on::BlockOn as _;
 
-use super::cluster::ClusterAdmin;
 use super::endpoints::{AdminOp, Endpoint};
+use super::fake_cluster::FakeCluster;
 use super::{Api, ApiParts};
 use crate::listener::{Admin, AdminConnections};
 
@@ -361,47 +356,4 @@ pub(super) fn create_token(
     let spec = TokenSpec { name: "t".into(), role, permissions, ttl: Some(ttl) };
     let (token, record) = access.create_token(&spec).unwrap();
     (record.id.to_string(), format!("Bearer {}", token.reveal()))
-}
-
-/// A fake cluster that applies every change, and confirms it unless set to time out.
-#[derive(Default)]
-pub(super) struct FakeCluster {
-    pub(super) changes: Mutex<Vec<ClusterChange>>,
-    pub(super) times_out: AtomicBool,
-}
-
-impl ClusterAdmin for FakeCluster {
-    fn refresh_metrics(&self) {}
-
-    fn view(&self, _: bool) -> ClusterView {
-        ClusterView {
-            node: "a".to_owned(),
-            id: "1".to_owned(),
-            cluster: None,
-            is_whole: false,
-            troubles: Vec::new(),
-            members: Vec::new(),
-            feature_level: 0,
-            invited: Vec::new(),
-            groups: Vec::new(),
-            gateway: GatewayView::default(),
-        }
-    }
-
-    fn check(&self, change: &ClusterChange) -> Result<(), String> {
-        match change {
-            ClusterChange::Invite(name) if name == "a" => Err("a is a member".to_owned()),
-            _ => Ok(()),
-        }
-    }
-
-    fn change(&self, change: ClusterChange) -> BoxFuture<'static, Result<(), ChangeError>> {
-        self.changes.lock().push(change);
-        let times_out = self.times_out.load(Ordering::Relaxed);
-        Box::pin(async move { if times_out { Err(ChangeError::NoResponse) } else { Ok(()) } })
-    }
-
-    fn backup(&self, _: PathBuf) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
 }

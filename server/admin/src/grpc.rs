@@ -24,8 +24,9 @@ use tollgate_service::native::NativeError;
 use tollgate_telemetry::catch_panic::{catch_panic, catch_panic_async};
 use tonic::{Request, Response, Status};
 
-use super::api::{Api, ApiError, ROWS_DEFAULT, TOP_ROWS_DEFAULT};
+use super::api::{Api, ROWS_DEFAULT, TOP_ROWS_DEFAULT};
 use super::counters::{self, ROWS_MAX, Search, SortBy};
+use super::error::ApiError;
 use super::grpc_keys;
 
 /// The service.

@@ -12,7 +12,8 @@ use tollgate_proto::v1::{
 };
 use tollgate_registry::access::Actor;
 
-use super::api::{Api, ApiError};
+use super::api::Api;
+use super::error::ApiError;
 use super::keys::{
     CreateKeyRequest, KeyFilter, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };

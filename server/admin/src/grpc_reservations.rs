@@ -9,7 +9,8 @@ use tollgate_proto::v1::{
 };
 use tollgate_registry::access::Actor;
 
-use super::api::{Api, ApiError};
+use super::api::Api;
+use super::error::ApiError;
 use super::reservations::{self, ReleaseRequest, Search};
 
 impl Api {

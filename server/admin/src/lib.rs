@@ -9,6 +9,7 @@ mod cluster;
 mod counter_row;
 mod counters;
 mod endpoints;
+mod error;
 mod explain;
 mod explain_request;
 mod grpc;
@@ -51,8 +52,12 @@ mod access_tests;
 #[cfg(test)]
 mod audit_tests;
 #[cfg(test)]
+mod fake_cluster;
+#[cfg(test)]
 mod fixture;
 #[cfg(test)]
 mod grpc_tests;
+#[cfg(test)]
+mod keys_tests;
 #[cfg(test)]
 mod preview_tests;

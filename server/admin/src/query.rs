@@ -1,6 +1,6 @@
 //! Parses query strings: percent-decoded, with unknown and repeated names refused.
 
-use super::api::ApiError;
+use super::error::ApiError;
 
 /// The pairs of a query.
 #[derive(Debug)]

@@ -20,9 +20,10 @@ use tollgate_service::decide::{
 };
 use tollgate_telemetry::time_format;
 
-use super::api::{Api, ApiError, ROWS_DEFAULT, parse_counter_key};
+use super::api::{Api, ROWS_DEFAULT, parse_counter_key};
 use super::counter_row;
 use super::counters::{ROWS_MAX, label_contains};
+use super::error::ApiError;
 use super::query::Query;
 
 /// Reservations released concurrently, so that a cluster batches them.

@@ -12,8 +12,9 @@ use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{KeyError, RevocationRecord, Subject};
 use tollgate_telemetry::time_format::rfc3339;
 
-use super::api::{Api, ApiError, ROWS_DEFAULT};
+use super::api::{Api, ROWS_DEFAULT};
 use super::counters::ROWS_MAX;
+use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
 

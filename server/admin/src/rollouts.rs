@@ -11,7 +11,8 @@ use tollgate_registry::{RolloutRecord, audit};
 use tollgate_service::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
 use tollgate_telemetry::time_format::{self, rfc3339};
 
-use super::api::{Api, ApiError};
+use super::api::Api;
+use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
 

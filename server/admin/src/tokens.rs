@@ -15,7 +15,7 @@ use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::http::v1::Object;
 use tollgate_telemetry::time_format;
 
-use super::api::ApiError;
+use super::error::ApiError;
 
 /// The body of `POST /v1/tokens`.
 #[derive(Debug, Deserialize, JsonSchema)]

@@ -12,8 +12,9 @@ use tollgate_core::plan::Operation;
 use tollgate_service::decide::CallOptions;
 use tollgate_telemetry::time_format::seconds;
 
-use super::api::{Api, ApiError};
+use super::api::Api;
 use super::counters::{self, ROWS_MAX, Search};
+use super::error::ApiError;
 use super::query::Query;
 use super::quotas::{self, Owner};
 

@@ -21,6 +21,8 @@ mod record_key;
 mod revocations;
 mod rollouts;
 mod single_node;
+#[cfg(test)]
+mod single_node_tests;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::Addresses;
+use super::sockets::Addresses;
 use crate::demo::DemoKeys;
 
 /// What listens where, requests worth trying, and what comes next.

@@ -19,20 +19,17 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::EvictionPolicy;
-use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options};
+use tollgate_runtime::cores::{Acceptor, Cores, Options};
 use tollgate_runtime::drain::DrainSignal;
-use tollgate_service::authorize::{AuthzService, HttpAuthz};
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::{self, AttachedEdges};
-use tollgate_service::grpc::{
-    ExtAuthz, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
-};
-use tollgate_service::http::{DecideHttp, Http1Bounds, HttpServer, NativeHttp};
-use tollgate_service::native::{self, NativeApi};
+use tollgate_service::grpc::Health;
+use tollgate_service::http::{Http1Bounds, HttpServer};
 use tollgate_telemetry::metrics;
 
 use super::acceptors::{Acceptors, AllowLists};
 use super::fd_limits::FdShares;
+use super::services::{DecideServices, decide, decide_http, native};
 use super::sockets::Addresses;
 use super::telemetry;
 
@@ -103,13 +100,9 @@ impl Listeners {
         addresses: &Addresses,
         socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
-        let ListenerDeps { decider, health, metrics, state, status, access, .. } = parts;
-        let (shares, budget, page) = (parts.shares, parts.budget, parts.page);
-        let (callers, operators, admin_socket) =
-            (parts.callers, parts.operators, parts.admin_socket);
-        let decided_by = parts.decided_by;
+        let (shares, budget) = (parts.shares, parts.budget);
         let body_bytes_max = config.bounds.message_bytes_max;
-        let (clock, mut renewals) = (Arc::clone(decider.clock()), Vec::new());
+        let (clock, mut renewals) = (Arc::clone(parts.decider.clock()), Vec::new());
         let mut acceptor = |name, tls: &Option<Tls>, protocol| -> anyhow::Result<TlsAcceptor> {
             let Some(tls) = tls else { return Ok(TlsAcceptor::plaintext()) };
             let result = TlsAcceptor::tls(name, tls, protocol, budget, Arc::clone(&clock));
@@ -121,37 +114,17 @@ impl Listeners {
         let decide_tls = acceptor("decide", &at.decide_tls, Protocol::H2)?;
         let edges =
             edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
-        let edge = (!edges.is_empty()).then(|| {
-            let limits = options("edge", workers(config), shares.edge);
-            tollgate_proxy::EdgeServer::start(
-                &edges,
-                &at.edge_connection,
-                limits,
-                &decider,
-                decided_by,
-                &callers,
-            )
-        });
-        let edge = edge.transpose()?;
-        let native = native(config, &decider, &access);
-        let edges = edge_control_service(
-            config,
-            Arc::clone(&parts.registry),
-            Arc::clone(&parts.attached),
-            &decider,
-            &access,
-            callers.clone(),
-        );
+        let edge = start_edge(config, &edges, &parts)?;
+        let native = native(config, &parts.decider, &parts.access);
+        let edges = edge_control_service(config, &parts);
+        let ListenerDeps { decider, health, metrics, state, status, access, .. } = parts;
+        let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
         let services = DecideServices { health, native: native.clone(), edges, budget };
         let decide = decide(config, &decider, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
+        let http_native = native.for_listener(at.http_access());
         let http = HttpServer {
-            handler: decide_http(
-                config,
-                &decider,
-                native.for_listener(at.http_access()),
-                state.clone(),
-            ),
+            handler: decide_http(config, &decider, http_native, state.clone()),
             bounds: bounds.for_forward_auth(),
             budget,
             acceptor: acceptor("http", &at.http_tls, Protocol::Http1)?,
@@ -267,88 +240,37 @@ fn edges(
     Ok(edges)
 }
 
-fn rate_limit(config: &Config, decider: &Arc<Decider>, api: &'static str) -> RateLimit {
-    RateLimit::new(Arc::clone(decider), config.bounds.request_bounds(), api)
-}
-
-/// The adapter of the decide listener.
-fn native(config: &Config, decider: &Arc<Decider>, access: &Arc<AccessControl>) -> NativeApi {
-    let (decider, access) = (Arc::clone(decider), Arc::clone(access));
-    let parts = native::Shared { decider, access, bounds: config.bounds.request_bounds() };
-    NativeApi::new(parts, config.listeners.decide_access())
-}
-
-/// The http listener's handler.
-fn decide_http(
+/// Starts the edge's cores, if it has an address.
+fn start_edge(
     config: &Config,
-    decider: &Arc<Decider>,
-    native: NativeApi,
-    state: HealthState,
-) -> DecideHttp {
-    let (statistics, clock) = (decider.statistics(), decider.clock());
-    let authorize = AuthzService::new(Arc::clone(decider), "forward_auth");
-    DecideHttp {
-        rate_limit: rate_limit(config, decider, "json"),
-        stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
-        native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
-        state,
-        authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers),
-        proxies: config.listeners.authorizing_proxies.clone().into(),
+    edges: &[tollgate_proxy::EdgeListener],
+    parts: &ListenerDeps,
+) -> anyhow::Result<Option<tollgate_proxy::EdgeServer>> {
+    if edges.is_empty() {
+        return Ok(None);
     }
-}
-
-/// The services of the decide listener.
-struct DecideServices {
-    health: Health,
-    native: NativeApi,
-    edges: edge_control::ControlService,
-    budget: MemoryBudget,
+    let server = tollgate_proxy::EdgeServer::start(
+        edges,
+        &config.listeners.edge_connection,
+        options("edge", workers(config), parts.shares.edge),
+        &parts.decider,
+        parts.decided_by,
+        &parts.callers,
+    )?;
+    Ok(Some(server))
 }
 
 /// The control service for standalone edges.
-fn edge_control_service(
-    config: &Config,
-    registry: Arc<Registry>,
-    attached: Arc<AttachedEdges>,
-    decider: &Arc<Decider>,
-    access: &Arc<AccessControl>,
-    draining: DrainSignal,
-) -> edge_control::ControlService {
+fn edge_control_service(config: &Config, parts: &ListenerDeps) -> edge_control::ControlService {
     edge_control::ControlService::new(edge_control::ControlState {
-        registry,
-        attached,
-        access: Arc::clone(access),
+        registry: Arc::clone(&parts.registry),
+        attached: Arc::clone(&parts.attached),
+        access: Arc::clone(&parts.access),
         listener: config.listeners.decide_access(),
         secret: config.cluster.as_ref().map(|cluster| cluster.secret.clone()),
-        clock: Arc::clone(decider.clock()),
-        draining,
+        clock: Arc::clone(parts.decider.clock()),
+        draining: parts.callers.clone(),
     })
-}
-
-/// Returns the factory of each decide core's gRPC server.
-fn decide(
-    config: &Config,
-    decider: &Arc<Decider>,
-    DecideServices { health, native, edges, budget }: DecideServices,
-    acceptor: TlsAcceptor,
-    draining: DrainSignal,
-) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
-    let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
-    let (rate_limit, health) = (rate_limit(config, decider, "rls"), health.service());
-    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(decider), "ext_authz"));
-    let services = Services { rate_limit, authorization, native, edges, health };
-    let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
-    move |_| {
-        let stopwatches = Stopwatches {
-            rls: statistics.rls.stopwatch(Arc::clone(&clock)),
-            authorization: statistics.authorization.stopwatch(Arc::clone(&clock)),
-            native: statistics.native.stopwatch(Arc::clone(&clock)),
-        };
-        let (draining, acceptor) = (draining.clone(), acceptor.clone());
-        let service = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
-        GrpcServer { service, bounds: Http2Bounds::default(), budget, acceptor, age, draining }
-            .boxed()
-    }
 }
 
 const fn options(name: &'static str, count: usize, connections_max: usize) -> Options {

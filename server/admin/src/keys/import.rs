@@ -10,7 +10,8 @@ use tollgate_registry::{ExternalKey, ImportSummary, KeyError};
 
 use super::quote;
 use super::request::{ImportEntry, ImportKeysRequest, KeyValidator, parse_body};
-use crate::api::{Api, ApiError};
+use crate::api::Api;
+use crate::error::ApiError;
 
 /// Warnings in the answer to an import, and refused keys that it explains.
 const MESSAGES_MAX: usize = 20;

@@ -22,8 +22,9 @@ pub(super) use self::request::parse_body;
 pub(crate) use self::request::{
     CreateKeyRequest, ImportKeysRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };
-use super::api::{Api, ApiError, ROWS_DEFAULT};
+use super::api::{Api, ROWS_DEFAULT};
 use super::counters::ROWS_MAX;
+use super::error::ApiError;
 use super::query::Query;
 
 /// How long the previous secret stays valid after a rotation, by default.

@@ -12,7 +12,7 @@ use tollgate_core::time::Wall;
 use tollgate_registry::{KeySpec, KeyUpdate};
 use tollgate_service::http::v1::Object;
 
-use crate::api::ApiError;
+use crate::error::ApiError;
 
 /// The body of `POST /v1/keys`.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]

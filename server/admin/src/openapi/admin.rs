@@ -47,14 +47,12 @@ impl OperationBuilder<'_> {
                 operation
             }
             AdminOp::ExplainRequest => {
-                let body = self.schemas.request::<view::ExplainInput>();
                 let about =
                     "Says whether a request may go on that a proxy would ask about, and why.";
-                let mut operation = self
-                    .returning::<view::ExplainedRequest>("explainRequest", about)
-                    .with_body_errors();
-                operation.body = Some(body);
-                operation
+                self.with_body::<view::ExplainInput, view::ExplainedRequest>(
+                    "explainRequest",
+                    about,
+                )
             }
             AdminOp::Status => {
                 self.returning::<view::Status>("status", "Shows the state of the node.")
@@ -67,14 +65,9 @@ impl OperationBuilder<'_> {
                 .query("hashes", "Also a hash of each group's state. Default: false.", &boolean())
                 .error(404, "`no_cluster`: the node counts alone."),
             AdminOp::ChangeCluster => {
-                let body = self.schemas.request::<ClusterRequest>();
                 let about =
                     "Changes who belongs to the cluster, or who leads, or writes a copy of it.";
-                let mut operation = self
-                    .returning::<view::ClusterChanged>("changeCluster", about)
-                    .with_body_errors();
-                operation.body = Some(body);
-                operation
+                self.with_body::<ClusterRequest, view::ClusterChanged>("changeCluster", about)
                     .error(404, "`no_cluster`: the node counts alone.")
                     .error(409, "`conflict`: it makes no sense now, or would do harm.")
                     .dry_run()
@@ -82,30 +75,7 @@ impl OperationBuilder<'_> {
             AdminOp::Whoami => {
                 self.returning::<view::Whoami>("whoami", "Says who the caller is taken for.")
             }
-            AdminOp::ListTokens => {
-                self.returning::<view::Tokens>("listTokens", "Shows all tokens.")
-            }
-            AdminOp::CreateToken => {
-                let body = self.schemas.request::<CreateTokenRequest>();
-                let about = "Makes a token, which is shown in this answer and never again.";
-                let mut operation =
-                    self.returning::<view::TokenCreated>("createToken", about).with_body_errors();
-                operation.body = Some(body);
-                operation.error(503, REMOVED).dry_run()
-            }
-            AdminOp::RevokeToken => self
-                .returning::<view::Revoked>("revokeToken", "Ends a token.")
-                .path_param(
-                    "The token's public part.",
-                    &json!({ "type": "string", "minLength": 1 }),
-                )
-                .error(404, "`no_token`: there is none of this name.")
-                .error(
-                    503,
-                    "`not_shared`: it is revoked here, and other members may still take it.",
-                )
-                .error(503, REMOVED)
-                .dry_run(),
+            AdminOp::ListTokens | AdminOp::CreateToken | AdminOp::RevokeToken => tokens(self),
             AdminOp::ListRevocations | AdminOp::Revoke | AdminOp::Unrevoke => revocations(self),
             AdminOp::Usage => usage(self),
             AdminOp::ListRollouts | AdminOp::ChangeRollout => rollouts(self),
@@ -282,6 +252,26 @@ fn rollouts(builder: OperationBuilder<'_>) -> Operation {
         builder.with_body::<RolloutRequest, view::RolloutChanged>("changeRollout", about);
     let operation = operation.path_param("The rollout's name.", &text());
     with_write_errors(operation.error(404, NO_ROLLOUT).dry_run())
+}
+
+fn tokens(builder: OperationBuilder<'_>) -> Operation {
+    match builder.verb.op {
+        AdminOp::ListTokens => builder.returning::<view::Tokens>("listTokens", "Shows all tokens."),
+        AdminOp::CreateToken => {
+            let about = "Makes a token, which is shown in this answer and never again.";
+            builder
+                .with_body::<CreateTokenRequest, view::TokenCreated>("createToken", about)
+                .error(503, REMOVED)
+                .dry_run()
+        }
+        _ => builder
+            .returning::<view::Revoked>("revokeToken", "Ends a token.")
+            .path_param("The token's public part.", &json!({ "type": "string", "minLength": 1 }))
+            .error(404, "`no_token`: there is none of this name.")
+            .error(503, "`not_shared`: it is revoked here, and other members may still take it.")
+            .error(503, REMOVED)
+            .dry_run(),
+    }
 }
 
 fn usage(builder: OperationBuilder<'_>) -> Operation {

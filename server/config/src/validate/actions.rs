@@ -35,41 +35,7 @@ impl Validator<'_> {
         services: &Services,
         rollouts: &Rollouts,
     ) -> Route {
-        let (upstream, compose) = (raw.upstream.is_some(), raw.compose.is_some());
-        let is_set = [upstream, compose, raw.redirect.is_some(), raw.answer.is_some()];
-        if is_set.iter().filter(|is_set| **is_set).count() > 1 {
-            let message = "has one of `upstream`, `compose`, `redirect` and `answer`, not several";
-            self.issues.push(self.document.issue(key_path, message));
-        }
-        let action = if let Some(upstream) = &raw.upstream {
-            let forward = self.forward(
-                &key_path.key("upstream"),
-                &raw.id,
-                upstream,
-                matches,
-                services,
-                rollouts,
-            );
-            let transformed =
-                forward.map(|forward| self.with_transforms(key_path, raw, matches, forward));
-            transformed.map_or(Action::None, Action::Forward)
-        } else if let Some(compose) = &raw.compose {
-            let compose = self.compose(
-                &key_path.key("compose"),
-                &raw.id,
-                compose,
-                matches,
-                services,
-                rollouts,
-            );
-            compose.map_or(Action::None, |compose| Action::Compose(Box::new(compose)))
-        } else if let Some(redirect) = &raw.redirect {
-            Action::Redirect(self.redirect(&key_path.key("redirect"), redirect, matches))
-        } else if let Some(answer) = &raw.answer {
-            Action::Reply(self.reply(&key_path.key("answer"), answer))
-        } else {
-            Action::None
-        };
+        let action = self.action(key_path, raw, matches, services, rollouts);
         let path = matches.map(|matches| &matches.path);
         let edits =
             |this: &mut Self, key, edits| this.header_edits(&key_path.key(key), edits, path);
@@ -99,6 +65,52 @@ impl Validator<'_> {
             identity: Box::default(),
         };
         Route { identity: route.identity_attributes(), ..route }
+    }
+
+    /// Builds the route's action, of which it may have only one.
+    fn action(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &RawRoute,
+        matches: Option<&Match>,
+        services: &Services,
+        rollouts: &Rollouts,
+    ) -> Action {
+        let (upstream, compose) = (raw.upstream.is_some(), raw.compose.is_some());
+        let is_set = [upstream, compose, raw.redirect.is_some(), raw.answer.is_some()];
+        if is_set.iter().filter(|is_set| **is_set).count() > 1 {
+            let message = "has one of `upstream`, `compose`, `redirect` and `answer`, not several";
+            self.issues.push(self.document.issue(key_path, message));
+        }
+        if let Some(upstream) = &raw.upstream {
+            let forward = self.forward(
+                &key_path.key("upstream"),
+                &raw.id,
+                upstream,
+                matches,
+                services,
+                rollouts,
+            );
+            let transformed =
+                forward.map(|forward| self.with_transforms(key_path, raw, matches, forward));
+            transformed.map_or(Action::None, Action::Forward)
+        } else if let Some(compose) = &raw.compose {
+            let compose = self.compose(
+                &key_path.key("compose"),
+                &raw.id,
+                compose,
+                matches,
+                services,
+                rollouts,
+            );
+            compose.map_or(Action::None, |compose| Action::Compose(Box::new(compose)))
+        } else if let Some(redirect) = &raw.redirect {
+            Action::Redirect(self.redirect(&key_path.key("redirect"), redirect, matches))
+        } else if let Some(answer) = &raw.answer {
+            Action::Reply(self.reply(&key_path.key("answer"), answer))
+        } else {
+            Action::None
+        }
     }
 
     fn forward(

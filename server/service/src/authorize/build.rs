@@ -24,42 +24,7 @@ pub fn authorization(
     let (listed, registry) = (Arc::clone(&sources.revoked), Arc::clone(&sources.registry));
     let revoked: Arc<dyn Revocations> =
         Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
-    let provider = |provider: &tollgate_config::authorization::Provider| {
-        let by = match &provider.kind {
-            ProviderSettings::Certificate { certificates, proxies: vouchers } => {
-                ProviderKind::Certificate {
-                    certificates: certificates.clone(),
-                    trusted_proxies: vouchers.clone(),
-                }
-            }
-            ProviderSettings::ApiKey { locations: places, is_forwarded, settings } => {
-                ProviderKind::ApiKey {
-                    sources: places.clone(),
-                    is_forwarded: *is_forwarded,
-                    keys: ApiKeys::new(settings.clone(), Arc::clone(&sources.registry) as _),
-                }
-            }
-            ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {
-                let keys: Arc<dyn KeyStore> = match keys {
-                    KeySource::Local(keys) => {
-                        let set = keys.current().ok();
-                        let skipped = set.iter().flat_map(|set| set.skipped());
-                        skipped.for_each(|key| log_skipped_key(&provider.name, key));
-                        Arc::new(keys.clone())
-                    }
-                    KeySource::Remote(fetched) => sources.keys(fetched),
-                };
-                let (revoked, cache) = (Arc::clone(&revoked), Arc::clone(&sources.tokens));
-                ProviderKind::Token {
-                    sources: places.clone(),
-                    is_forwarded: *is_forwarded,
-                    verifier: jwt::Verifier::new(settings.clone(), keys, revoked, cache),
-                }
-            }
-        };
-        Provider { name: Arc::clone(&provider.name), kind: by }
-    };
-    let providers = config.providers.iter().map(provider).collect();
+    let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
     let authorizer = Authorizer::new(config.routes.clone(), providers, config.tolerated);
     let authorizer = authorizer.unwrap_or_else(|same| {
         // Configurations are validated beforehand; one that was not denies everything.
@@ -87,6 +52,47 @@ pub fn authorization(
         log: config.log,
         rollouts: Arc::clone(&config.rollouts),
     }
+}
+
+/// Builds one authentication provider.
+fn provider(
+    provider: &tollgate_config::authorization::Provider,
+    sources: &SharedAuthState,
+    revoked: &Arc<dyn Revocations>,
+) -> Provider {
+    let kind = match &provider.kind {
+        ProviderSettings::Certificate { certificates, proxies: vouchers } => {
+            ProviderKind::Certificate {
+                certificates: certificates.clone(),
+                trusted_proxies: vouchers.clone(),
+            }
+        }
+        ProviderSettings::ApiKey { locations: places, is_forwarded, settings } => {
+            ProviderKind::ApiKey {
+                sources: places.clone(),
+                is_forwarded: *is_forwarded,
+                keys: ApiKeys::new(settings.clone(), Arc::clone(&sources.registry) as _),
+            }
+        }
+        ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {
+            let keys: Arc<dyn KeyStore> = match keys {
+                KeySource::Local(keys) => {
+                    let set = keys.current().ok();
+                    let skipped = set.iter().flat_map(|set| set.skipped());
+                    skipped.for_each(|key| log_skipped_key(&provider.name, key));
+                    Arc::new(keys.clone())
+                }
+                KeySource::Remote(fetched) => sources.keys(fetched),
+            };
+            let (revoked, cache) = (Arc::clone(revoked), Arc::clone(&sources.tokens));
+            ProviderKind::Token {
+                sources: places.clone(),
+                is_forwarded: *is_forwarded,
+                verifier: jwt::Verifier::new(settings.clone(), keys, revoked, cache),
+            }
+        }
+    };
+    Provider { name: Arc::clone(&provider.name), kind }
 }
 
 /// JWT revocations from the configuration and from operators.

@@ -1,0 +1,139 @@
+//! HOT PATH: runs a matched route: CORS, error format, body size, the decision, then its action.
+
+use std::borrow::Cow;
+
+use http::header::{CONTENT_LENGTH, ORIGIN};
+use http::{HeaderMap, Response};
+
+use crate::cors::Cors;
+use crate::decide::{Decide, DecisionRequest, Verdict};
+use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::failure::{BODY_TOO_LONG, EdgeError};
+use crate::grpc::is_grpc;
+use crate::preflight;
+use crate::request_context::NO_ROUTE;
+use crate::response::ResponseBody;
+use crate::route_table::Action;
+use crate::routing::RoutedRequest;
+
+impl<D: Decide> Edge<D> {
+    /// Answers preflights and adds CORS headers to other responses.
+    pub(crate) async fn with_cors(
+        &self,
+        cors: &Cors,
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        let headers = &parts.headers;
+        if preflight::method(ctx.method, headers).is_some() {
+            let mut response = cors.preflight_response(headers);
+            cors.apply_headers(response.headers_mut(), headers.get(ORIGIN), true);
+            return Ok(ResponseBody::local(response));
+        }
+        let (origin, is_grpc) = (headers.get(ORIGIN).cloned(), is_grpc(headers));
+        let active = exchange.active;
+        let record = exchange.record;
+        let exchange = Exchange { record: &mut *record, ..exchange };
+        let result = self.with_error_format(ctx, parts, exchange).await;
+        // Errors get CORS headers too, or scripts could not read when to retry.
+        let mut response = match result {
+            Err(failure) if is_grpc || active.is_some_and(|it| it.refused().is_some()) => {
+                return Err(failure);
+            }
+            result => record.or_local_reply(result),
+        };
+        cors.apply_headers(response.headers_mut(), origin.as_ref(), false);
+        Ok(response)
+    }
+
+    /// Runs the route, applying its error format if it has one.
+    pub(crate) async fn with_error_format(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        match &ctx.route.errors {
+            None => self.run_route(ctx, parts, exchange).await,
+            Some(format) => self.format_errors(format, ctx, parts, exchange).await,
+        }
+    }
+
+    /// Gets the decision and runs the route's action.
+    pub(crate) async fn run_route(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        parts: RequestParts,
+        exchange: Exchange<'_, D::Snapshot>,
+    ) -> Result<Response<ResponseBody>, EdgeError> {
+        if let Action::None = ctx.route.action {
+            return Err(NO_ROUTE);
+        }
+        if let Some(max) = ctx.route.action.body_bytes_max()
+            && content_length(&parts.headers).is_some_and(|length| length > max)
+        {
+            return Err(BODY_TOO_LONG);
+        }
+        let allowed = match self.decide(ctx, &parts.headers, exchange.snapshot).await {
+            Verdict::Allowed(allowed) => allowed,
+            Verdict::Denied { response, reason } => {
+                exchange.record.reason = reason;
+                exchange.record.status = response.status();
+                return Ok(ResponseBody::local(response));
+            }
+        };
+        exchange.record.subject = allowed.subject();
+        match &ctx.route.action {
+            Action::None => Err(NO_ROUTE),
+            Action::Forward(forward) => match &forward.transform {
+                None => self.forward(ctx, forward, parts, allowed, exchange).await,
+                Some(transform) => {
+                    Box::pin(self.transform(ctx, forward, transform, parts, allowed, exchange))
+                        .await
+                }
+            },
+            Action::Compose(compose) => {
+                Box::pin(self.compose(ctx, compose, parts, allowed, exchange)).await
+            }
+            Action::Redirect(redirect) => {
+                let response = ResponseBody::local(redirect.to_response(ctx)?);
+                Ok(finalize_response(response, ctx, allowed))
+            }
+            Action::Reply(reply) => {
+                Ok(finalize_response(ResponseBody::local(reply.to_response()), ctx, allowed))
+            }
+        }
+    }
+
+    async fn decide(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        headers: &HeaderMap,
+        snapshot: &D::Snapshot,
+    ) -> Verdict {
+        let path = &*ctx.path.path;
+        let target = match ctx.path.query {
+            Some(query) => Cow::Owned(format!("{path}?{query}")),
+            None => Cow::Borrowed(path),
+        };
+        let request = DecisionRequest {
+            route: &ctx.route.id,
+            route_hash: &ctx.route.hash,
+            fails_open: ctx.route.fails_open,
+            method: ctx.method.as_str(),
+            scheme: ctx.downstream.scheme(),
+            host: ctx.host,
+            target: &target,
+            headers,
+            client: ctx.client,
+            principal: ctx.downstream.principal.as_deref(),
+            identity: &ctx.route.identity,
+        };
+        self.decide.decide(snapshot, &request).await
+    }
+}
+
+fn content_length(headers: &HeaderMap) -> Option<u64> {
+    headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+}

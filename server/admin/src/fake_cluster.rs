@@ -1,0 +1,54 @@
+//! A stand-in for the cluster in tests of the admin API.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tollgate_api::view::{ClusterView, GatewayView};
+use tollgate_raft::node::{ChangeError, ClusterChange};
+
+use super::cluster::ClusterAdmin;
+
+/// A fake cluster that applies every change, and confirms it unless set to time out.
+#[derive(Default)]
+pub(super) struct FakeCluster {
+    pub(super) changes: Mutex<Vec<ClusterChange>>,
+    pub(super) times_out: AtomicBool,
+}
+
+impl ClusterAdmin for FakeCluster {
+    fn refresh_metrics(&self) {}
+
+    fn view(&self, _: bool) -> ClusterView {
+        ClusterView {
+            node: "a".to_owned(),
+            id: "1".to_owned(),
+            cluster: None,
+            is_whole: false,
+            troubles: Vec::new(),
+            members: Vec::new(),
+            feature_level: 0,
+            invited: Vec::new(),
+            groups: Vec::new(),
+            gateway: GatewayView::default(),
+        }
+    }
+
+    fn check(&self, change: &ClusterChange) -> Result<(), String> {
+        match change {
+            ClusterChange::Invite(name) if name == "a" => Err("a is a member".to_owned()),
+            _ => Ok(()),
+        }
+    }
+
+    fn change(&self, change: ClusterChange) -> BoxFuture<'static, Result<(), ChangeError>> {
+        self.changes.lock().push(change);
+        let times_out = self.times_out.load(Ordering::Relaxed);
+        Box::pin(async move { if times_out { Err(ChangeError::NoResponse) } else { Ok(()) } })
+    }
+
+    fn backup(&self, _: PathBuf) -> BoxFuture<'static, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+}

@@ -1,0 +1,225 @@
+//! Runs a prepared node: starts its listeners, reports ready, serves until a signal and drains.
+
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_cluster::ReplicatedLedger;
+use tollgate_config::{Config, HealthPolicy};
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::state::HealthState;
+use tollgate_listen::tls;
+use tollgate_proxy::DecidedBy;
+use tollgate_registry::Registry;
+use tollgate_registry::access::AccessControl;
+use tollgate_reload::{Reload, Role};
+use tollgate_runtime::drain::{DrainSignal, Signals};
+use tollgate_service::authorize::SharedAuthState;
+use tollgate_service::decide::Decider;
+use tollgate_service::edge_control::AttachedEdges;
+use tollgate_service::grpc::Health;
+
+use super::acceptors::Acceptors;
+use super::early_exit::EarlyExit;
+use super::fd_limits::FdShares;
+use super::hot_restart::InheritedSockets;
+use super::listeners::{AdminCores, ListenerDeps, Listeners};
+use super::rollouts::RolloutRole;
+use super::shutdown::{self, Shutdown};
+use super::sockets::{Addresses, Sockets};
+use super::telemetry::{Telemetry, TelemetryDeps};
+use super::tick::Ticker;
+use super::{Greeting, banner};
+use crate::demo::Demo;
+
+/// Everything prepared at startup.
+pub(super) struct Startup {
+    pub(super) greeting: Greeting,
+    pub(super) health: HealthPolicy,
+    pub(super) shares: FdShares,
+    pub(super) budget: MemoryBudget,
+    /// For the reference's Prometheus names.
+    pub(super) page: Option<TcpListener>,
+    pub(super) access: Arc<AccessControl>,
+    /// Keys that are fetched.
+    pub(super) sources: Arc<SharedAuthState>,
+    /// API keys and revocations.
+    pub(super) registry: Arc<Registry>,
+    /// The cluster's counters, where there is one.
+    pub(super) cluster: Option<Arc<ReplicatedLedger>>,
+    pub(super) role: Role,
+    /// How this process takes part in rollouts.
+    pub(super) rollouts: RolloutRole,
+    /// The hot restart from the previous edge process.
+    pub(super) inherited: Option<InheritedSockets>,
+    /// Handles signals until serving starts.
+    pub(super) early_exit: EarlyExit,
+}
+
+pub(super) async fn serve(
+    config: &Config,
+    start: Startup,
+    sockets: Sockets,
+    decider: Arc<Decider>,
+    metrics: PrometheusHandle,
+    reload: Reload,
+) -> anyhow::Result<()> {
+    // Before reporting ready, so that an early signal is not lost.
+    let mut signals = start.early_exit.listen()?;
+    let shutdown = Shutdown::default();
+    let state = HealthState::starting(shutdown.announced.watch());
+    let health = initial_health(start.health, &decider, &state).await;
+    let Sockets { decide, http, admin, edge, admin_socket, addresses, hot_restart } = sockets;
+    let budget = start.budget;
+    let attached = Arc::<AttachedEdges>::default();
+    let telemetry =
+        start_telemetry(config, start.page, budget, &decider, &metrics, &reload, &shutdown)?;
+    let parts = ListenerDeps {
+        decider: Arc::clone(&decider),
+        health: health.clone(),
+        metrics,
+        state: state.clone(),
+        status: reload.status(),
+        access: start.access,
+        shares: start.shares,
+        budget,
+        page: telemetry.page(),
+        registry: Arc::clone(&start.registry),
+        cluster: start.cluster.clone().map(|cluster| cluster as _),
+        attached: Arc::clone(&attached),
+        callers: shutdown.callers.watch(),
+        operators: shutdown.operators.watch(),
+        admin_socket: shutdown.admin_socket.watch(),
+        decided_by: if start.role == Role::Node { DecidedBy::Local } else { DecidedBy::Nodes },
+    };
+    let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
+    let Listeners { callers, operators, acceptors, renewals } = listeners;
+    start.sources.first_fetch().await;
+    announce(&state, &addresses);
+    let demo = print_banner(start.greeting, &addresses, &start.registry, &decider).await?;
+    // The sockets already listen, so new connections just wait briefly.
+    start.inherited.map(InheritedSockets::notify_ready).transpose().context("taking over")?;
+    let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
+    let (cluster, registry) = (start.cluster.as_deref(), &*start.registry);
+    let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, &state, start.role);
+    let result = async {
+        let notice = config.node.drain_notice;
+        let draining = shutdown.run(&mut signals, &health, notice, &acceptors, hot_restart);
+        tokio::try_join!(accepting, draining)?;
+        shutdown::join(&mut signals, || callers.join()).await
+    };
+    tokio::select! {
+        result = result => result?,
+        result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
+        () = ticker.run() => {}
+        () = reload.run() => {}
+        served = serve_demo(demo) => served?,
+        () = start.rollouts.run(&decider, &start.registry, &attached) => {}
+        () = maintain_upstreams(&decider) => {}
+        result = tls::renew(renewals) => result?,
+        result = telemetry.run() => result?,
+    }
+    finish(&shutdown, &mut signals, operators, telemetry).await
+}
+
+/// Closes the admin listener, which outlasts the others' drain, and then telemetry.
+async fn finish(
+    shutdown: &Shutdown,
+    signals: &mut Signals,
+    operators: AdminCores,
+    telemetry: Telemetry,
+) -> anyhow::Result<()> {
+    shutdown.stop_admin();
+    shutdown::join(signals, || operators.join()).await?;
+    shutdown::wait(signals, telemetry.finish()).await?;
+    tracing::info!(event = "drained");
+    Ok(())
+}
+
+fn start_telemetry(
+    config: &Config,
+    page: Option<TcpListener>,
+    budget: MemoryBudget,
+    decider: &Arc<Decider>,
+    metrics: &PrometheusHandle,
+    reload: &Reload,
+    shutdown: &Shutdown,
+) -> std::io::Result<Telemetry> {
+    let parts = TelemetryDeps {
+        decider: Arc::clone(decider),
+        metrics: metrics.clone(),
+        status: reload.status(),
+        budget,
+        draining: shutdown.operators.watch(),
+    };
+    Telemetry::start(config, page, parts)
+}
+
+/// Maintains the active configuration's upstream endpoints. Never returns.
+async fn maintain_upstreams(decider: &Decider) {
+    let table = || Arc::clone(&decider.active().authorization.table);
+    tollgate_edge::maintain(table, Arc::clone(decider.clock())).await;
+}
+
+/// Accepts admin connections until a hot restart. Returns only on error.
+async fn accept_operators(
+    acceptors: &Acceptors,
+    admin: tollgate_runtime::stream::Listener,
+    handed_over: DrainSignal,
+) -> anyhow::Result<()> {
+    acceptors.accept_operators(admin, handed_over).await?;
+    std::future::pending().await
+}
+
+/// The initial health status.
+async fn initial_health(rule: HealthPolicy, decider: &Decider, state: &HealthState) -> Health {
+    if rule == HealthPolicy::OnceLoaded && !decider.active().is_loaded() {
+        state.force_unhealthy(true);
+        return Health::not_ready().await;
+    }
+    Health::serving().await
+}
+
+fn announce(state: &HealthState, addresses: &Addresses) {
+    state.set_ready();
+    let Addresses { decide, http, admin, edge, .. } = addresses;
+    let all = [
+        ("decide", decide.clone()),
+        ("http", http.map(|http| http.to_string())),
+        ("admin", Some(admin.to_string())),
+    ];
+    let edges = tollgate_proxy::LISTENER_NAMES
+        .into_iter()
+        .zip(edge.iter().map(|edge| Some(edge.to_string())));
+    for (listener, address) in all.into_iter().chain(edges) {
+        address.into_iter().for_each(|address| {
+            tracing::info!(event = "listening", listener, %address);
+        });
+    }
+    tracing::info!(event = "ready", version = env!("CARGO_PKG_VERSION"));
+}
+
+/// Prints the demo banner, if requested.
+async fn print_banner(
+    greeting: Greeting,
+    addresses: &Addresses,
+    registry: &Registry,
+    decider: &Decider,
+) -> anyhow::Result<Option<Demo>> {
+    let Greeting::Banner(demo) = greeting else { return Ok(None) };
+    let active = decider.active();
+    let keys =
+        Demo::create_keys(registry, &active.authorization.issuing, decider.clock().wall()).await?;
+    // Whoever closed standard output does not want the banner.
+    let _ = std::io::stdout().write_all(banner::text(addresses, &keys).as_bytes());
+    Ok(Some(demo))
+}
+
+async fn serve_demo(demo: Option<Demo>) -> anyhow::Result<()> {
+    match demo {
+        Some(demo) => demo.serve().await,
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,87 @@
+//! Builds the services of the decide and http listeners.
+
+use std::sync::Arc;
+
+use tollgate_config::Config;
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::state::HealthState;
+use tollgate_listen::tls::TlsAcceptor;
+use tollgate_registry::access::AccessControl;
+use tollgate_runtime::cores::BoxServe;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_service::authorize::{AuthzService, HttpAuthz};
+use tollgate_service::decide::Decider;
+use tollgate_service::edge_control;
+use tollgate_service::grpc::{
+    ExtAuthz, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
+};
+use tollgate_service::http::{DecideHttp, NativeHttp};
+use tollgate_service::native::{self, NativeApi};
+
+fn rate_limit(config: &Config, decider: &Arc<Decider>, api: &'static str) -> RateLimit {
+    RateLimit::new(Arc::clone(decider), config.bounds.request_bounds(), api)
+}
+
+/// The adapter of the decide listener.
+pub(super) fn native(
+    config: &Config,
+    decider: &Arc<Decider>,
+    access: &Arc<AccessControl>,
+) -> NativeApi {
+    let (decider, access) = (Arc::clone(decider), Arc::clone(access));
+    let parts = native::Shared { decider, access, bounds: config.bounds.request_bounds() };
+    NativeApi::new(parts, config.listeners.decide_access())
+}
+
+/// The http listener's handler.
+pub(super) fn decide_http(
+    config: &Config,
+    decider: &Arc<Decider>,
+    native: NativeApi,
+    state: HealthState,
+) -> DecideHttp {
+    let (statistics, clock) = (decider.statistics(), decider.clock());
+    let authorize = AuthzService::new(Arc::clone(decider), "forward_auth");
+    DecideHttp {
+        rate_limit: rate_limit(config, decider, "json"),
+        stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
+        native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
+        state,
+        authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers),
+        proxies: config.listeners.authorizing_proxies.clone().into(),
+    }
+}
+
+/// The services of the decide listener.
+pub(super) struct DecideServices {
+    pub(super) health: Health,
+    pub(super) native: NativeApi,
+    pub(super) edges: edge_control::ControlService,
+    pub(super) budget: MemoryBudget,
+}
+
+/// Returns the factory of each decide core's gRPC server.
+pub(super) fn decide(
+    config: &Config,
+    decider: &Arc<Decider>,
+    DecideServices { health, native, edges, budget }: DecideServices,
+    acceptor: TlsAcceptor,
+    draining: DrainSignal,
+) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
+    let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
+    let (rate_limit, health) = (rate_limit(config, decider, "rls"), health.service());
+    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(decider), "ext_authz"));
+    let services = Services { rate_limit, authorization, native, edges, health };
+    let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
+    move |_| {
+        let stopwatches = Stopwatches {
+            rls: statistics.rls.stopwatch(Arc::clone(&clock)),
+            authorization: statistics.authorization.stopwatch(Arc::clone(&clock)),
+            native: statistics.native.stopwatch(Arc::clone(&clock)),
+        };
+        let (draining, acceptor) = (draining.clone(), acceptor.clone());
+        let service = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
+        GrpcServer { service, bounds: Http2Bounds::default(), budget, acceptor, age, draining }
+            .boxed()
+    }
+}
