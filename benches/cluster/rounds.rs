@@ -27,7 +27,7 @@ pub(crate) enum Target {
     Single,
     /// For each client the node that leads its group.
     Leaders,
-    /// All nodes alike, whoever the client is.
+    /// All nodes alike, regardless of the client.
     AllNodes,
 }
 

@@ -94,8 +94,8 @@ impl fmt::Display for Report {
     }
 }
 
-fn target_name(target_name: Target) -> &'static str {
-    match target_name {
+fn target_name(target: Target) -> &'static str {
+    match target {
         Target::Single => "single",
         Target::Leaders => "leaders",
         Target::AllNodes => "all nodes",

@@ -23,7 +23,7 @@ impl Decision {
     }
 
     /// When the same check would pass if it is left alone. Absent where it passes, where it never
-    /// will ([`Self::exceeds_limit`]), and where no node was asked.
+    /// will ([`Self::exceeds_limit`]), and where no node was called.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
     }
@@ -83,7 +83,7 @@ pub struct Status {
     pub allowed: bool,
     /// The limit that was counted; absent where no rule matched or the rule has no bound.
     pub limit: Option<CountedLimit>,
-    /// Hits left now, also where it is denied: then fewer than were asked for.
+    /// Hits left now, also where it is denied: then fewer than were requested.
     pub remaining: u32,
     /// Until nothing is spent any more; where it is denied, until it would pass, if it ever will.
     pub reset_after: Duration,

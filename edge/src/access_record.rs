@@ -26,7 +26,7 @@ impl RequestObserver for () {
     fn on_complete(&self, _record: &AccessRecord) {}
 }
 
-/// One request. Client input is stored raw; whoever logs it must escape it.
+/// One request. Client input is stored raw; the logger must escape it.
 #[derive(Clone, Debug)]
 pub struct AccessRecord {
     /// When it arrived.

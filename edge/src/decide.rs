@@ -41,7 +41,7 @@ pub struct DecisionRequest<'a> {
     pub method: &'a str,
     /// `http` or `https_redirect`.
     pub scheme: &'a str,
-    /// The host that was asked for, maybe with a port. Empty, if a client of HTTP/1.0 named none.
+    /// The requested host, maybe with a port. Empty, if a client of HTTP/1.0 named none.
     pub host: &'a str,
     /// Path and query.
     pub target: &'a str,

@@ -1,9 +1,9 @@
 //! The edge proxy: accepts client requests, gets one decision for each, and forwards them.
 //!
 //! ```text
-//! connection ─▶ framing ─▶ hyper ─▶ exchange ─┬─▶ Table    which route
-//!                                             ├─▶ Decide   who is it, may they, have they any quota left
-//!                                             └─▶ upstream connections that are kept, of this core
+//! connection ─▶ framing ─▶ hyper ─▶ exchange ─┬─▶ RouteTable  route matching
+//!                                             ├─▶ Decide      authentication, authorization, quota
+//!                                             └─▶ upstream    per-core connection pools
 //! ```
 //!
 //! It knows nothing of decision logic or files: the caller supplies a [`Decide`] and its

@@ -50,6 +50,6 @@ pub(crate) struct Element {
     pub(crate) client: Option<IpAddr>,
     /// `http` or `https_redirect`.
     pub(crate) proto: Option<String>,
-    /// The host that was asked for.
+    /// The requested host.
     pub(crate) host: Option<String>,
 }

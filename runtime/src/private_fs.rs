@@ -92,7 +92,7 @@ mod tests {
 
     /// The umask is process-wide, so the test re-runs itself in a child process.
     #[test]
-    fn no_umask_lets_others_in_or_keeps_the_owner_out() {
+    fn modes_are_independent_of_umask() {
         if let Some(dir) = env::var_os(DIR_ENV) {
             let inner = Path::new(&dir).join("a/b");
             create_dir(&inner).unwrap();
@@ -106,7 +106,7 @@ mod tests {
             let output = Command::new("sh")
                 .args(["-c", &format!("umask {umask}; exec \"$0\" \"$@\"")])
                 .arg(env::current_exe().unwrap())
-                .args(["no_umask_lets_others_in_or_keeps_the_owner_out", "--test-threads=1"])
+                .args(["modes_are_independent_of_umask", "--test-threads=1"])
                 .env(DIR_ENV, dir.path())
                 .output()
                 .unwrap();

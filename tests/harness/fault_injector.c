@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* As tests/harness/failing.rs writes it. */
+/* As tests/harness/fault_injector.rs writes it. */
 struct faults {
     volatile int64_t wall_seconds;
     volatile int32_t is_full;

@@ -18,7 +18,7 @@ fn example_dir() -> PathBuf {
 /// Envoy's bootstrap with Tollgate where the test has it, and listeners on free ports.
 fn bootstrap(decide: SocketAddr) -> anyhow::Result<String> {
     let text = fs::read_to_string(example_dir().join("envoy.yaml"))?;
-    // Envoy must be told where its own second listener is.
+    // Envoy needs the address of its own second listener.
     let api = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
     let ports = [(8081, decide.port()), (9901, 0), (10_000, 0), (10_001, api)];
     let mut replaced = text;

@@ -74,7 +74,7 @@ async fn data_is_private_under_any_umask() -> anyhow::Result<()> {
             ensure!(found == expected, "{}: {found:o}, umask {umask}", path.display());
         }
         ensure!(mode(&dir.path().join("admin.sock"))? == 0o600);
-        // Whoever collects logs reads them as before.
+        // Log collectors can still read them.
         ensure!(mode(&dir.path().join("access.log"))? == log, "umask {umask}");
         process.signal(Signal::Terminate)?;
         process.wait_exit(STOP_TIMEOUT).await?;

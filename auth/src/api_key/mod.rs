@@ -1,10 +1,10 @@
 //! API key authentication.
 //!
 //! ```text
-//! the text       made here (`minted.rs`): its ID finds the key, its secret is compared
-//!                made elsewhere: what is kept of the whole text finds the key
-//! its status     only whoever has the right secret is told of it
-//! Identity       the client, its tier, and the numbers of its own
+//! key        issued here (`minted.rs`): looked up by its ID, then its secret is compared
+//!            imported: looked up by the digest of the whole key
+//! status     revealed only to a caller with the right secret
+//! Identity   the client, its tier, and its quota overrides
 //! ```
 //!
 //! An unknown ID, a wrong secret, and a revoked key with a wrong secret get the same response after

@@ -1,10 +1,10 @@
 //! Authenticates and authorizes a request. The steps, in order:
 //!
 //! ```text
-//! path and host   one spelling, or refused (400)
+//! path and host   normalized, or refused (400)
 //! route           named by the proxy's operator, or found in the table (404)
-//! credentials     what the route wants to be shown (400, 401, 503)
-//! scopes, policy  whether this identity may (403)
+//! credentials     those that the route requires (400, 401, 503)
+//! scopes, policy  whether this identity is authorized (403)
 //! ```
 
 mod authorized;

@@ -1,10 +1,10 @@
 //! JWT (RFC 7519) validation, following RFC 8725.
 //!
 //! ```text
-//! Token       the text: three segments, its digest, whom it claims to be of
-//!   Signed    the header is one of the provider's; a key of its set signed the text
-//!   claims    of this issuer, for us, now
-//! Verified    who it is of
+//! Token          the text: three segments, its digest, its unverified issuer
+//!   Jws          the provider accepts the header; a key of its set signed the text
+//!   claims       issuer, audience and validity period
+//! VerifiedToken  the authenticated identity
 //! ```
 //!
 //! Each claim has one type and one place, each text one spelling: anything that two parsers could

@@ -36,7 +36,7 @@ pub(super) fn texts(all: &[Box<str>]) -> SizedValue<'_> {
 
 /// Headers by name, each with the values of all its lines: every line as it came and, if it has
 /// commas, their members, too. A line `a, b` is the same as two (RFC 9110 §5.3), and what a proxy
-/// or an upstream makes of it is theirs: whoever denies a value must find it either way.
+/// or an upstream makes of it varies: a policy that denies a value must find it either way.
 pub(super) fn headers<'a>(headers: &Headers<'a>, selection: &Selection) -> SizedValue<'a> {
     let mut lists = MultiMap::default();
     for (name, line) in headers.iter().filter(|(name, _)| selection.has(name)) {

@@ -55,7 +55,7 @@ async fn count_one<L: Load>(
     control(&server, "zero")?;
     load.send_sequential(&server, REQUESTS).await?;
     control(&server, "dump")?;
-    // The first profile that is asked for; the one at the end would have no number.
+    // The first requested profile; the one at the end would have no number.
     let text =
         fs::read_to_string(profile.with_extension("out.1")).context("callgrind's profile")?;
     if let Some(save_path) = save_path {

@@ -240,7 +240,7 @@ pub(super) fn any_call() -> impl Strategy<Value = Call> {
     )
 }
 
-/// How long nothing happens: mostly less than a window, seldom as long as a reservation.
+/// How long nothing happens: mostly less than a window, rarely as long as a reservation.
 pub(super) fn pause() -> impl Strategy<Value = u64> {
     prop_oneof![3 => Just(0), 4 => 0..LENGTH, 1 => 0..4_000_000_000_u64]
 }

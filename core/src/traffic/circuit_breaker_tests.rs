@@ -130,7 +130,7 @@ proptest! {
         };
         let (mut now, mut in_flight) = (1_000, Vec::new());
         for (step, outcome, lag) in steps {
-            // Mostly close together, seldom long after each other.
+            // Mostly close together, rarely far apart.
             now += if step < 7_000 { step / 20 } else { (step - 7_000) * 100 };
             let time = Monotonic::from_nanos(now * 1_000_000);
             let admitted = breaker.admit(time, 0.0);

@@ -45,7 +45,7 @@ pub enum Phase {
 /// A cluster's record of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
-    /// Grows with each change; whoever applies records takes only newer ones.
+    /// Grows with each change; only newer records are applied.
     pub epoch: u64,
     /// Its phase.
     pub phase: Phase,

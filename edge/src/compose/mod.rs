@@ -2,7 +2,7 @@
 //! page.
 //!
 //! ```text
-//! one decision ─▶ legs, each when those are answered that it needs ─▶ page, in the order of the configuration
+//! one decision ─▶ legs, each after its dependencies ─▶ page, in configuration order
 //! ```
 //!
 //! The request is authorized and charged once, regardless of its legs. They all run in the

@@ -2,7 +2,7 @@
 //! line.
 //!
 //! ```text
-//! socket ◀─▶ Watched ◀─▶ hyper ─▶ the exchange, which begins every request that is in order
+//! socket ◀─▶ RefusalStream ◀─▶ hyper ─▶ the exchange, which starts every valid request
 //! ```
 //!
 //! A malformed head resets its stream (RFC 9113 §8.1.1); a response is injected before the reset.

@@ -1,7 +1,7 @@
 //! Reads a connection before hyper does, so that ambiguous framing is refused and not repaired.
 //!
 //! ```text
-//! socket ─▶ Scanned ─▶ hyper ─▶ the exchange, which asks Seen whether this request was refused
+//! socket ─▶ ValidatingStream ─▶ hyper ─▶ the exchange, which checks FramingState for a refusal
 //! ```
 //!
 //! Bytes pass unchanged once validated: a head as a whole, a body as it arrives. A refused head is

@@ -17,7 +17,7 @@ const METHOD_BYTES_MAX: usize = 32;
 static RETAINED: [HeaderName; 4] =
     [HOST, USER_AGENT, CONTENT_TYPE, HeaderName::from_static("x-request-id")];
 
-/// The parsable parts of a refused head. Strings are raw but truncated; whoever logs them must
+/// The parsable parts of a refused head. Strings are raw but truncated; the logger must
 /// escape them.
 #[derive(Clone, Debug, Default)]
 pub struct RefusedHead {

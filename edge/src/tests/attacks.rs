@@ -16,7 +16,7 @@ const SMUGGLED: &str = "GET /hidden HTTP/1.1\r\nhost: a\r\n\r\n";
 fn read_until_close(stream: &mut TcpStream) -> String {
     let mut response = Vec::new();
     if let Err(error) = stream.read_to_end(&mut response) {
-        // Whoever goes on to send after the answer is cut off.
+        // A client that keeps sending after the response is cut off.
         assert_ne!(error.kind(), ErrorKind::WouldBlock, "the edge neither answers nor ends");
     }
     String::from_utf8_lossy(&response).into_owned()
@@ -47,7 +47,7 @@ fn unread_body_never_becomes_request() {
     }
 }
 
-/// An upstream that gets the head alone does something else than what was asked for.
+/// An upstream that gets only the head would execute a different request.
 #[test]
 fn every_method_forwards_chunked_body() {
     let fixture = Fixture::new();

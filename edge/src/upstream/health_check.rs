@@ -77,21 +77,27 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
             (endpoint, response.unwrap_or_else(|_| Err("no answer in time".to_owned())))
         });
         for (endpoint, response) in join_all(probes).await {
-            let is_well = response.is_ok();
+            let is_healthy = response.is_ok();
             let count = streaks.entry(Arc::clone(&endpoint.addr.address)).or_default();
             let was_healthy = !endpoint.is_down.load(Relaxed);
-            *count = if is_well == was_healthy { 0 } else { *count + 1 };
-            if *count >= if is_well { HEALTHY_THRESHOLD } else { UNHEALTHY_THRESHOLD } {
+            *count = if is_healthy == was_healthy { 0 } else { *count + 1 };
+            if *count >= if is_healthy { HEALTHY_THRESHOLD } else { UNHEALTHY_THRESHOLD } {
                 *count = 0;
-                endpoint.is_down.store(!is_well, Relaxed);
-                if is_well {
+                endpoint.is_down.store(!is_healthy, Relaxed);
+                if is_healthy {
                     // Otherwise it would stay ejected although it has recovered.
                     endpoint.breaker.wake(clock.monotonic());
                 }
                 let (service, endpoint) = (&*service.name, &*endpoint.addr.address);
                 // The failed check's status or connection error.
                 let got = response.err();
-                tracing::warn!(event = "upstream_health", service, endpoint, is_well, got);
+                tracing::warn!(
+                    event = "upstream_health",
+                    service,
+                    endpoint,
+                    is_well = is_healthy,
+                    got
+                );
             }
         }
         // Jitter, so that nodes started together do not check together.

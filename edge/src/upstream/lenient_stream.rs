@@ -67,7 +67,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for LenientStream<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         match Pin::new(&mut this.stream).poll_read(cx, buffer) {
-            // The socket wakes whoever waits, as before.
+            // The socket wakes the waiting task, as before.
             Poll::Ready(Err(error))
                 if error.kind() == io::ErrorKind::TimedOut && this.state.no_timeout.get() =>
             {

@@ -11,7 +11,7 @@ pub mod edge_message {
         /// The first message.
         #[prost(message, tag = "1")]
         Hello(super::Hello),
-        /// The answer to a challenge.
+        /// The response to a challenge.
         #[prost(bytes, tag = "2")]
         Proof(::prost::alloc::vec::Vec<u8>),
         /// About once a second, as long as a rollout is under way.
@@ -27,11 +27,11 @@ pub struct Hello {
     /// Its version of Tollgate.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    /// A random number, another one at each start: by it, nodes know the figures of an edge that comes from another node.
+    /// Random per process: identifies the stats of an edge that reconnects to another node.
     #[prost(fixed64, tag = "3")]
     pub instance: u64,
 }
-/// How rollouts do at this edge.
+/// Rollout stats of this edge.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reports {
     #[prost(message, repeated, tag = "1")]
@@ -41,13 +41,13 @@ pub struct Reports {
 pub struct Report {
     #[prost(string, tag = "1")]
     pub rollout: ::prost::alloc::string::String,
-    /// Of the record that the edge goes by. What it says of another one counts for nothing.
+    /// The epoch of the record that the edge uses. Reports for another epoch are ignored.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// A message `IntervalStats` of tollgate.records.v1: all since the edge has that record.
     #[prost(bytes = "vec", tag = "3")]
     pub stats: ::prost::alloc::vec::Vec<u8>,
-    /// The edge sends the new version nothing more, because it is broken.
+    /// Emergency brake: the edge sends the new version no more traffic, because it is broken.
     #[prost(bool, tag = "4")]
     pub braked: bool,
 }
@@ -63,12 +63,12 @@ pub mod node_message {
         /// 32 bytes.
         #[prost(bytes, tag = "1")]
         Challenge(::prost::alloc::vec::Vec<u8>),
-        /// What there is, whole: the first message to an edge that may, and after each change.
+        /// The full state: sent first to an authorized edge, and after each change.
         #[prost(message, tag = "2")]
         Records(super::Records),
     }
 }
-/// Records of group 0 that edges go by, as they stand there.
+/// The records of group 0 that edges use, verbatim.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Records {
     #[prost(message, repeated, tag = "1")]
@@ -161,7 +161,7 @@ pub mod edges_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// As long as the edge runs. Whoever loses the stream opens another one, at any node.
+        /// Open as long as the edge runs. An edge that loses the stream reconnects to any node.
         pub async fn attach(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::EdgeMessage>,
@@ -207,7 +207,7 @@ pub mod edges_server {
             >
             + std::marker::Send
             + 'static;
-        /// As long as the edge runs. Whoever loses the stream opens another one, at any node.
+        /// Open as long as the edge runs. An edge that loses the stream reconnects to any node.
         async fn attach(
             &self,
             request: tonic::Request<tonic::Streaming<super::EdgeMessage>>,

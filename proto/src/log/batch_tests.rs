@@ -131,12 +131,12 @@ fn oversized_input_is_refused() {
 
 #[test]
 fn errors_name_the_invalid_field() {
-    let error_for = |change: fn(&mut generated::Charging)| {
-        let mut op = generated::Charging::from(&charge_op(1, quota()));
+    let error_for = |change: fn(&mut generated::ChargeOp)| {
+        let mut op = generated::ChargeOp::from(&charge_op(1, quota()));
         change(&mut op);
         let charge = generated::Charge { charges: vec![op], ..Default::default() };
         let command = Some(generated::call::Command::Charge(charge));
-        let calls = vec![generated::Call { once: None, command }];
+        let calls = vec![generated::Call { idempotency: None, command }];
         let at = Some(at(1).into());
         let batch = generated::Batch { at, session: None, calls };
         decode_batch(batch.encode_to_vec().into()).unwrap_err().to_string()
@@ -147,7 +147,7 @@ fn errors_name_the_invalid_field() {
         error_for(|c| c.text = "x".repeat(1_025)),
         "1025 bytes of a text are more than 1024"
     );
-    fn quota_of(op: &mut generated::Charging) -> &mut generated::Quota {
+    fn quota_of(op: &mut generated::ChargeOp) -> &mut generated::Quota {
         op.quota.as_mut().unwrap()
     }
     assert_eq!(error_for(|c| quota_of(c).window = 999_999), "999999 is no window");

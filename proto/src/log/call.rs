@@ -17,8 +17,8 @@ use wire::call::Command as Kind;
 
 impl From<&Call> for wire::Call {
     fn from(call: &Call) -> Self {
-        let once = call.idempotency.as_ref().map(wire::Once::from);
-        Self { once, command: Some(Kind::from(&call.command)) }
+        let idempotency = call.idempotency.as_ref().map(wire::Idempotency::from);
+        Self { idempotency, command: Some(Kind::from(&call.command)) }
     }
 }
 
@@ -26,7 +26,7 @@ impl TryFrom<wire::Call> for Call {
     type Error = MalformedError;
 
     fn try_from(call: wire::Call) -> Result<Self, MalformedError> {
-        let idempotency = call.once.map(Idempotency::try_from).transpose()?;
+        let idempotency = call.idempotency.map(Idempotency::try_from).transpose()?;
         Ok(Self {
             idempotency,
             command: required("a command that is known", call.command)?.try_into()?,
@@ -34,23 +34,28 @@ impl TryFrom<wire::Call> for Call {
     }
 }
 
-impl From<&Idempotency> for wire::Once {
-    fn from(once: &Idempotency) -> Self {
+impl From<&Idempotency> for wire::Idempotency {
+    fn from(idempotency: &Idempotency) -> Self {
         Self {
-            key: once.key.to_string(),
-            fingerprint_high: once.fingerprint.high(),
-            fingerprint_low: once.fingerprint.low(),
+            key: idempotency.key.to_string(),
+            fingerprint_high: idempotency.fingerprint.high(),
+            fingerprint_low: idempotency.fingerprint.low(),
         }
     }
 }
 
-impl TryFrom<wire::Once> for Idempotency {
+impl TryFrom<wire::Idempotency> for Idempotency {
     type Error = MalformedError;
 
-    fn try_from(once: wire::Once) -> Result<Self, MalformedError> {
-        MalformedError::check_max(KEY_BYTES_MAX, "bytes of an idempotency key", once.key.len())?;
-        let fingerprint = Fingerprint::from_halves(once.fingerprint_high, once.fingerprint_low);
-        Ok(Self { key: once.key.into_boxed_str(), fingerprint })
+    fn try_from(idempotency: wire::Idempotency) -> Result<Self, MalformedError> {
+        MalformedError::check_max(
+            KEY_BYTES_MAX,
+            "bytes of an idempotency key",
+            idempotency.key.len(),
+        )?;
+        let fingerprint =
+            Fingerprint::from_halves(idempotency.fingerprint_high, idempotency.fingerprint_low);
+        Ok(Self { key: idempotency.key.into_boxed_str(), fingerprint })
     }
 }
 
@@ -63,19 +68,19 @@ impl From<&Command> for Kind {
             Command::Preview { charges, atomicity } => {
                 Self::Preview(write_charge(charges, atomicity))
             }
-            Command::RollBack { charges, charged_at } => Self::TakeBack(wire::TakeBack {
-                charges: charges.iter().map(wire::Charging::from).collect(),
+            Command::RollBack { charges, charged_at } => Self::RollBack(wire::RollBack {
+                charges: charges.iter().map(wire::ChargeOp::from).collect(),
                 charged_at: Some((*charged_at).into()),
             }),
-            Command::Penalize { charges } => Self::Impatient(wire::Charge {
-                charges: charges.iter().map(wire::Charging::from).collect(),
+            Command::Penalize { charges } => Self::Penalize(wire::Charge {
+                charges: charges.iter().map(wire::ChargeOp::from).collect(),
                 ..wire::Charge::default()
             }),
             Command::Hold { id, hold_for, holds, combiner } => Self::Hold(wire::Hold {
                 id: Some((*id).into()),
                 hold_for: saturating_nanos(*hold_for),
-                holdings: holds.iter().map(wire::Holding::from).collect(),
-                combining: Some(combiner.into()),
+                holds: holds.iter().map(wire::HoldOp::from).collect(),
+                combiner: Some(combiner.into()),
             }),
             Command::Describe { id } => Self::Describe((*id).into()),
             Command::Settle { id, hits, quotas } => Self::Settle(wire::Settle {
@@ -85,9 +90,9 @@ impl From<&Command> for Kind {
             }),
             Command::Release { id } => Self::Release((*id).into()),
             Command::Reset { keys } => {
-                Self::Forget(wire::Forget { keys: keys.iter().map(|key| (*key).into()).collect() })
+                Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
-            Command::SetBounds(bounds) => Self::Bound((*bounds).into()),
+            Command::SetBounds(bounds) => Self::SetBounds((*bounds).into()),
             Command::Tick => Self::Tick(wire::Tick {}),
         }
     }
@@ -106,16 +111,16 @@ impl TryFrom<Kind> for Command {
                 let (charges, atomicity) = read_charge(message)?;
                 Self::Preview { charges, atomicity }
             }
-            Kind::TakeBack(message) => Self::RollBack {
+            Kind::RollBack(message) => Self::RollBack {
                 charges: read_all(CHARGES_MAX, "charges", message.charges)?,
                 charged_at: required("the time of a charge", message.charged_at)?.into(),
             },
-            Kind::Impatient(message) => Self::Penalize { charges: read_charge(message)?.0 },
+            Kind::Penalize(message) => Self::Penalize { charges: read_charge(message)?.0 },
             Kind::Hold(message) => Self::Hold {
                 id: required("the name of a reservation", message.id)?.into(),
                 hold_for: Duration::from_nanos(message.hold_for),
-                holds: read_all(CHARGES_MAX, "holdings", message.holdings)?,
-                combiner: required("how holdings combine", message.combining)?.try_into()?,
+                holds: read_all(CHARGES_MAX, "holdings", message.holds)?,
+                combiner: required("how holdings combine", message.combiner)?.try_into()?,
             },
             Kind::Describe(id) => Self::Describe { id: id.into() },
             Kind::Settle(message) => {
@@ -127,11 +132,11 @@ impl TryFrom<Kind> for Command {
                 }
             }
             Kind::Release(id) => Self::Release { id: id.into() },
-            Kind::Forget(message) => {
+            Kind::Reset(message) => {
                 MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
                 Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
             }
-            Kind::Bound(bounds) => Self::SetBounds(bounds.try_into()?),
+            Kind::SetBounds(bounds) => Self::SetBounds(bounds.try_into()?),
             Kind::Tick(wire::Tick {}) => Self::Tick,
         })
     }

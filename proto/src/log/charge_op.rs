@@ -14,9 +14,9 @@ use super::bounds::{CHARGES_MAX, ITEMS_MAX};
 use super::error::MalformedError;
 use super::generated as wire;
 use super::primitives::{read_all, read_size, read_text, required, truncate};
-use wire::shown::Kind;
+use wire::descriptor_match::Kind;
 
-impl From<&ChargeOp> for wire::Charging {
+impl From<&ChargeOp> for wire::ChargeOp {
     fn from(op: &ChargeOp) -> Self {
         let (hits, refund) = match op.charge {
             Charge::Hits(hits) => (hits, false),
@@ -37,10 +37,10 @@ impl From<&ChargeOp> for wire::Charging {
     }
 }
 
-impl TryFrom<wire::Charging> for ChargeOp {
+impl TryFrom<wire::ChargeOp> for ChargeOp {
     type Error = MalformedError;
 
-    fn try_from(op: wire::Charging) -> Result<Self, MalformedError> {
+    fn try_from(op: wire::ChargeOp) -> Result<Self, MalformedError> {
         let slot = u16::try_from(op.slot).ok().filter(|slot| *slot < SLOTS);
         let found = op.slot.into();
         let slot = slot.ok_or(MalformedError::OutOfRange { what: "slot of keys", found })?;
@@ -58,40 +58,44 @@ impl TryFrom<wire::Charging> for ChargeOp {
     }
 }
 
-impl From<&HoldOp> for wire::Holding {
+impl From<&HoldOp> for wire::HoldOp {
     fn from(hold: &HoldOp) -> Self {
         Self {
-            charging: Some((&hold.op).into()),
+            op: Some((&hold.op).into()),
             is_fixed: hold.is_fixed,
             name: write_name(hold.name.as_ref()),
         }
     }
 }
 
-impl TryFrom<wire::Holding> for HoldOp {
+impl TryFrom<wire::HoldOp> for HoldOp {
     type Error = MalformedError;
 
-    fn try_from(hold: wire::Holding) -> Result<Self, MalformedError> {
+    fn try_from(hold: wire::HoldOp) -> Result<Self, MalformedError> {
         Ok(Self {
-            op: required("what is held", hold.charging)?.try_into()?,
+            op: required("what is held", hold.op)?.try_into()?,
             is_fixed: hold.is_fixed,
             name: read_name(hold.name)?,
         })
     }
 }
 
-impl From<&Combiner> for wire::Combining {
+impl From<&Combiner> for wire::Combiner {
     fn from(combiner: &Combiner) -> Self {
         let Modes { shadow, quota } = combiner.modes;
-        Self { items: combiner.items.iter().map(wire::Shown::from).collect(), shadow, quota }
+        Self {
+            items: combiner.items.iter().map(wire::DescriptorMatch::from).collect(),
+            shadow,
+            quota,
+        }
     }
 }
 
-impl TryFrom<wire::Combining> for Combiner {
+impl TryFrom<wire::Combiner> for Combiner {
     type Error = MalformedError;
 
-    fn try_from(combiner: wire::Combining) -> Result<Self, MalformedError> {
-        let wire::Combining { items, shadow, quota } = combiner;
+    fn try_from(combiner: wire::Combiner) -> Result<Self, MalformedError> {
+        let wire::Combiner { items, shadow, quota } = combiner;
         Ok(Self {
             items: read_all(ITEMS_MAX, "descriptors", items)?,
             modes: Modes { shadow, quota },
@@ -99,7 +103,7 @@ impl TryFrom<wire::Combining> for Combiner {
     }
 }
 
-impl From<&DescriptorMatch> for wire::Shown {
+impl From<&DescriptorMatch> for wire::DescriptorMatch {
     fn from(item: &DescriptorMatch) -> Self {
         let number = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
         let (kind, range) = match item {
@@ -112,11 +116,11 @@ impl From<&DescriptorMatch> for wire::Shown {
     }
 }
 
-impl TryFrom<wire::Shown> for DescriptorMatch {
+impl TryFrom<wire::DescriptorMatch> for DescriptorMatch {
     type Error = MalformedError;
 
-    fn try_from(item: wire::Shown) -> Result<Self, MalformedError> {
-        let wire::Shown { kind, start, end } = item;
+    fn try_from(item: wire::DescriptorMatch) -> Result<Self, MalformedError> {
+        let wire::DescriptorMatch { kind, start, end } = item;
         match Kind::try_from(kind) {
             Ok(Kind::Unmatched) => Ok(Self::Unmatched),
             Ok(Kind::Unlimited) => Ok(Self::Unlimited),
@@ -135,7 +139,7 @@ pub(super) fn write_charge(charges: &[ChargeOp], atomicity: &Atomicity) -> wire:
         Atomicity::AllOrNone(combiner) => Some(combiner.into()),
         Atomicity::Independent | Atomicity::All => None,
     };
-    let charges = charges.iter().map(wire::Charging::from).collect();
+    let charges = charges.iter().map(wire::ChargeOp::from).collect();
     wire::Charge { charges, all_or_none, all: *atomicity == Atomicity::All }
 }
 

@@ -85,8 +85,8 @@ impl From<&Quota> for wire::Quota {
             burst,
             counts_refused: quota.counts_refused,
             penalty_max: quota.penalty_max.map(saturating_nanos),
-            begins_spent: quota.cold_start == ColdStartMode::Spent,
-            notes_requests: quota.tracks_last_request,
+            cold_start_spent: quota.cold_start == ColdStartMode::Spent,
+            tracks_last_request: quota.tracks_last_request,
         }
     }
 }
@@ -110,12 +110,12 @@ impl TryFrom<wire::Quota> for Quota {
             algorithm,
             counts_refused: quota.counts_refused,
             penalty_max: quota.penalty_max.map(Duration::from_nanos),
-            cold_start: if quota.begins_spent {
+            cold_start: if quota.cold_start_spent {
                 ColdStartMode::Spent
             } else {
                 ColdStartMode::Fresh
             },
-            tracks_last_request: quota.notes_requests,
+            tracks_last_request: quota.tracks_last_request,
         })
     }
 }

@@ -14,7 +14,7 @@ use super::bounds::{CALLS_MAX, CHARGES_MAX, REPLIES_BYTES_MAX, RESET_MAX};
 use super::error::MalformedError;
 use super::generated as wire;
 use super::primitives::{read_all, read_text, required, truncate};
-use wire::answer::Answer as Kind;
+use wire::reply::Reply as Kind;
 
 /// Encodes a batch's replies, in call order.
 pub fn encode_replies(replies: &[CallResult]) -> Bytes {
@@ -23,9 +23,9 @@ pub fn encode_replies(replies: &[CallResult]) -> Bytes {
     let at = at.unwrap_or_default();
     let replies = replies.iter().map(|result| {
         let own = (result.at != at).then(|| result.at.into());
-        wire::Answer { at: own, ..self::write_result(result) }
+        wire::Reply { at: own, ..write_result(result) }
     });
-    wire::Answers { at: Some(at.into()), answers: replies.collect() }.encode_to_vec().into()
+    wire::Replies { at: Some(at.into()), replies: replies.collect() }.encode_to_vec().into()
 }
 
 /// Decodes a batch's replies.
@@ -34,21 +34,21 @@ pub fn encode_replies(replies: &[CallResult]) -> Bytes {
 /// [`MalformedError`].
 pub fn decode_replies(replies: Bytes) -> Result<Vec<CallResult>, MalformedError> {
     MalformedError::check_max(REPLIES_BYTES_MAX, "bytes of answers", replies.len())?;
-    let wire::Answers { at, answers: replies } = wire::Answers::decode(replies)?;
+    let wire::Replies { at, replies } = wire::Replies::decode(replies)?;
     MalformedError::check_max(CALLS_MAX, "answers", replies.len())?;
     let at = required("the time of answers", at)?.into();
     replies.into_iter().map(|message| read_result(message, at)).collect()
 }
 
 /// Encodes one result with its own time.
-pub(super) fn write_result(write_result: &CallResult) -> wire::Answer {
-    let CallResult { reply, at, is_repeated } = write_result;
-    wire::Answer { at: Some((*at).into()), answer: Some(reply.into()), is_repeated: *is_repeated }
+pub(super) fn write_result(result: &CallResult) -> wire::Reply {
+    let CallResult { reply, at, is_repeated } = result;
+    wire::Reply { at: Some((*at).into()), reply: Some(reply.into()), is_repeated: *is_repeated }
 }
 
 /// Decodes one result; its time defaults to `at`.
-pub(super) fn read_result(message: wire::Answer, at: Now) -> Result<CallResult, MalformedError> {
-    let reply = required("an answer that is known", message.answer)?.try_into()?;
+pub(super) fn read_result(message: wire::Reply, at: Now) -> Result<CallResult, MalformedError> {
+    let reply = required("an answer that is known", message.reply)?.try_into()?;
     let at = message.at.map_or(at, Now::from);
     Ok(CallResult { reply, at, is_repeated: message.is_repeated })
 }
@@ -58,7 +58,7 @@ impl From<&Reply> for Kind {
         match reply {
             Reply::Outcomes(all) => Self::Outcomes(wire::Outcomes { outcomes: outcomes(all) }),
             Reply::Previewed { peeked, outcomes: would_be } => Self::Previewed(wire::Previewed {
-                found: outcomes(peeked),
+                peeked: outcomes(peeked),
                 outcomes: outcomes(would_be),
             }),
             Reply::Held { id, outcomes: all, is_held } => Self::Held(wire::Held {
@@ -76,10 +76,10 @@ impl From<&Reply> for Kind {
                 reservation: Some((&**reservation).into()),
             }),
             Reply::Reset(all) => {
-                Self::Forgotten(wire::Forgotten { found: all.iter().map(write_bucket).collect() })
+                Self::Reset(wire::ResetResult { buckets: all.iter().map(write_bucket).collect() })
             }
             Reply::Done => Self::Done(wire::Done {}),
-            Reply::Failed(error) => Self::NotDone(write_error(*error).into()),
+            Reply::Failed(error) => Self::Failed(write_error(*error).into()),
         }
     }
 }
@@ -91,7 +91,7 @@ impl TryFrom<Kind> for Reply {
         Ok(match reply {
             Kind::Outcomes(all) => Self::Outcomes(read_outcomes(all.outcomes)?),
             Kind::Previewed(all) => Self::Previewed {
-                peeked: read_outcomes(all.found)?,
+                peeked: read_outcomes(all.peeked)?,
                 outcomes: read_outcomes(all.outcomes)?,
             },
             Kind::Held(held) => Self::Held {
@@ -113,12 +113,12 @@ impl TryFrom<Kind> for Reply {
                         .try_into()?,
                 ),
             },
-            Kind::Forgotten(all) => {
-                MalformedError::check_max(RESET_MAX, "buckets", all.found.len())?;
-                Self::Reset(all.found.into_iter().map(read_bucket).collect::<Result<_, _>>()?)
+            Kind::Reset(all) => {
+                MalformedError::check_max(RESET_MAX, "buckets", all.buckets.len())?;
+                Self::Reset(all.buckets.into_iter().map(read_bucket).collect::<Result<_, _>>()?)
             }
             Kind::Done(wire::Done {}) => Self::Done,
-            Kind::NotDone(error) => Self::Failed(read_error(error)?),
+            Kind::Failed(error) => Self::Failed(read_error(error)?),
         })
     }
 }
@@ -158,43 +158,45 @@ impl From<wire::Outcome> for Outcome {
     }
 }
 
-fn write_bucket(previous: &Option<(Bucket, Box<str>)>) -> wire::Found {
-    let Some((bucket, text)) = previous else { return wire::Found::default() };
-    wire::Found { bucket: Some(bucket.snapshot().into()), text: truncate(text).to_owned() }
+fn write_bucket(previous: &Option<(Bucket, Box<str>)>) -> wire::PreviousBucket {
+    let Some((bucket, text)) = previous else { return wire::PreviousBucket::default() };
+    wire::PreviousBucket { bucket: Some(bucket.snapshot().into()), text: truncate(text).to_owned() }
 }
 
-fn read_bucket(message: wire::Found) -> Result<Option<(Bucket, Box<str>)>, MalformedError> {
+fn read_bucket(
+    message: wire::PreviousBucket,
+) -> Result<Option<(Bucket, Box<str>)>, MalformedError> {
     let Some(snapshot) = message.bucket else { return Ok(None) };
     let bucket = Bucket::from_snapshot(snapshot.try_into()?)?;
     Ok(Some((bucket, read_text(message.text)?)))
 }
 
-fn write_error(error: CommandError) -> wire::NotDone {
+fn write_error(error: CommandError) -> wire::CommandError {
     match error {
-        CommandError::Full => wire::NotDone::Full,
-        CommandError::ReservationsFull => wire::NotDone::ReservationsFull,
-        CommandError::UnknownReservation => wire::NotDone::UnknownReservation,
-        CommandError::Conflict => wire::NotDone::Conflict,
-        CommandError::IdempotencyFull => wire::NotDone::OnceFull,
-        CommandError::NotReady => wire::NotDone::Unbounded,
-        CommandError::ReplyExpired => wire::NotDone::AnswerForgotten,
-        CommandError::Malformed => wire::NotDone::Malformed,
-        CommandError::RepliesFull => wire::NotDone::AnswersFull,
+        CommandError::Full => wire::CommandError::Full,
+        CommandError::ReservationsFull => wire::CommandError::ReservationsFull,
+        CommandError::UnknownReservation => wire::CommandError::UnknownReservation,
+        CommandError::Conflict => wire::CommandError::Conflict,
+        CommandError::IdempotencyFull => wire::CommandError::IdempotencyFull,
+        CommandError::NotReady => wire::CommandError::NotReady,
+        CommandError::ReplyExpired => wire::CommandError::ReplyExpired,
+        CommandError::Malformed => wire::CommandError::Malformed,
+        CommandError::RepliesFull => wire::CommandError::RepliesFull,
     }
 }
 
 fn read_error(found: i32) -> Result<CommandError, MalformedError> {
-    Ok(match wire::NotDone::try_from(found) {
-        Ok(wire::NotDone::Full) => CommandError::Full,
-        Ok(wire::NotDone::ReservationsFull) => CommandError::ReservationsFull,
-        Ok(wire::NotDone::UnknownReservation) => CommandError::UnknownReservation,
-        Ok(wire::NotDone::Conflict) => CommandError::Conflict,
-        Ok(wire::NotDone::OnceFull) => CommandError::IdempotencyFull,
-        Ok(wire::NotDone::Unbounded) => CommandError::NotReady,
-        Ok(wire::NotDone::AnswerForgotten) => CommandError::ReplyExpired,
-        Ok(wire::NotDone::Malformed) => CommandError::Malformed,
-        Ok(wire::NotDone::AnswersFull) => CommandError::RepliesFull,
-        Ok(wire::NotDone::Unspecified) | Err(_) => {
+    Ok(match wire::CommandError::try_from(found) {
+        Ok(wire::CommandError::Full) => CommandError::Full,
+        Ok(wire::CommandError::ReservationsFull) => CommandError::ReservationsFull,
+        Ok(wire::CommandError::UnknownReservation) => CommandError::UnknownReservation,
+        Ok(wire::CommandError::Conflict) => CommandError::Conflict,
+        Ok(wire::CommandError::IdempotencyFull) => CommandError::IdempotencyFull,
+        Ok(wire::CommandError::NotReady) => CommandError::NotReady,
+        Ok(wire::CommandError::ReplyExpired) => CommandError::ReplyExpired,
+        Ok(wire::CommandError::Malformed) => CommandError::Malformed,
+        Ok(wire::CommandError::RepliesFull) => CommandError::RepliesFull,
+        Ok(wire::CommandError::Unspecified) | Err(_) => {
             return Err(MalformedError::Unknown { what: "reason", found });
         }
     })

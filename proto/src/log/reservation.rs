@@ -56,9 +56,9 @@ impl From<&Reservation> for wire::Reservation {
     fn from(reservation: &Reservation) -> Self {
         Self {
             id: Some(reservation.id.into()),
-            end: reservation.expiry.as_nanos(),
+            expiry: reservation.expiry.as_nanos(),
             parts: reservation.parts.iter().map(wire::Part::from).collect(),
-            combining: Some((&reservation.combiner).into()),
+            combiner: Some((&reservation.combiner).into()),
         }
     }
 }
@@ -69,9 +69,9 @@ impl TryFrom<wire::Reservation> for Reservation {
     fn try_from(message: wire::Reservation) -> Result<Self, MalformedError> {
         Ok(Self {
             id: required("the name of a reservation", message.id)?.into(),
-            expiry: LogTime::from_nanos(message.end),
+            expiry: LogTime::from_nanos(message.expiry),
             parts: read_all(CHARGES_MAX, "parts", message.parts)?,
-            combiner: required("how parts combine", message.combining)?.try_into()?,
+            combiner: required("how parts combine", message.combiner)?.try_into()?,
         })
     }
 }

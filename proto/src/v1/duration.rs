@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use prost_types::Duration as Wire;
+use prost_types::Duration as WireDuration;
 
 use super::FieldErrorKind;
 
@@ -10,7 +10,7 @@ use super::FieldErrorKind;
 ///
 /// # Errors
 /// [`FieldErrorKind::InvalidDuration`] for a negative one, and for nanoseconds out of range.
-pub fn duration(wire: &Wire) -> Result<Duration, FieldErrorKind> {
+pub fn duration(wire: &WireDuration) -> Result<Duration, FieldErrorKind> {
     let seconds = u64::try_from(wire.seconds).map_err(|_| FieldErrorKind::InvalidDuration)?;
     let nanos = u32::try_from(wire.nanos).map_err(|_| FieldErrorKind::InvalidDuration)?;
     if nanos >= 1_000_000_000 {
@@ -20,8 +20,8 @@ pub fn duration(wire: &Wire) -> Result<Duration, FieldErrorKind> {
 }
 
 /// Converts to the wire type, saturating.
-pub fn to_duration(duration: Duration) -> Wire {
+pub fn to_duration(duration: Duration) -> WireDuration {
     let seconds = i64::try_from(duration.as_secs()).unwrap_or(i64::MAX);
     // Below a thousand million, so within i32.
-    Wire { seconds, nanos: i32::try_from(duration.subsec_nanos()).unwrap_or_default() }
+    WireDuration { seconds, nanos: i32::try_from(duration.subsec_nanos()).unwrap_or_default() }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use prost_types::Duration as Wire;
+use prost_types::Duration as WireDuration;
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{Bound, Limit, Node, Options, Rules, Unit};
 use tollgate_core::plan::Plan;
@@ -59,7 +59,7 @@ fn inline() -> InlineLimit {
         name: "mine".into(),
         values: values(&[("u", "1")]),
         limit: 10,
-        window: Some(Wire { seconds: 60, nanos: 0 }),
+        window: Some(WireDuration { seconds: 60, nanos: 0 }),
         algorithm: 0,
         burst: None,
     }
@@ -178,7 +178,7 @@ fn an_inline_limit_brings_its_quota() {
         InlineLimit { name: "other".into(), ..inline() },
         InlineLimit { values: values(&[("u", "2")]), ..inline() },
         InlineLimit { algorithm: 2, ..inline() },
-        InlineLimit { window: Some(Wire { seconds: 61, nanos: 0 }), ..inline() },
+        InlineLimit { window: Some(WireDuration { seconds: 61, nanos: 0 }), ..inline() },
     ] {
         assert_ne!(read(other).0, key);
     }
@@ -190,7 +190,8 @@ fn an_inline_limit_brings_its_quota() {
 
 #[test]
 fn inline_limit_errors_name_the_field() {
-    let window = |seconds, nanos| InlineLimit { window: Some(Wire { seconds, nanos }), ..inline() };
+    let window =
+        |seconds, nanos| InlineLimit { window: Some(WireDuration { seconds, nanos }), ..inline() };
     let year = 365 * 24 * 3_600;
     for (limit, expected) in [
         (InlineLimit { name: String::new(), ..inline() }, "subject.inline.name: a name"),
@@ -221,7 +222,7 @@ fn inline_limit_errors_name_the_field() {
 
 #[test]
 fn reservation_ttl_is_bounded() {
-    let hold = |seconds, nanos| hold_for(Some(&Wire { seconds, nanos }));
+    let hold = |seconds, nanos| hold_for(Some(&WireDuration { seconds, nanos }));
     assert_eq!(hold_for(None), Ok(Duration::from_secs(60)));
     assert_eq!(hold(1, 0), Ok(Duration::from_secs(1)));
     assert_eq!(hold(3_600, 0), Ok(Duration::from_secs(3_600)));
@@ -249,5 +250,5 @@ fn keys_names_and_batches_are_bounded() {
     assert_eq!(validate(0).unwrap_err().to_string(), "checks: is missing");
     assert_eq!((validate(1), validate(BATCH_MAX)), (Ok(()), Ok(())));
     assert!(validate(BATCH_MAX + 1).unwrap_err().to_string().starts_with("checks: 1001 is more"));
-    assert!(timeout(Some(&Wire { seconds: -1, nanos: 0 })).is_err());
+    assert!(timeout(Some(&WireDuration { seconds: -1, nanos: 0 })).is_err());
 }

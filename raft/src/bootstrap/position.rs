@@ -23,14 +23,18 @@ pub(crate) struct InheritedPosition {
 }
 
 impl InheritedPosition {
-    pub(crate) fn to_message(self) -> message::Legacy {
+    pub(crate) fn to_message(self) -> message::InheritedPosition {
         let origin = self.origin.to_bytes().to_vec().into();
-        message::Legacy { origin, last: Some(codec::log_id(&self.last)), level: self.level }
+        message::InheritedPosition {
+            origin,
+            last: Some(codec::log_id(&self.last)),
+            level: self.level,
+        }
     }
 
     /// Returns `None` if malformed.
-    pub(crate) fn from_message(inherited: message::Legacy) -> Option<Self> {
-        let message::Legacy { origin, last, level } = inherited;
+    pub(crate) fn from_message(inherited: message::InheritedPosition) -> Option<Self> {
+        let message::InheritedPosition { origin, last, level } = inherited;
         Some(Self {
             origin: ClusterId::from_bytes(&origin)?,
             last: codec::read_log_id(last?),

@@ -100,7 +100,7 @@ pub(crate) async fn hello_one(
     let request = message::HelloRequest {
         name: local.name.clone(),
         id: local.id,
-        expects: name.to_owned(),
+        expected_name: name.to_owned(),
         names: local.peers.keys().cloned().collect(),
         rival: rival.map(Incarnation::to_message),
     };
@@ -129,7 +129,7 @@ fn parse_hello(response: message::HelloResponse) -> Option<PeerInfo> {
         && response.members.len() <= MEMBERS_MAX
         && response.unreachable.len() <= MEMBERS_MAX
         && response.times.len() <= GROUPS_MAX as usize
-        && response.seen.len().max(response.own.len()) <= 1 + GROUPS_MAX as usize
+        && response.observed_logs.len().max(response.own_logs.len()) <= 1 + GROUPS_MAX as usize
         && response.names.iter().chain([&response.name]).all(|name| name.len() <= NAME_BYTES_MAX);
     let cluster = match &response.cluster {
         none if none.is_empty() => None,
@@ -146,29 +146,29 @@ fn parse_hello(response: message::HelloResponse) -> Option<PeerInfo> {
         level: response.level.max(LEVEL_MIN),
         wall: Wall::from_nanos(response.wall),
         times: response.times.into_iter().map(parse_group_time).collect(),
-        inherited: response.legacy.and_then(InheritedPosition::from_message),
-        observed_logs: response.seen.into_iter().filter_map(parse_log_position).collect(),
-        own_logs: response.own.into_iter().filter_map(parse_log_position).collect(),
-        leader_commit: response.led.and_then(parse_leader_commit),
+        inherited: response.inherited.and_then(InheritedPosition::from_message),
+        observed_logs: response.observed_logs.into_iter().filter_map(parse_log_position).collect(),
+        own_logs: response.own_logs.into_iter().filter_map(parse_log_position).collect(),
+        leader_commit: response.leader_commit.and_then(parse_leader_commit),
         unreachable: response.unreachable.into_iter().filter_map(parse_unreachable).collect(),
         is_leaderless: response.is_leaderless,
     })
 }
 
 fn parse_unreachable(
-    message::Unreachable { name, why: reason }: message::Unreachable,
+    message::Unreachable { name, reason }: message::Unreachable,
 ) -> Option<(String, String)> {
     let is_bounded = is_valid_name(&name) && reason.chars().count() <= REASON_CHARS_MAX;
     is_bounded.then_some((name, reason))
 }
 
-fn parse_log_position(log: message::SeenLog) -> Option<(GroupId, LogId)> {
+fn parse_log_position(log: message::LogPosition) -> Option<(GroupId, LogId)> {
     Some((log.group, codec::read_log_id(log.last?)))
 }
 
-fn parse_leader_commit(parse_leader_commit: message::Led) -> Option<LeaderCommit> {
-    let committed = codec::read_log_id(parse_leader_commit.committed?);
-    Some(LeaderCommit { committed, elapsed: Duration::from_nanos(parse_leader_commit.elapsed) })
+fn parse_leader_commit(commit: message::LeaderCommit) -> Option<LeaderCommit> {
+    let committed = codec::read_log_id(commit.committed?);
+    Some(LeaderCommit { committed, elapsed: Duration::from_nanos(commit.elapsed) })
 }
 
 fn parse_group_time(time: message::GroupTime) -> (GroupId, ObservedTime) {
@@ -185,16 +185,18 @@ pub(crate) async fn request_bootstrap(
 ) -> BootstrapOutcome {
     let others = local.peers.iter().filter(|(name, _)| **name != local.name);
     let call = |(name, address): (&String, &String)| {
-        let (spec, after) = (Some(spec.to_message()), after.map(InheritedPosition::to_message));
-        let request = message::FoundRequest { from: local.id, spec, after };
+        let (spec, inherited) = (Some(spec.to_message()), after.map(InheritedPosition::to_message));
+        let request = message::BootstrapRequest { from: local.id, spec, inherited };
         let (name, mut client) = (name.clone(), peers.at(address).control.clone());
         async move {
             let result = tokio::time::timeout(RPC_TIMEOUT, client.found(request)).await;
             match result {
                 Ok(Ok(response)) => match response.into_inner() {
-                    message::FoundResponse { is_outdated: true, .. } => BootstrapOutcome::Outdated,
+                    message::BootstrapResponse { is_outdated: true, .. } => {
+                        BootstrapOutcome::Outdated
+                    }
                     accepted if accepted.refused.is_empty() => BootstrapOutcome::Accepted,
-                    message::FoundResponse { refused: reason, .. } => {
+                    message::BootstrapResponse { refused: reason, .. } => {
                         BootstrapOutcome::Refused { name, reason }
                     }
                 },

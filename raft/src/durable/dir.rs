@@ -26,7 +26,7 @@ pub(super) trait Dir: Send + Sync {
     /// Makes an empty file, in the place of an old one.
     fn create(&self, name: &str) -> io::Result<Arc<dyn WritableFile>>;
 
-    /// Returns when all bytes of a file are on the disk, whoever wrote them.
+    /// Returns when all bytes of a file are on the disk, regardless of the writer.
     fn sync_file(&self, name: &str) -> io::Result<()>;
 
     /// Renames a file atomically.

@@ -2,8 +2,8 @@
 //! corruption.
 //!
 //! ```text
-//! frame  := header · body · filling up to a multiple of 32 bytes
-//! header := sum u32 · sum of the body u32 · length of the body u32 · form u32
+//! frame  := header · body · padding to a multiple of 32 bytes
+//! header := checksum u32 · body checksum u32 · body length u32 · format u32
 //!           · segment u64 · safe u64                                  (little endian)
 //! ```
 //!

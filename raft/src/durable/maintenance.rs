@@ -114,7 +114,7 @@ impl Maintenance {
     }
 
     /// Snapshots group 0 if the next start would have a long replay. Call it after
-    /// [`Keeper::closed`]: whatever becomes of it, the log has everything.
+    /// [`Self::closed`]: even if it fails, the log has everything.
     ///
     /// # Errors
     ///

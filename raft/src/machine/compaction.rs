@@ -29,7 +29,7 @@ pub fn configure(config: &mut Config) {
     config.enable_leader_restore = Some(false);
 }
 
-/// Keeps the log of a group within `retention` until the group ends. Its owner is whoever owns the
+/// Keeps the log of a group within `retention` until the group ends. It has the same owner as the
 /// group's other tasks.
 pub async fn run_compaction(
     raft: Raft<TypeConfig, StateMachine>,

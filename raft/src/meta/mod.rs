@@ -105,7 +105,7 @@ impl MetaState {
         self.spec.as_ref()
     }
 
-    /// The members at bootstrap. Every node initializes groups with these, whoever joined since.
+    /// The members at bootstrap. Every node initializes groups with these, despite later joins.
     pub fn initial_members(&self) -> &Arc<[Incarnation]> {
         &self.initial_members
     }
@@ -117,15 +117,12 @@ impl MetaState {
 
     /// The entry that bootstraps a cluster.
     pub fn bootstrap_entry(spec: &ClusterSpec) -> Bytes {
-        entry(Kind::Found(spec.to_message()))
+        entry(Kind::Bootstrap(spec.to_message()))
     }
 
     /// The entry that replaces the incarnation `replaces` with a new one.
     pub fn join_entry(incarnation: &Incarnation, replaces: NodeId) -> Bytes {
-        entry(Kind::Joined(message::Joined {
-            member: Some(incarnation.to_message()),
-            instead_of: replaces,
-        }))
+        entry(Kind::Joined(message::Joined { member: Some(incarnation.to_message()), replaces }))
     }
 
     /// The entry by which a name may join.
@@ -140,19 +137,19 @@ impl MetaState {
 
     /// The entry that raises the feature level.
     pub fn raise_level_entry(level: u32) -> Bytes {
-        entry(Kind::Raised(level))
+        entry(Kind::LevelRaised(level))
     }
 
     /// The entry that makes these writes if all preconditions hold.
     pub fn write_entry(writes: &[RecordWrite]) -> Bytes {
         let writes = writes.iter().map(RecordWrite::to_message).collect();
-        entry(Kind::Written(message::Writes { writes }))
+        entry(Kind::Writes(message::Writes { writes }))
     }
 
     /// Whether this is an entry of writes, within their bounds.
     pub(crate) fn is_write_entry(entry: Bytes) -> bool {
         let kind = message::MetaEntry::decode(entry).ok().and_then(|entry| entry.kind);
-        let Some(Kind::Written(writes)) = kind else { return false };
+        let Some(Kind::Writes(writes)) = kind else { return false };
         parse_writes(writes).is_some()
     }
 
@@ -162,21 +159,18 @@ impl MetaState {
         self.applied += 1;
         let kind = message::MetaEntry::decode(entry).ok().and_then(|entry| entry.kind);
         let changed = match (&self.spec, kind) {
-            (None, Some(Kind::Found(spec))) => {
+            (None, Some(Kind::Bootstrap(spec))) => {
                 let spec = ClusterSpec::from_message(spec).ok();
                 self.initial_members =
                     spec.iter().flat_map(|spec| spec.members()).cloned().collect();
                 spec
             }
-            (Some(spec), Some(Kind::Joined(message::Joined { member, instead_of: replaces }))) => {
-                member.and_then(|member| {
-                    spec.with_member(Incarnation::from_message(member), replaces)
-                })
-            }
+            (Some(spec), Some(Kind::Joined(message::Joined { member, replaces }))) => member
+                .and_then(|member| spec.with_member(Incarnation::from_message(member), replaces)),
             (Some(spec), Some(Kind::Invited(name))) => spec.with_invitation(&name),
             (Some(spec), Some(Kind::Removed(name))) => spec.without_member(&name),
-            (Some(spec), Some(Kind::Raised(level))) => spec.with_level(level),
-            (Some(spec), Some(Kind::Written(writes))) if spec.level() >= LEVEL_OF_RECORDS => {
+            (Some(spec), Some(Kind::LevelRaised(level))) => spec.with_level(level),
+            (Some(spec), Some(Kind::Writes(writes))) if spec.level() >= LEVEL_OF_RECORDS => {
                 return self.write(writes);
             }
             _ => None,
@@ -200,7 +194,7 @@ impl MetaState {
         let state = message::MetaState {
             spec: self.spec.as_deref().map(ClusterSpec::to_message),
             applied: self.applied,
-            founders: self.initial_members.iter().map(Incarnation::to_message).collect(),
+            initial_members: self.initial_members.iter().map(Incarnation::to_message).collect(),
             origin: self.origin.map_or_else(Bytes::new, |id| id.to_bytes().to_vec().into()),
             revision: self.records.revision(),
             records: self.records.len() as u64,
@@ -210,14 +204,8 @@ impl MetaState {
 
     /// The state that [`MetaState::encode`] wrote, and how many records it has.
     fn decode(state: Bytes) -> Result<(Self, u64), MetaError> {
-        let message::MetaState {
-            spec,
-            applied,
-            founders: initial_members,
-            origin,
-            revision,
-            records,
-        } = message::MetaState::decode(state)?;
+        let message::MetaState { spec, applied, initial_members, origin, revision, records } =
+            message::MetaState::decode(state)?;
         let spec = spec.map(ClusterSpec::from_message).transpose()?.map(Arc::new);
         let initial_members = initial_members.into_iter().map(Incarnation::from_message).collect();
         let origin = match &origin {

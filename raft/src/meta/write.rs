@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use prost::Message as _;
 use tollgate_proto::peer as message;
-use tollgate_proto::peer::written::Outcome;
+use tollgate_proto::peer::write_result::Outcome;
 
 use super::records::are_unique;
 
@@ -105,11 +105,15 @@ impl RecordWrite {
             Precondition::Absent => Some(0),
             Precondition::Revision(revision) => Some(revision),
         };
-        message::Write { key: self.key.clone(), value: self.value.clone(), expects: precondition }
+        message::Write {
+            key: self.key.clone(),
+            value: self.value.clone(),
+            expected_revision: precondition,
+        }
     }
 
     pub(super) fn from_message(
-        message::Write { key, value, expects: precondition }: message::Write,
+        message::Write { key, value, expected_revision: precondition }: message::Write,
     ) -> Self {
         let precondition = match precondition {
             None => Precondition::Any,
@@ -125,20 +129,20 @@ pub(super) fn encode_result(written: Result<u64, WriteRejection>) -> Bytes {
     let outcome = match written {
         Ok(revision) => Outcome::Revision(revision),
         Err(WriteRejection::Conflict { which, revision }) => {
-            let which = u32::try_from(which).unwrap_or(u32::MAX);
-            Outcome::Unexpected(message::Unexpected { which, revision })
+            let index = u32::try_from(which).unwrap_or(u32::MAX);
+            Outcome::Conflict(message::WriteConflict { index, revision })
         }
         Err(WriteRejection::Full) => Outcome::Full(message::Blank {}),
     };
-    message::Written { outcome: Some(outcome) }.encode_to_vec().into()
+    message::WriteResult { outcome: Some(outcome) }.encode_to_vec().into()
 }
 
 /// The inverse of [`encode_result`]; `None` if the group ignored the entry.
 pub(crate) fn decode_result(reply: &[u8]) -> Option<Result<u64, WriteRejection>> {
-    Some(match message::Written::decode(reply).ok()?.outcome? {
+    Some(match message::WriteResult::decode(reply).ok()?.outcome? {
         Outcome::Revision(revision) => Ok(revision),
-        Outcome::Unexpected(message::Unexpected { which, revision }) => {
-            Err(WriteRejection::Conflict { which: which as usize, revision })
+        Outcome::Conflict(message::WriteConflict { index, revision }) => {
+            Err(WriteRejection::Conflict { which: index as usize, revision })
         }
         Outcome::Full(_) => Err(WriteRejection::Full),
     })

@@ -66,8 +66,8 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     /// Becomes a member of a new cluster, or says why not.
     fn bootstrap(
         &self,
-        request: message::FoundRequest,
-    ) -> BoxFuture<'static, message::FoundResponse>;
+        request: message::BootstrapRequest,
+    ) -> BoxFuture<'static, message::BootstrapResponse>;
 
     /// Admits a member's new incarnation in place of the old one, if this node leads group 0.
     fn join(
@@ -289,8 +289,8 @@ impl peer_server::Peer for PeerService {
 
     async fn found(
         &self,
-        request: Request<message::FoundRequest>,
-    ) -> Result<Response<message::FoundResponse>, Status> {
+        request: Request<message::BootstrapRequest>,
+    ) -> Result<Response<message::BootstrapResponse>, Status> {
         let pending = self.handler.bootstrap(request.into_inner());
         let result = tokio::time::timeout(CALL_TIMEOUT, pending).await;
         result.map(Response::new).map_err(|_| Status::deadline_exceeded("bootstrap timed out"))

@@ -47,9 +47,9 @@ impl PeerHandler for FakeHandler {
 
     fn bootstrap(
         &self,
-        _request: message::FoundRequest,
-    ) -> BoxFuture<'static, message::FoundResponse> {
-        Box::pin(async { message::FoundResponse::default() })
+        _request: message::BootstrapRequest,
+    ) -> BoxFuture<'static, message::BootstrapResponse> {
+        Box::pin(async { message::BootstrapResponse::default() })
     }
 
     fn join(

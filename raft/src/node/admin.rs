@@ -101,7 +101,9 @@ impl ClusterChange {
         let kind = match self.clone() {
             Self::Invite(name) => Kind::Invite(name),
             Self::Remove(name) => Kind::Remove(name),
-            Self::Lead { group, name } => Kind::Lead(message::Lead { group, name }),
+            Self::Lead { group, name } => {
+                Kind::TransferLeader(message::TransferLeader { group, name })
+            }
         };
         let cluster = cluster.to_bytes().to_vec().into();
         message::ChangeRequest { cluster, from, kind: Some(kind) }
@@ -111,7 +113,9 @@ impl ClusterChange {
         match kind {
             Kind::Invite(name) => Self::Invite(name),
             Kind::Remove(name) => Self::Remove(name),
-            Kind::Lead(message::Lead { group, name }) => Self::Lead { group, name },
+            Kind::TransferLeader(message::TransferLeader { group, name }) => {
+                Self::Lead { group, name }
+            }
         }
     }
 }

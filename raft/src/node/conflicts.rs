@@ -64,17 +64,17 @@ fn detect_conflict(local: &LocalNode, request: &message::HelloRequest) -> Option
             )
         });
     }
-    if caller == name && request.expects == *name && request.id != local.id {
+    if caller == name && request.expected_name == *name && request.id != local.id {
         return Some(format!(
             "another process has the name of this node, {name}: it is refused; end it, or give it a name of \
              its own"
         ));
     }
-    (request.expects != *name && is_valid_name(caller) && is_valid_name(&request.expects)).then(|| {
+    (request.expected_name != *name && is_valid_name(caller) && is_valid_name(&request.expected_name)).then(|| {
         format!(
             "{caller} looks for {} at the address of this node, which is {name}: correct cluster.members \
              there",
-            request.expects
+            request.expected_name
         )
     })
 }
@@ -88,9 +88,9 @@ mod tests {
         LocalNode { name: "b".to_owned(), id: 2, peers: peers.into() }
     }
 
-    fn hello(name: &str, id: u64, expects: &str) -> message::HelloRequest {
-        let (name, expects) = (name.to_owned(), expects.to_owned());
-        message::HelloRequest { name, id, expects, ..message::HelloRequest::default() }
+    fn hello(name: &str, id: u64, expected_name: &str) -> message::HelloRequest {
+        let (name, expected_name) = (name.to_owned(), expected_name.to_owned());
+        message::HelloRequest { name, id, expected_name, ..message::HelloRequest::default() }
     }
 
     #[test]
@@ -102,7 +102,7 @@ mod tests {
         assert!(detect_conflict(&own(), &hello("b", 3, "b")).unwrap().contains("another process"));
         assert!(detect_conflict(&own(), &hello("a", 1, "c")).unwrap().contains("a looks for c"));
         // This node itself, and correctly addressed callers.
-        let elsewhere = message::HelloRequest { expects: "a".to_owned(), ..with_rival(2) };
+        let elsewhere = message::HelloRequest { expected_name: "a".to_owned(), ..with_rival(2) };
         for fine in [with_rival(2), elsewhere, hello("b", 2, "b"), hello("a", 1, "b")] {
             assert_eq!(detect_conflict(&own(), &fine), None);
         }

@@ -1,11 +1,11 @@
 //! A node's data directory: its identity and its groups' files.
 //!
 //! ```text
-//! FOLDER/lock         held by the process that runs here
-//! FOLDER/identity     who ran here last
-//! FOLDER/groups/0     what each group keeps: see `durable`
-//! FOLDER/lost         groups of an earlier start that this node could not go on with
-//! FOLDER/unborn       groups of a start of which nothing came, while `lost` has what a cluster kept
+//! DIR/lock       held by the running process
+//! DIR/identity   the node that last ran here
+//! DIR/groups/0   each group's storage: see `durable`
+//! DIR/lost       groups of an earlier incarnation that this node could not resume
+//! DIR/unborn     groups of an abortive incarnation, while `lost` holds a cluster's data
 //! ```
 
 use std::fs;
@@ -79,8 +79,8 @@ impl DataDir {
     }
 
     /// Where a group's files are.
-    pub(super) fn group_dir(&self, group_dir: GroupId) -> PathBuf {
-        self.data.dir.join(Self::relative_group_dir(group_dir))
+    pub(super) fn group_dir(&self, group: GroupId) -> PathBuf {
+        self.data.dir.join(Self::relative_group_dir(group))
     }
 
     /// Where a group's files are that were put aside.

@@ -177,7 +177,7 @@ impl RunningGroups {
     }
 
     /// The members at bootstrap, in openraft's form. Every node initializes groups with these,
-    /// whoever joined since.
+    /// regardless of later joins.
     pub(super) fn initial_members(&self) -> BTreeMap<NodeId, Member> {
         let meta = self.groups.first().map(|meta| meta.machine());
         let stored = meta.and_then(|meta| {

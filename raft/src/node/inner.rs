@@ -223,7 +223,7 @@ impl NodeInner {
     /// Validates a peer's bootstrap request.
     fn validate_bootstrap(
         &self,
-        request: message::FoundRequest,
+        request: message::BootstrapRequest,
     ) -> Result<(ClusterSpec, Option<LogId>), String> {
         let local = self.local();
         let spec = request.spec.ok_or("no spec")?;
@@ -244,18 +244,21 @@ impl NodeInner {
         if !names_match {
             return Err("the members differ from those configured on this node".into());
         }
-        Ok((spec, request.after.and_then(InheritedPosition::from_message).map(|after| after.last)))
+        Ok((
+            spec,
+            request.inherited.and_then(InheritedPosition::from_message).map(|after| after.last),
+        ))
     }
 
     /// Whether this node outranks the bootstrapper: newer state, or equal state and a smaller name.
-    fn outranks(&self, request: &message::FoundRequest) -> bool {
+    fn outranks(&self, request: &message::BootstrapRequest) -> bool {
         let members = request.spec.iter().flat_map(|spec| &spec.members);
         let bootstrapper = members.clone().find(|member| member.id == request.from);
         let Some(bootstrapper) = bootstrapper else { return false };
         let inherited = self.state.lock().inheritance.inherited.clone();
         let (local, theirs) = (
             inherited.map(|inherited| inherited.position),
-            request.after.clone().and_then(InheritedPosition::from_message),
+            request.inherited.clone().and_then(InheritedPosition::from_message),
         );
         let is_other =
             matches!((local, theirs), (Some(local), Some(theirs)) if local.origin != theirs.origin);
@@ -287,10 +290,10 @@ impl PeerHandler for NodeHandler {
         let inheritance =
             self.0.state.lock().inheritance.inherited.clone().filter(|_| running.is_none());
         let groups = || running.iter().flat_map(|running| &running.groups);
-        let seen = |of: NodeId| {
+        let positions = |of: NodeId| {
             let log = move |group: &Arc<Group>| {
                 let last = Some(codec::log_id(&group.last_known_log(of)?));
-                Some(message::SeenLog { group: group.id(), last })
+                Some(message::LogPosition { group: group.id(), last })
             };
             groups().filter_map(log).collect()
         };
@@ -298,8 +301,8 @@ impl PeerHandler for NodeHandler {
         let is_leaderless = running.as_ref().is_some_and(|running| running.is_leaderless());
         let unreachable = self.0.peers.contacts.lock().unreachable.clone();
         let unreachable =
-            unreachable.into_iter().map(|(name, why)| message::Unreachable { name, why });
-        let (seen, own_logs) = (seen(request.id), seen(local.id));
+            unreachable.into_iter().map(|(name, reason)| message::Unreachable { name, reason });
+        let (observed_logs, own_logs) = (positions(request.id), positions(local.id));
         // A removed node has nothing that others could join or go on from.
         let member = running.as_ref().filter(|_| !self.0.is_removed());
         let spec = member.map(|running| running.membership.spec());
@@ -316,12 +319,14 @@ impl PeerHandler for NodeHandler {
             level: self.0.options.level(),
             wall: self.0.clock.wall().as_nanos(),
             times: running.map_or_else(Vec::new, |running| running.times(&*self.0.clock)),
-            legacy: inheritance.map(|inherited| inherited.position.to_message()),
-            seen,
-            own: own_logs,
-            led: leader_commit.map(|LeaderCommit { committed, elapsed }| message::Led {
-                committed: Some(codec::log_id(&committed)),
-                elapsed: saturating_nanos(elapsed),
+            inherited: inheritance.map(|inherited| inherited.position.to_message()),
+            observed_logs,
+            own_logs,
+            leader_commit: leader_commit.map(|LeaderCommit { committed, elapsed }| {
+                message::LeaderCommit {
+                    committed: Some(codec::log_id(&committed)),
+                    elapsed: saturating_nanos(elapsed),
+                }
             }),
             unreachable: unreachable.collect(),
             is_leaderless,
@@ -330,13 +335,13 @@ impl PeerHandler for NodeHandler {
 
     fn bootstrap(
         &self,
-        request: message::FoundRequest,
-    ) -> BoxFuture<'static, message::FoundResponse> {
+        request: message::BootstrapRequest,
+    ) -> BoxFuture<'static, message::BootstrapResponse> {
         let node = Arc::clone(&self.0);
         Box::pin(async move {
             if node.outranks(&request) {
                 let refused = "this node has more state than the bootstrapper".into();
-                return message::FoundResponse { refused, is_outdated: true };
+                return message::BootstrapResponse { refused, is_outdated: true };
             }
             let result = match node.validate_bootstrap(request) {
                 Ok((spec, after)) => {
@@ -344,7 +349,10 @@ impl PeerHandler for NodeHandler {
                 }
                 Err(reason) => Err(reason),
             };
-            message::FoundResponse { refused: result.err().unwrap_or_default(), is_outdated: false }
+            message::BootstrapResponse {
+                refused: result.err().unwrap_or_default(),
+                is_outdated: false,
+            }
         })
     }
 

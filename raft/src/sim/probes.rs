@@ -36,7 +36,7 @@ impl Caller {
         let slot = self.limits[rng.index(self.limits.len())].slot.0;
         let quota = quota(u32::try_from(HITS).unwrap(), WINDOW_MILLIS, algorithm);
         let probe = sim_limit(number, slot, quota, Usage::Refunds, HITS);
-        // A bucket that is full is refused for as long as its window, wherever it is asked for.
+        // A bucket that is full is refused for as long as its window, on every node.
         for expected in [Some(false), Some(true), Some(true)] {
             let hits = if expected == Some(false) { HITS } else { 1 };
             if self.is_over(&probe, Charge::Hits(hits), &mut rng).await != expected {

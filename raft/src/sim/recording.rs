@@ -122,7 +122,7 @@ pub(super) struct LossyForward {
 }
 
 impl LossyForward {
-    /// Sends a batch once more, to whoever leads then.
+    /// Resends a batch to the current leader.
     fn duplicate(
         &self,
         to: NodeId,

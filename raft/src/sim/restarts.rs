@@ -102,7 +102,7 @@ pub(super) async fn lose_all(harness: &Harness, last: usize, rng: &mut SimRng) {
     }
     for host in all.clone() {
         if !harness.crash(host, loss_kind(harness, rng)) {
-            // Whoever was away must not come back with the old cluster either.
+            // A node that was down must not come back with the old cluster either.
             harness.hosts[host].disk.on_exit(Survives::Nothing);
         }
     }

@@ -50,10 +50,10 @@ impl GrpcService {
     }
 
     fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, NativeError> {
-        use top_counters_request::By as Wire;
-        let by = match Wire::try_from(message.by) {
-            Ok(Wire::Unspecified | Wire::Hits) => SortBy::Hits,
-            Ok(Wire::Fill) => SortBy::Fill,
+        use top_counters_request::By as WireBy;
+        let by = match WireBy::try_from(message.by) {
+            Ok(WireBy::Unspecified | WireBy::Hits) => SortBy::Hits,
+            Ok(WireBy::Fill) => SortBy::Fill,
             Err(_) => return Err(FieldErrorKind::UnknownOrder(message.by).at("by").into()),
         };
         let count = count(message.count, TOP_ROWS_DEFAULT, "count")?;

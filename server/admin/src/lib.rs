@@ -1,8 +1,8 @@
 //! The admin API: what operators see and do.
 //!
-//! `view` has the response types, `endpoints` the paths and required roles, `api` the dispatch, and
-//! the others the handlers. `socket` and `socket_server` provide the owner-only Unix socket, which
-//! needs no credentials. [`crate::listener::Admin`] also serves TCP.
+//! `endpoints` has the paths and required roles, `api` the dispatch, and the others the handlers;
+//! the response types are in `tollgate-api`. `socket_server` serves the owner-only Unix socket,
+//! which needs no credentials. [`crate::listener::Admin`] also serves TCP.
 
 mod api;
 mod cluster;

@@ -1,4 +1,4 @@
-//! The admin API as both of its ends know it: response types, roles, bounds and the socket.
+//! The admin API types shared by server and CLI: responses, roles, bounds and the socket.
 
 pub mod keys;
 pub mod openapi;

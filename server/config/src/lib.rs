@@ -217,7 +217,7 @@ pub enum LogTarget {
 
 impl Listeners {
     /// What everybody may do on the decide listener, as
-    /// [`tollgate_registry::access::AccessControl::authenticate`] takes it.
+    /// `AccessControl::authenticate` in `tollgate-registry` takes it.
     pub const fn decide_access(&self) -> ListenerPermissions {
         ListenerPermissions { listener: "decide", public: self.decide_permissions }
     }

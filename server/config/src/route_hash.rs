@@ -10,7 +10,7 @@
 //!    bytes. What is not set, or set to its default, is left out. Lists are sets: each text once,
 //!    in the order of their bytes. Lengths of time and sizes are texts as `1m30s` and `10MiB`; a
 //!    size that is no whole number of KiB is a number. Of `upstream`, how requests are divided and
-//!    what happens when the service fails is left out, because nobody is judged by it: `split` is
+//!    what happens when the service fails is left out, because no decision uses it: `split` is
 //!    the names of its services.
 //! 2. SHA-256 of `tollgate-route-1`, a line feed and that text.
 //! 3. `1-` and the first 16 bytes in hexadecimal digits.

@@ -29,7 +29,7 @@ fn texts(texts: Vec<String>) -> Vec<Box<str>> {
 pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
     let optional = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
     let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
-    let number = |number: &QuotaOverride| message::Number {
+    let number = |number: &QuotaOverride| message::QuotaOverride {
         limit: number.limit.to_string(),
         hits: number.hits,
         window_nanos: saturating_nanos(number.per),
@@ -53,7 +53,7 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
         tier: optional(&key.tier),
         roles: texts(&key.roles),
         scopes: texts(&key.scopes),
-        numbers: key.overrides.iter().map(number).collect(),
+        overrides: key.overrides.iter().map(number).collect(),
         status: status.into(),
         secrets: key.secrets.iter().map(secret).collect(),
         created: seconds(key.created),
@@ -65,7 +65,7 @@ pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
 /// Decodes a key record. A corrupt one gives `None` and authenticates nobody.
 pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     let key = message::ApiKey::decode(value).ok()?;
-    let number = |number: message::Number| QuotaOverride {
+    let number = |number: message::QuotaOverride| QuotaOverride {
         limit: number.limit.into(),
         hits: number.hits,
         per: Duration::from_nanos(number.window_nanos),
@@ -92,7 +92,7 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
         tier: text(key.tier),
         roles: texts(key.roles),
         scopes: texts(key.scopes),
-        overrides: key.numbers.into_iter().map(number).collect(),
+        overrides: key.overrides.into_iter().map(number).collect(),
         status,
         secrets: key.secrets.into_iter().map(secret).collect::<Option<_>>()?,
         created: from_seconds(key.created),

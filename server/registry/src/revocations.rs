@@ -5,7 +5,7 @@ use tollgate_auth::jwt::{RevocationKey, Revocations};
 use tollgate_config::LEEWAY_MAX;
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
-use tollgate_proto::records::revocation::Of;
+use tollgate_proto::records::revocation::Subject as WireSubject;
 use tollgate_raft::meta::{Precondition, Record, RecordWrite};
 use tollgate_raft::node::WriteError;
 
@@ -74,15 +74,15 @@ impl RevocationRecord {
     }
 
     fn write(&self) -> RecordWrite {
-        let (of, issued_before) = match &self.subject {
-            Subject::Token(id) => (Of::Token(id.clone()), 0),
+        let (subject, issued_before) = match &self.subject {
+            Subject::Token(id) => (WireSubject::Token(id.clone()), 0),
             Subject::User { user, issued_before } => {
-                (Of::User(user.clone()), seconds(*issued_before))
+                (WireSubject::User(user.clone()), seconds(*issued_before))
             }
         };
         let value = message::Revocation {
             issuer: self.issuer.clone(),
-            of: Some(of),
+            subject: Some(subject),
             issued_before,
             created: seconds(self.created),
             until: self.until.map(seconds),
@@ -95,11 +95,13 @@ impl RevocationRecord {
     }
 
     fn read(record: &Record) -> Option<Self> {
-        let message::Revocation { issuer, of, issued_before, created, until } =
+        let message::Revocation { issuer, subject, issued_before, created, until } =
             message::Revocation::decode(record.value()).ok()?;
-        let subject = match of? {
-            Of::Token(id) => Subject::Token(id),
-            Of::User(user) => Subject::User { user, issued_before: from_seconds(issued_before) },
+        let subject = match subject? {
+            WireSubject::Token(id) => Subject::Token(id),
+            WireSubject::User(user) => {
+                Subject::User { user, issued_before: from_seconds(issued_before) }
+            }
         };
         let (created, until) = (from_seconds(created), until.map(from_seconds));
         Some(Self { id: id(record.key()), issuer, subject, created, until })

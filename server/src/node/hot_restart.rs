@@ -2,9 +2,9 @@
 //! can always connect.
 //!
 //! ```text
-//! new ── connects ──▶ old     the configuration is right, and all else is prepared
+//! new ── connects ──▶ old     the configuration is valid, and all else is prepared
 //! new ◀── sockets ─── old     its admin socket is free from here on; two of them, then those of further addresses
-//! new ── READY ─────▶ old     the new one accepts; the old one drains and ends
+//! new ── READY ─────▶ old     the new one accepts; the old one drains and exits
 //! ```
 //!
 //! A failure before READY leaves the old process as it was, except for its admin socket. Nodes

@@ -29,7 +29,7 @@ fn socket_transfers_with_queued_connections() {
     for count in [1, 2, tollgate_proxy::LISTENER_NAMES.len()] {
         let (mut inherited, addresses) = handed_over(count);
         for address in addresses {
-            // It waits in the queue of the socket, whoever has that.
+            // It waits in the socket's backlog, whichever process owns that.
             let mut client = TcpStream::connect(address).unwrap();
             let socket = inherited.take_edges(&[address]).remove(0).unwrap();
             socket.accept().unwrap().0.write_all(b"x").unwrap();

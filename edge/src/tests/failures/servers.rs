@@ -55,7 +55,7 @@ pub(super) struct ServerPair {
 pub(super) struct ServerState {
     /// Requests received.
     pub(super) started: AtomicUsize,
-    /// Answers `/endless/released`, once `/release` was asked for.
+    /// Answers `/endless/released`, once `/release` was requested.
     released: Notify,
 }
 

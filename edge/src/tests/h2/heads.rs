@@ -12,7 +12,7 @@ fn echo(fixture: &Fixture, block: &[u8]) -> String {
     one.response_body(1)
 }
 
-/// Whoever reads `_` for `-`, as CGI does, would take it for a header that only the edge may set.
+/// A server that reads `_` as `-`, like CGI, would take it for a header that only the edge may set.
 #[test]
 fn underscore_headers_are_refused() {
     let fixture = Fixture::http2(Settings::default());

@@ -87,10 +87,10 @@ impl Builder {
                 self.snapshot.head = read_head(&head)?;
             }
             Kind::Shard(found) => self.start_shard(found)?,
-            Kind::Place(place) => {
+            Kind::Slot(slot) => {
                 let shard = self.shard.as_mut().ok_or(SnapshotError::OutOfOrder("a place"))?;
-                self.counted.places += 1;
-                shard.add_slot(place)?;
+                self.counted.slots += 1;
+                shard.add_slot(slot)?;
             }
             Kind::Hold(hold) => {
                 let shard = self.shard.as_mut().ok_or(SnapshotError::OutOfOrder("a hold"))?;
@@ -102,29 +102,24 @@ impl Builder {
                 self.counted.reservations += 1;
                 self.snapshot.reservations.push(found.try_into()?);
             }
-            Kind::OncePart(part) => {
+            Kind::IdempotencyPart(part) => {
                 self.enter(Section::Idempotency, "a part")?;
-                self.counted.once_parts += 1;
+                self.counted.idempotency_parts += 1;
                 self.snapshot.idempotency.push((LogTime::from_nanos(part.latest), Vec::new()));
             }
-            Kind::OnceEntry(found) => {
+            Kind::IdempotencyEntry(found) => {
                 self.enter(Section::Idempotency, "an idempotency key")?;
-                self.counted.once_entries += 1;
+                self.counted.idempotency_entries += 1;
                 let part = self.snapshot.idempotency.last_mut();
                 let (_, entries) = part.ok_or(SnapshotError::OutOfOrder("an idempotency key"))?;
                 entries.push(read_entry(found)?);
             }
-            Kind::Session(wire::NodeSession { node, used, next }) => {
+            Kind::Session(wire::NodeSession { node, last_used, next }) => {
                 self.enter(Section::Sessions, "a session")?;
                 self.finish_batch();
                 self.counted.sessions += 1;
                 let replies = Vec::new();
-                self.snapshot.sessions.push(SessionSnapshot {
-                    node,
-                    last_used: used,
-                    next,
-                    replies,
-                });
+                self.snapshot.sessions.push(SessionSnapshot { node, last_used, next, replies });
             }
             Kind::Batch(wire::SessionBatch { seq }) => {
                 self.enter(Section::Sessions, "a batch")?;
@@ -135,9 +130,9 @@ impl Builder {
                 }
                 self.batch = Some((seq, Vec::new()));
             }
-            Kind::Answer(reply) => {
+            Kind::Reply(reply) => {
                 let batch = self.batch.as_mut().ok_or(SnapshotError::OutOfOrder("an answer"))?;
-                self.counted.answers += 1;
+                self.counted.replies += 1;
                 batch.1.push(read_result(reply, Now::default())?);
             }
             Kind::Tail(tail) => {
@@ -191,14 +186,14 @@ impl Builder {
         let (found, declared) = (&self.counted, &self.declared);
         let all = [
             ("shards", found.shards, declared.shards),
-            ("places", found.places, declared.places),
+            ("places", found.slots, declared.slots),
             ("holds", found.holds, declared.holds),
             ("reservations", found.reservations, declared.reservations),
-            ("parts", found.once_parts, declared.once_parts),
-            ("idempotency keys", found.once_entries, declared.once_entries),
+            ("parts", found.idempotency_parts, declared.idempotency_parts),
+            ("idempotency keys", found.idempotency_entries, declared.idempotency_entries),
             ("sessions", found.sessions, declared.sessions),
             ("batches", found.batches, declared.batches),
-            ("answers", found.answers, declared.answers),
+            ("answers", found.replies, declared.replies),
         ];
         let mismatch = all.into_iter().find(|(_, found, expected)| found != expected);
         mismatch.map_or(Ok(()), |(what, found, expected)| {
@@ -213,19 +208,19 @@ fn read_head(head: &wire::Head) -> Result<SnapshotHead, MalformedError> {
         bounds: head.bounds.map(Bounds::try_from).transpose()?,
         shards: head.shards as usize,
         shard_hand: head.shard_hand as usize,
-        idempotency_hand: head.once_hand as usize,
-        reservations_expired: head.reservations_ended,
+        idempotency_hand: head.idempotency_hand as usize,
+        reservations_expired: head.reservations_expired,
         calls: head.calls,
     })
 }
 
-fn read_entry(found: wire::OnceEntry) -> Result<Entry<CallResult>, MalformedError> {
+fn read_entry(found: wire::IdempotencyEntry) -> Result<Entry<CallResult>, MalformedError> {
     let Idempotency { key, fingerprint } =
-        required("an idempotency key", found.once)?.try_into()?;
-    let reply = found.answer.map(|reply| read_result(reply, Now::default())).transpose()?;
+        required("an idempotency key", found.idempotency)?.try_into()?;
+    let reply = found.reply.map(|reply| read_result(reply, Now::default())).transpose()?;
     Ok(Entry {
         key: key.into(),
-        expiry: LogTime::from_nanos(found.end),
+        expiry: LogTime::from_nanos(found.expiry),
         response: reply.map(|reply| (fingerprint, reply)),
     })
 }

@@ -110,8 +110,8 @@ impl Chunks {
             bounds: head.bounds.map(wire::Bounds::from),
             shards: to_u32(head.shards),
             shard_hand: to_u32(head.shard_hand),
-            once_hand: to_u32(head.idempotency_hand),
-            reservations_ended: head.reservations_expired,
+            idempotency_hand: to_u32(head.idempotency_hand),
+            reservations_expired: head.reservations_expired,
             calls: head.calls,
         }));
     }
@@ -119,41 +119,45 @@ impl Chunks {
     fn write_idempotency(&mut self, part: usize) {
         let Some((latest, entries)) = self.view.idempotency_part(part) else { return };
         let entries: Vec<_> = entries.collect();
-        self.push(Kind::OncePart(wire::OncePart { latest: latest.as_nanos() }));
+        self.push(Kind::IdempotencyPart(wire::IdempotencyPart { latest: latest.as_nanos() }));
         for entry in entries {
             let hash = entry.response.as_ref().map(|(fingerprint, _)| *fingerprint);
-            let once = wire::Once {
+            let idempotency = wire::Idempotency {
                 key: entry.key.to_string(),
                 fingerprint_high: hash.map_or(0, |hash| hash.high()),
                 fingerprint_low: hash.map_or(0, |hash| hash.low()),
             };
             let reply = entry.response.as_ref().map(|(_, reply)| write_result(reply));
-            let end = entry.expiry.as_nanos();
-            self.push(Kind::OnceEntry(wire::OnceEntry { once: Some(once), end, answer: reply }));
+            let expiry = entry.expiry.as_nanos();
+            self.push(Kind::IdempotencyEntry(wire::IdempotencyEntry {
+                idempotency: Some(idempotency),
+                expiry,
+                reply,
+            }));
         }
     }
 
     fn write_session(&mut self, session: &SessionSnapshot) {
-        let SessionSnapshot { node, last_used: used, next, replies } = session;
-        let (node, used, next) = (*node, *used, *next);
-        self.push(Kind::Session(wire::NodeSession { node, used, next }));
+        let SessionSnapshot { node, last_used, next, replies } = session;
+        let (node, last_used, next) = (*node, *last_used, *next);
+        self.push(Kind::Session(wire::NodeSession { node, last_used, next }));
         for (seq, replies) in replies {
             self.push(Kind::Batch(wire::SessionBatch { seq: *seq }));
-            replies.iter().for_each(|one| self.push(Kind::Answer(write_result(one))));
+            replies.iter().for_each(|one| self.push(Kind::Reply(write_result(one))));
         }
     }
 
     fn push(&mut self, record: Kind) {
         let counted = &mut self.counted;
         match record {
-            Kind::Place(_) => counted.places += 1,
+            Kind::Slot(_) => counted.slots += 1,
             Kind::Hold(_) => counted.holds += 1,
             Kind::Reservation(_) => counted.reservations += 1,
-            Kind::OncePart(_) => counted.once_parts += 1,
-            Kind::OnceEntry(_) => counted.once_entries += 1,
+            Kind::IdempotencyPart(_) => counted.idempotency_parts += 1,
+            Kind::IdempotencyEntry(_) => counted.idempotency_entries += 1,
             Kind::Session(_) => counted.sessions += 1,
             Kind::Batch(_) => counted.batches += 1,
-            Kind::Answer(_) => counted.answers += 1,
+            Kind::Reply(_) => counted.replies += 1,
             Kind::Head(_) | Kind::Shard(_) | Kind::Tail(_) => {}
         }
         message::encode(RECORDS, &wire::Record { record: Some(record) }, &mut self.buffer);

@@ -21,34 +21,34 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
         keys_max: number(snapshot.bounds.keys_max),
         bytes_max: number(snapshot.bounds.bytes_max),
         latest: Some(snapshot.latest.into()),
-        loosened: snapshot.last_refund.map(LogTime::as_nanos),
+        last_refund: snapshot.last_refund.map(LogTime::as_nanos),
         expired,
         evicted_live,
         evicted_over_limit,
         refused,
         hand: snapshot.hand.into(),
         domains: snapshot.domains.iter().map(|tag| tag.0).collect(),
-        places: u32::try_from(snapshot.cells.len()).unwrap_or(u32::MAX),
+        slots: u32::try_from(snapshot.cells.len()).unwrap_or(u32::MAX),
         free: snapshot.free.iter().map(|at| u32::from(*at)).collect(),
-        began: Some(snapshot.cold_start.at.into()),
-        beginning_counts_until: snapshot.cold_start.counts_until.as_nanos(),
+        cold_start_at: Some(snapshot.cold_start.at.into()),
+        cold_start_counts_until: snapshot.cold_start.counts_until.as_nanos(),
     }));
     for slot in snapshot.cells.into_iter().flatten() {
-        push(Kind::Place(wire::Place {
+        push(Kind::Slot(wire::Slot {
             key_high: slot.key.high(),
             key_low: slot.key.low(),
             bucket: Some(slot.bucket.into()),
             text: slot.text.into(),
             domain: slot.domain.into(),
             fill: slot.fill.into(),
-            standing: wire::Standing::from(slot.origin).into(),
+            origin: wire::SlotOrigin::from(slot.origin).into(),
         }));
     }
     for hold in snapshot.holds {
-        push(Kind::Hold(wire::HoldOfKey {
+        push(Kind::Hold(wire::KeyHold {
             key_high: hold.key.high(),
             key_low: hold.key.low(),
-            end: hold.expiry.as_nanos(),
+            expiry: hold.expiry.as_nanos(),
             id: Some(hold.id.into()),
             hits: hold.hits,
         }));
@@ -66,7 +66,7 @@ pub(super) struct ShardBuilder {
 
 impl ShardBuilder {
     pub(super) fn new(record: wire::Shard) -> Result<Self, MalformedError> {
-        let cells = record.places as usize;
+        let cells = record.slots as usize;
         MalformedError::check_max(Shard::KEYS_MAX, "places of a shard", cells)?;
         MalformedError::check_max(cells, "free places", record.free.len())?;
         let mut is_free = vec![false; cells];
@@ -84,10 +84,10 @@ impl ShardBuilder {
                 bytes_max: read_size("number of bytes", record.bytes_max)?,
             },
             latest: required("the latest time of a shard", record.latest)?.into(),
-            last_refund: record.loosened.map(LogTime::from_nanos),
+            last_refund: record.last_refund.map(LogTime::from_nanos),
             cold_start: ColdStart {
-                at: record.began.map(Now::from).unwrap_or_default(),
-                counts_until: LogTime::from_nanos(record.beginning_counts_until),
+                at: record.cold_start_at.map(Now::from).unwrap_or_default(),
+                counts_until: LogTime::from_nanos(record.cold_start_counts_until),
             },
             stats: Stats { expired, evicted_live, evicted_over_limit, refused },
             hand: to_u16("hand", record.hand)?,
@@ -100,7 +100,7 @@ impl ShardBuilder {
     }
 
     /// Puts a slot into the next cell that is not free.
-    pub(super) fn add_slot(&mut self, record: wire::Place) -> Result<(), SnapshotError> {
+    pub(super) fn add_slot(&mut self, record: wire::Slot) -> Result<(), SnapshotError> {
         while self.is_free.get(self.next).is_some_and(|is_free| *is_free) {
             self.next += 1;
         }
@@ -114,16 +114,16 @@ impl ShardBuilder {
             text: read_text(record.text)?,
             domain: to_u16("number of a domain", record.domain)?,
             fill: fill.map_err(|_| out_of_range)?,
-            origin: read_origin(record.standing)?,
+            origin: read_origin(record.origin)?,
         });
         self.next += 1;
         Ok(())
     }
 
-    pub(super) fn add_hold(&mut self, record: wire::HoldOfKey) -> Result<(), SnapshotError> {
+    pub(super) fn add_hold(&mut self, record: wire::KeyHold) -> Result<(), SnapshotError> {
         self.snapshot.holds.push(HoldSnapshot {
             key: Key::from_halves(record.key_high, record.key_low),
-            expiry: LogTime::from_nanos(record.end),
+            expiry: LogTime::from_nanos(record.expiry),
             id: required("the reservation of a hold", record.id)?.into(),
             hits: record.hits,
         });
@@ -139,21 +139,21 @@ fn to_u16(what: &'static str, found: u32) -> Result<u16, MalformedError> {
     u16::try_from(found).map_err(|_| MalformedError::OutOfRange { what, found: found.into() })
 }
 
-impl From<SlotOrigin> for wire::Standing {
+impl From<SlotOrigin> for wire::SlotOrigin {
     fn from(origin: SlotOrigin) -> Self {
         match origin {
             SlotOrigin::Charged => Self::Charged,
-            SlotOrigin::AssumedSpent => Self::AsUnknown,
-            SlotOrigin::Reopened => Self::Opened,
+            SlotOrigin::AssumedSpent => Self::AssumedSpent,
+            SlotOrigin::Reopened => Self::Reopened,
         }
     }
 }
 
 fn read_origin(found: i32) -> Result<SlotOrigin, MalformedError> {
-    match wire::Standing::try_from(found) {
-        Ok(wire::Standing::Charged) => Ok(SlotOrigin::Charged),
-        Ok(wire::Standing::AsUnknown) => Ok(SlotOrigin::AssumedSpent),
-        Ok(wire::Standing::Opened) => Ok(SlotOrigin::Reopened),
+    match wire::SlotOrigin::try_from(found) {
+        Ok(wire::SlotOrigin::Charged) => Ok(SlotOrigin::Charged),
+        Ok(wire::SlotOrigin::AssumedSpent) => Ok(SlotOrigin::AssumedSpent),
+        Ok(wire::SlotOrigin::Reopened) => Ok(SlotOrigin::Reopened),
         Err(_) => Err(MalformedError::Unknown { what: "standing of a place", found }),
     }
 }

@@ -174,12 +174,12 @@ fn impossible_counts_are_refused() {
         all.iter_mut().filter_map(|record| record.record.as_mut()).for_each(change);
         decode(to_chunks(all)).unwrap_err()
     };
-    let too_many_places = changed(|record| {
+    let too_many_slots = changed(|record| {
         if let Kind::Shard(shard) = record {
-            shard.places = u32::MAX;
+            shard.slots = u32::MAX;
         }
     });
-    assert_eq!(too_many_places.to_string(), "4294967295 places of a shard are more than 65535");
+    assert_eq!(too_many_slots.to_string(), "4294967295 places of a shard are more than 65535");
     let too_few_shards = changed(|record| {
         if let Kind::Head(head) = record {
             head.shards = 3;
@@ -188,7 +188,7 @@ fn impossible_counts_are_refused() {
     assert_eq!(too_few_shards, SnapshotError::OutOfOrder("a shard"));
     let wrong_count = changed(|record| {
         if let Kind::Tail(tail) = record {
-            tail.places += 1;
+            tail.slots += 1;
         }
     });
     assert_eq!(wrong_count, SnapshotError::CountMismatch { what: "places", found: 3, expected: 4 });

@@ -124,8 +124,8 @@ fn leg(leg: &LegView) -> String {
 }
 
 /// Which version the edge sends it to, and why.
-fn service_text(service_text: &ChosenView) -> String {
-    let ChosenView { service, by, rollout, servers, servers_well, breaker } = service_text;
+fn service_text(chosen: &ChosenView) -> String {
+    let ChosenView { service, by, rollout, servers, servers_well, breaker } = chosen;
     let by = match &**by {
         "first" => ", which it gets before others do",
         "weight" => ", by the weights",

@@ -15,12 +15,12 @@ const UNSUPPORTED: [(&str, &str); 6] = [
 ];
 
 /// Turns a provider's name into a valid one.
-pub(super) fn sanitize_name(sanitize_name: &str) -> String {
+pub(super) fn sanitize_name(name: &str) -> String {
     let fit = |letter: char| match letter.to_ascii_lowercase() {
         letter @ ('a'..='z' | '0'..='9' | '.' | '_' | '-') => letter,
         _ => '-',
     };
-    sanitize_name.chars().take(64).map(fit).collect()
+    name.chars().take(64).map(fit).collect()
 }
 
 /// One provider; headers that it sets from claims are added to `headers`.

@@ -2,7 +2,7 @@
 //!
 //! The bound holds whatever the file system says about the length: the file may be a pipe, or grow
 //! while it is read. What a node reads again and again must be a regular file: a pipe gives its
-//! text once, and opening one waits for whoever writes to it.
+//! text once, and opening one waits for a writer.
 
 use std::fs::File;
 use std::io::{self, Read as _};

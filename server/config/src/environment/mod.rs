@@ -2,7 +2,7 @@
 //! with nothing changed but the image.
 //!
 //! A variable is honoured or ignored with a warning; `variables` says which. A value that would
-//! leave the node less safe than its operator believes is an error. Variables come as a function,
+//! leave the node less safe than its operator expects is an error. Variables come as a function,
 //! so nothing here reads the process's environment, and nothing is started.
 
 mod backends;

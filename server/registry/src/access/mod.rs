@@ -176,7 +176,7 @@ impl AccessControl {
     /// Authenticates a caller of the decision API and requires `permission`.
     ///
     /// # Errors
-    /// [`Refusal`]: whoever shows nothing may come again with credentials, whoever is known may
+    /// [`AccessError`]: an anonymous caller may retry with credentials, an authenticated one may
     /// not.
     pub fn authorize(
         &self,
@@ -267,8 +267,8 @@ impl AccessControl {
         })
     }
 
-    fn caller_from_peer(&self, caller_from_peer: &PeerIdentity) -> Option<Caller> {
-        let names = match caller_from_peer {
+    fn caller_from_peer(&self, peer: &PeerIdentity) -> Option<Caller> {
+        let names = match peer {
             PeerIdentity::Socket { uid } => return Some(Caller::owner(*uid)),
             PeerIdentity::Names(names) => names,
             PeerIdentity::Expired => return None,

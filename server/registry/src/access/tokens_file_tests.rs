@@ -69,7 +69,7 @@ fn old_copies_restore_no_revoked_token() {
     all.revoke(&revoked);
     file.merge(&all, 0).unwrap();
     fs::write(&file.path, &old).unwrap();
-    // Whoever starts now, or has the old state in its memory, loses it.
+    // A node that starts now, or has the old state in its memory, loses it.
     for set in [TokenSet::default(), token_set(&[revoked])] {
         assert_eq!(names(&file.merge(&set, 0).unwrap()), ["kept"]);
         assert_eq!(names(&file.read().unwrap()), ["kept"]);

@@ -1,7 +1,7 @@
 //! Forward authentication over HTTP, for nginx (`auth_request`), Traefik, Caddy, and Envoy's
 //! ext_authz with an `http_service`.
 //!
-//! | path | asked by | what the request was |
+//! | path | caller | source of the original request |
 //! |---|---|---|
 //! | `/auth/envoy/…` | Envoy, with `path_prefix: /auth/envoy` | the rest of the path, the method, the host |
 //! | `/auth/forward` | Traefik, Caddy | `X-Forwarded-Method`, `-Proto`, `-Host`, `-Uri`, `-For` |

@@ -140,7 +140,7 @@ fn named_by_entries(names: &LimitRegistry, domain: &str, entries: &[Entry<'_>]) 
     names.get_or_insert(Origin::Request, domain, &stat_name(domain, &levels), || levels.clone())
 }
 
-/// The levels of a limit's name; several limits of one rule are told apart by their number.
+/// The levels of a limit's name; several limits of one rule are distinguished by their number.
 fn levels(plan: &Plan<'_>, operation: &Operation<'_>, limit: &Limit) -> Vec<String> {
     let entries = operation.label.entries;
     let rules = plan.domain.map(|domain| &domain.rules);

@@ -72,8 +72,8 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
-        let terms = CallOptions { deadline, idempotency_key: None };
-        let checked = self.decider.check(&active, &request, terms).await?;
+        let options = CallOptions { deadline, idempotency_key: None };
+        let checked = self.decider.check(&active, &request, options).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);

@@ -1,8 +1,8 @@
 //! This process's part in canary rollouts.
 //!
 //! ```text
-//! edges ─ what they saw ─▶ nodes ─▶ a report a second ┐
-//!                                                     ├─ records of group 0 ─▶ every node judges; the first one
+//! edges ───── stats ─────▶ nodes ─▶ a report a second ┐
+//!                                                     ├─ records of group 0 ─▶ every node evaluates; the first
 //! edges ◀─ newer epochs ── nodes ◀── one record ──────┘                        to write changes the record
 //! ```
 //!

@@ -30,7 +30,7 @@ pub(crate) const OTHER: &str = "_other";
 pub enum Origin {
     /// The operator.
     Configuration,
-    /// Whoever sends requests.
+    /// A client.
     Request,
 }
 

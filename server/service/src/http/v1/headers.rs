@@ -27,7 +27,7 @@ pub(super) fn for_decision(response: &CheckResponse) -> Vec<(HeaderName, String)
         headers.push((RATELIMIT, remaining.join(", ")));
     }
     if response.verdict() == Verdict::Denied && !response.exceeds_limit {
-        // At least a second: whoever waits that long finds the window over.
+        // At least a second: a client that waits that long finds the window over.
         let wait = response.retry_after.as_ref().map_or(1, seconds_up).max(1);
         headers.push((RETRY_AFTER, wait.to_string()));
     }
