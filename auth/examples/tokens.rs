@@ -8,6 +8,8 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::FutureExt as _;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{DecodingKey, EncodingKey, Validation};
@@ -29,7 +31,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let clock = SystemClock::start();
     let rsa = KeyPair::generate_rsa_for(&rcgen::PKCS_RSA_SHA256, RsaKeySize::_2048)?;
     let ec = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
-    println!("          library   new each time   remembered");
+    println!("          library   new each time   remembered   library's signature check");
     for (algorithm, key) in [
         (Algorithm::Hs256, EncodingKey::from_secret(&[7; 32])?),
         (Algorithm::Rs256, EncodingKey::from_rsa_pem(rsa.serialize_pem().as_bytes())?),
@@ -76,8 +78,21 @@ fn measure(
         })
     });
     let [new, cached] = ours;
+    let (new, cached) = (new?, cached?);
+
+    // What a new token would cost if the library checked its signature behind the strict layer.
+    let (message, signature) = token.rsplit_once('.').ok_or("no signature")?;
+    let (message, bytes) = (message.as_bytes(), URL_SAFE_NO_PAD.decode(signature)?);
+    let keys = KeySet::parse(set.as_bytes(), KeyOrigin::Local)?;
+    let direct = best(clock, || keys.keys()[0].verify(algorithm, message, &bytes))?;
+    let through_library = best(clock, || {
+        jsonwebtoken::crypto::verify(signature, message, &decoding, theirs).unwrap_or(false)
+    })?;
+    let percent =
+        100.0 * (through_library.as_secs_f64() - direct.as_secs_f64()) / new.as_secs_f64();
+
     let name = algorithm.name();
-    println!("{name:<8}{library:>9.2?}{:>16.2?}{:>13.2?}", new?, cached?);
+    println!("{name:<8}{library:>9.2?}{new:>16.2?}{cached:>13.2?}{percent:>+26.0} %");
     Ok(())
 }
 

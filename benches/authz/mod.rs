@@ -1,4 +1,4 @@
-//! `bench-authz`: the cost of an authorization, relative to a no-op server.
+//! `bench authz`: the cost of an authorization, relative to a no-op server.
 //!
 //! All servers run as child processes on loopback, in one run, interleaved. It prints a table, or
 //! with `--json` one object on standard output and the table on standard error. It does not keep

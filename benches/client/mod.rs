@@ -1,4 +1,4 @@
-//! `bench-client`: what a decision costs through the client crate, on both sides of the wire.
+//! `bench client`: what a decision costs through the client crate, on both sides of the wire.
 //!
 //! One Tollgate runs as a child process on loopback; the client is this process, on one thread. The
 //! baseline in each round is the rate-limit protocol, called through `tonic` as the client crate

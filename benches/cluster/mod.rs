@@ -1,4 +1,4 @@
-//! `bench-cluster`: the cost of a decision on three nodes, compared with a single node.
+//! `bench cluster`: the cost of a decision on three nodes, compared with a single node.
 //!
 //! All nodes run as child processes on loopback, in one run, interleaved. It prints a table, or
 //! with `--json` one object on standard output and the table on standard error. It does not keep

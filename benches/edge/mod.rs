@@ -1,4 +1,4 @@
-//! `bench-edge`: the cost of forwarding a request, compared with other proxies in front of the same
+//! `bench edge`: the cost of forwarding a request, compared with other proxies in front of the same
 //! upstream.
 //!
 //! Every proxy runs as a process with one worker, on loopback, in one run, interleaved; each adds

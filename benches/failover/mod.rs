@@ -1,4 +1,4 @@
-//! `bench-failover`: how long a cluster is unavailable on node loss or leadership transfer, and how
+//! `bench failover`: how long a cluster is unavailable on node loss or leadership transfer, and how
 //! long a rejoin takes.
 //!
 //! Three nodes run as child processes on loopback. Callers on the surviving nodes send sequential

@@ -1,4 +1,4 @@
-//! `bench-neighbours`: a caller's latency next to a noisy neighbour.
+//! `bench neighbours`: a caller's latency next to a noisy neighbour.
 //!
 //! An honest caller calls at a steady rate, first alone, then beside a greedy one on every listener
 //! ([`greedy_client`]). The node's one worker has a core for itself and serves all with it; the

@@ -1,4 +1,4 @@
-//! `bench-rls`: what a rate-limit decision costs, as a multiple of a server that decides nothing.
+//! `bench rls`: what a rate-limit decision costs, as a multiple of a server that decides nothing.
 //!
 //! Both servers run as child processes on loopback, in one run, interleaved. It prints a table,
 //! or with `--json` one object on standard output and the table on standard error. It does not

@@ -1,4 +1,4 @@
-//! `bench-start`: the cost of restarting a single node with many API keys.
+//! `bench start`: the cost of restarting a single node with many API keys.
 //!
 //! The keys are imported, each of which is two records. Then the node shuts down gracefully, and
 //! after that it is killed; each time it starts again. CPU time is until it is ready.

@@ -63,7 +63,7 @@ impl Upstream {
         let last_request = LastRequest::default();
         let (behaviour, updates) = watch::channel(Behaviour::default());
         let in_flight = Arc::new(());
-        let recorder = Seen {
+        let recorder = RequestLog {
             arrived: Arc::clone(&received),
             newest: Arc::clone(&last_request),
             under_way: Arc::clone(&in_flight),
@@ -132,13 +132,17 @@ impl Upstream {
 
 /// What a connection counts and notes.
 #[derive(Clone)]
-struct Seen {
+struct RequestLog {
     arrived: Arc<AtomicU64>,
     newest: LastRequest,
     under_way: Arc<()>,
 }
 
-async fn accept(listener: TcpListener, recorder: Seen, behaviour: watch::Receiver<Behaviour>) {
+async fn accept(
+    listener: TcpListener,
+    recorder: RequestLog,
+    behaviour: watch::Receiver<Behaviour>,
+) {
     // Owned by this task, so the connections end with it.
     let mut connections = JoinSet::new();
     loop {
@@ -152,8 +156,8 @@ async fn accept(listener: TcpListener, recorder: Seen, behaviour: watch::Receive
     }
 }
 
-async fn serve(stream: TcpStream, recorder: Seen, behaviour: watch::Receiver<Behaviour>) {
-    let Seen { arrived: received, newest: last_request, under_way: in_flight } = recorder;
+async fn serve(stream: TcpStream, recorder: RequestLog, behaviour: watch::Receiver<Behaviour>) {
+    let RequestLog { arrived: received, newest: last_request, under_way: in_flight } = recorder;
     // Between requests, a connection has none.
     let counted = Arc::downgrade(&in_flight);
     drop(in_flight);

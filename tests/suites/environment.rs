@@ -315,6 +315,7 @@ async fn file_overrides_variables_with_warning() -> anyhow::Result<()> {
     runtime.release("one", &limits(2))?;
     let file = runtime.0.path().join("tollgate.yaml");
     let yaml = "
+node: {drain_notice: 0s}
 listeners:
   decide: {address: '127.0.0.1:0'}
   http: {address: '127.0.0.1:0'}

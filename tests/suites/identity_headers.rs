@@ -176,7 +176,7 @@ routes:
             let (status, received) = self.get(front, "/orders/1", &lines).await?;
             match received {
                 Some(head) => {
-                    ensure!(single_header(&head, "x-client-id")? == Some("acme"), "{head:?}")
+                    ensure!(single_header(&head, "x-client-id")? == Some("acme"), "{head:?}");
                 }
                 None => ensure!(status == 400, "{named}: {status}"),
             }

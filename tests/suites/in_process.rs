@@ -99,7 +99,7 @@ async fn checks(decider: &impl Decide, transcript: &mut Transcript) {
     let batch = [login("eve"), Check::limit("nobody"), login("eve").hits(5), login("eve")];
     match decider.check_batch(&batch).await {
         Ok(responses) => {
-            responses.iter().for_each(|response| transcript.decision(response.as_ref()))
+            responses.iter().for_each(|response| transcript.decision(response.as_ref()));
         }
         Err(error) => transcript.decision(Err(&error)),
     }

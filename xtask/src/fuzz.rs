@@ -121,9 +121,7 @@ fn build(workspace: &Workspace, dir: &Path, cargo_fuzz: &Path) -> Result<()> {
         .args(["fuzz", "build", "--fuzz-dir"])
         .arg(dir.join("run"))
         .arg("--target-dir")
-        .arg(workspace.target.join("fuzz"))
-        // cargo-fuzz's own flags replace those of .cargo/config.toml.
-        .env("RUSTFLAGS", "--cfg tokio_unstable");
+        .arg(workspace.target.join("fuzz"));
     process::run(&mut build)
 }
 

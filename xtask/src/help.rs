@@ -41,20 +41,21 @@ Conventions (both are part of ci)
                      images, retired names, tuple parameters, and what would break cargo install --git.
                      --no-build skips generated files, the only check that builds the server.
                      Exceptions to the file length are in xtask/tidy-exceptions.txt.
-  arrows             which workspace crate may depend on which; what core may never depend on.
+  arrows             which workspace crate may depend on which; what core may never depend on;
+                     no import cycles between the top-level modules of a crate.
 
 Benchmarks
-  bench rls [ARGS]   builds with --release, then runs target/release/bench-rls ARGS
+  bench rls [ARGS]   builds with --release, then runs target/release/bench rls ARGS
                      (--case, --connections, --rounds, --seconds, --json; --help for the rest).
   bench rls|edge --against BINARY [--instructions] [ARGS]
                      this build and another binary of Tollgate in turn, under the same load: each figure
                      for both, and how much they differ. --instructions counts those of a request with
                      callgrind instead, which needs valgrind.
-  bench authz [ARGS]  the same for bench-authz: the cost of authorizing a request.
-  bench ledger [ARGS]  the same for bench-ledger.
-  bench client [ARGS]  the same for bench-client: the client crate against a node, in calls of one
+  bench authz [ARGS]  the cost of authorizing a request.
+  bench ledger [ARGS]  the ledger's time and memory per key, compared with dashmap.
+  bench client [ARGS]  the client crate against a node, in calls of one
                      check, in batches and over a stream, compared with the rate-limit protocol.
-  bench cluster [ARGS]  the same for bench-cluster: a three-node cluster against a single node.
+  bench cluster [ARGS]  a three-node cluster against a single node.
   bench edge [ARGS]     the cost of forwarding a request, compared with nginx, HAProxy, Envoy,
                      Traefik and Caddy, and with an Envoy that calls Tollgate
   bench failover [ARGS] how long a cluster of three is unavailable when it loses a leader, and how long

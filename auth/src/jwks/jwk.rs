@@ -1,9 +1,12 @@
 //! Parses a JSON Web Key (RFC 7517 §4, RFC 7518 §6, RFC 8037 §2).
+//!
+//! `jsonwebtoken` reads the key material. This layer decides which keys may be used, repairs what
+//! issuers commonly get wrong, and names the member at fault.
 
 use base64::Engine as _;
-use base64::alphabet;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use serde_json::{Map, Value};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{DecodingKey, DecodingKeyKind};
+use serde_json::{Map, Value, json};
 
 use super::key::Key;
 use super::material::{KeyError, KeyMaterial};
@@ -12,13 +15,6 @@ use crate::{Algorithm, Issuer};
 
 /// Bounds the key ID, which tokens carry in every request.
 pub(super) const KID_BYTES_MAX: usize = 256;
-
-/// Some publish numbers with the padding that RFC 7515 §2 leaves out. Which key it is stays the
-/// same.
-const BASE64URL: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::URL_SAFE,
-    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
-);
 
 /// The members of one key. `null`, empty strings and empty lists count as absent, since some
 /// issuers write unused members that way.
@@ -80,36 +76,54 @@ impl<'a> Jwk<'a> {
 
     fn material(&self, family: &str) -> Result<KeyMaterial, KeyError> {
         match family {
-            "RSA" => Ok(KeyMaterial::rsa(&self.bytes("n")?, &self.bytes("e")?)),
+            "RSA" => match self.read(&["n", "e"], None)?.kind() {
+                DecodingKeyKind::RsaModulusExponent { n, e } => Ok(KeyMaterial::rsa(n, e)),
+                DecodingKeyKind::SecretOrDer(_) => Err(KeyError::Type),
+            },
+            // Each coordinate is as long as the curve's field (RFC 7518 §6.2.1.2).
             "EC" => match self.text("crv")? {
-                Some("P-256") => Ok(KeyMaterial::P256(self.point::<32>()?)),
-                Some("P-384") => Ok(KeyMaterial::P384(self.point::<48>()?)),
+                Some("P-256") => self.bytes(&["x", "y"], Some(32)).map(KeyMaterial::P256),
+                Some("P-384") => self.bytes(&["x", "y"], Some(48)).map(KeyMaterial::P384),
                 _ => Err(KeyError::Curve),
             },
-            "OKP" => match self.text("crv")? {
-                Some("Ed25519") => Ok(KeyMaterial::Ed25519(self.sized("x")?)),
-                _ => Err(KeyError::Curve),
-            },
+            "OKP" if self.text("crv")? != Some("Ed25519") => Err(KeyError::Curve),
+            "OKP" => {
+                let point = self.bytes(&["x"], None)?.try_into();
+                point.map(KeyMaterial::Ed25519).map_err(|_| KeyError::Malformed("x"))
+            }
             // Without one, the secret has no bytes, which are too few.
             "oct" if self.member("k").is_none() => Ok(KeyMaterial::Secret(Vec::new())),
-            "oct" => Ok(KeyMaterial::Secret(self.bytes("k")?)),
+            "oct" => self.bytes(&["k"], None).map(KeyMaterial::Secret),
             _ => Err(KeyError::Type),
         }
     }
 
-    /// Both coordinates, each as long as the curve's field (RFC 7518 §6.2.1.2), behind the byte by
-    /// which SEC 1 §2.3.3 says that they are not compressed.
-    fn point<const N: usize>(&self) -> Result<Vec<u8>, KeyError> {
-        Ok([&[4][..], &self.sized::<N>("x")?, &self.sized::<N>("y")?].concat())
+    /// A secret, or a point in its uncompressed form.
+    fn bytes(&self, names: &[&'static str], len: Option<usize>) -> Result<Vec<u8>, KeyError> {
+        self.read(names, len)?.try_get_as_bytes().map(Vec::from).map_err(|_| KeyError::Type)
     }
 
-    fn sized<const N: usize>(&self, name: &'static str) -> Result<[u8; N], KeyError> {
-        self.bytes(name)?.try_into().map_err(|_| KeyError::Malformed(name))
+    /// Reads the key from its type, its curve and the named members. The library sees no others,
+    /// because it refuses a key whose unused members have a form that it does not expect.
+    fn read(&self, names: &[&'static str], len: Option<usize>) -> Result<DecodingKey, KeyError> {
+        let mut members = json!({ "kty": self.member("kty"), "crv": self.member("crv") });
+        for name in names {
+            members[name] = self.base64url(name, len)?.into();
+        }
+        let jwk = serde_json::from_value(members).map_err(|_| KeyError::Type)?;
+        DecodingKey::from_jwk(&jwk).map_err(|_| KeyError::Malformed(names[0]))
     }
 
-    fn bytes(&self, name: &'static str) -> Result<Vec<u8>, KeyError> {
-        let text = self.text(name)?.ok_or(KeyError::Malformed(name))?;
-        BASE64URL.decode(text).map_err(|_| KeyError::Malformed(name))
+    /// A member that encodes `len` bytes, without the padding that some issuers add against
+    /// RFC 7515 §2.
+    fn base64url(&self, name: &'static str, len: Option<usize>) -> Result<&'a str, KeyError> {
+        let padded = self.text(name)?.ok_or(KeyError::Malformed(name))?;
+        let text = padded.trim_end_matches('=');
+        let is_valid = padded.len() <= text.len().next_multiple_of(4)
+            && URL_SAFE_NO_PAD
+                .decode(text)
+                .is_ok_and(|bytes| len.is_none_or(|len| bytes.len() == len));
+        is_valid.then_some(text).ok_or(KeyError::Malformed(name))
     }
 
     fn text(&self, name: &'static str) -> Result<Option<&'a str>, KeyError> {
@@ -133,8 +147,6 @@ impl<'a> Jwk<'a> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::jwks::testing::p256;
 

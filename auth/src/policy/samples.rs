@@ -48,7 +48,7 @@ pub(super) fn check(policy: &Policy) -> Result<(), PolicyError> {
             SampleResult::Bool => return Ok(()),
             SampleResult::Other(name) => error = error.or(Some(ErrorKind::NotBool(name))),
             SampleResult::AlwaysFails(reason) => {
-                error = error.or(Some(ErrorKind::AlwaysFails(reason)))
+                error = error.or(Some(ErrorKind::AlwaysFails(reason)));
             }
             SampleResult::Inconclusive => {}
         }

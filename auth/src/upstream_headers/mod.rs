@@ -122,7 +122,7 @@ impl HeaderPolicy {
             let name = injection.name();
             match injection.value(identity) {
                 Some(value) if value.len() <= Self::VALUE_BYTES_MAX => {
-                    result.set.push((name, value))
+                    result.set.push((name, value));
                 }
                 Some(_) => {
                     result.too_long.push(name);

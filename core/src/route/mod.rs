@@ -2,7 +2,7 @@
 //!
 //! Of all routes that match, the most specific one wins, whatever their order in the file: the
 //! order of Gateway API's HTTPRoute (host, exact path, longest path, method, headers, query), and
-//! between equals the first one. Hosts and paths are canonical: see [`crate::path`] and [`host`].
+//! between equals the first one. Hosts and paths are canonical: see [`crate::path`] and [`normalize_host`].
 
 mod anchored_regex;
 mod condition;
@@ -45,7 +45,7 @@ pub struct Match {
 /// What routes are matched against.
 #[derive(Clone, Copy, Debug)]
 pub struct RouteRequest<'a> {
-    /// Canonical: see [`host`].
+    /// Canonical: see [`normalize_host`].
     pub host: &'a str,
     /// As [`NormalizedPath::matched`](crate::path::NormalizedPath::matched) has it.
     pub path: &'a str,

@@ -2,13 +2,28 @@
 
 use std::sync::Arc;
 
+use http::HeaderName;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{HalfOpen, OpenError, Permit};
 
 use super::breaker_permit::HasBreaker as _;
 use super::endpoint::Endpoint;
 use super::maglev;
-use super::service::{Balance, EndpointSet, Service};
+use super::service::{EndpointSet, Service};
+
+/// A load balancing policy.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Balance {
+    /// Power of two choices by peak-EWMA latency.
+    #[default]
+    Fastest,
+    /// Power of two choices by requests in flight.
+    LeastRequests,
+    /// Each in turn.
+    RoundRobin,
+    /// Consistent hashing on this header, or else on the client's address.
+    Hash(Option<HeaderName>),
+}
 
 /// The inputs for picking an endpoint.
 pub(super) struct PickContext<'a> {

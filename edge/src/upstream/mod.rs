@@ -50,13 +50,14 @@ pub use self::grpc_client::{GrpcClient, GrpcError};
 pub(crate) use self::health_check::monitor;
 pub use self::health_check::{HealthCheck, HealthCheckKind};
 use self::http1::Http1Connection;
+pub use self::load_balancer::Balance;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::UpstreamBody;
 pub(crate) use self::retry::{AttemptLog, Call};
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
-pub use self::service::{Balance, EndpointStatus, Service, UpstreamTls};
+pub use self::service::{EndpointStatus, Service, UpstreamTls};
 pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
 use crate::protocol::Protocol;
 

@@ -15,8 +15,7 @@ use tollgate_core::traffic::{Outcome, Permit};
 use super::attempt_error::{AttemptError, Delivery};
 use super::classify::{is_unavailable, outcome};
 use super::endpoint::{Endpoint, InFlightGuard};
-use super::load_balancer::{PickContext, PickError};
-use super::service::Balance;
+use super::load_balancer::{Balance, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
     Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,

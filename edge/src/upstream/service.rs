@@ -1,12 +1,12 @@
 //! An upstream service: its settings, its endpoints and their runtime state.
 
 use std::io;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use http::HeaderName;
 use http::uri::Scheme;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -19,6 +19,7 @@ use super::attempt_error::AttemptError;
 use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::{Endpoint, EndpointAddr};
 use super::health_check::HealthCheck;
+use super::load_balancer::Balance;
 use super::maglev;
 use super::retry_budget::SharedRetryBudget;
 use super::transport::open;
@@ -81,20 +82,6 @@ pub struct UpstreamTls {
     pub name: Option<ServerName<'static>>,
     /// Changes with the settings, so that old connections are not reused.
     pub fingerprint: u64,
-}
-
-/// A load balancing policy.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Balance {
-    /// Power of two choices by peak-EWMA latency.
-    #[default]
-    Fastest,
-    /// Power of two choices by requests in flight.
-    LeastRequests,
-    /// Each in turn.
-    RoundRobin,
-    /// Consistent hashing on this header, or else on the client's address.
-    Hash(Option<HeaderName>),
 }
 
 /// The runtime state of a service.

@@ -842,7 +842,10 @@ pub mod peer_client {
         pub async fn found(
             &mut self,
             request: impl tonic::IntoRequest<super::BootstrapRequest>,
-        ) -> std::result::Result<tonic::Response<super::BootstrapResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::BootstrapResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -966,7 +969,10 @@ pub mod peer_server {
         async fn found(
             &self,
             request: tonic::Request<super::BootstrapRequest>,
-        ) -> std::result::Result<tonic::Response<super::BootstrapResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::BootstrapResponse>,
+            tonic::Status,
+        >;
         /// Requests that the leader of group 0 replace a member's dead incarnation with a new one. Other
         /// nodes return FAILED_PRECONDITION.
         async fn join(

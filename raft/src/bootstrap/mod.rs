@@ -305,7 +305,7 @@ mod tests {
     fn unsupported_feature_level_blocks_bootstrap() {
         let mut responses = all();
         update(&mut responses, "b", |b| {
-            b.inherited = position(7, 9, 9).map(|b| InheritedPosition { level: 2, ..b })
+            b.inherited = position(7, 9, 9).map(|b| InheritedPosition { level: 2, ..b });
         });
         let BootstrapAction::Refused(reason) = next_action(&local("b"), &responses) else {
             panic!("founded")

@@ -242,7 +242,7 @@ async fn check_runs(durability: Durability, runs: &[Run]) -> Result<(), String> 
         }
         match run.end {
             Termination::PowerLoss(_, seed) if durability == Durability::Disk => {
-                dir.lose_power(seed)
+                dir.lose_power(seed);
             }
             Termination::Stop | Termination::Kill(_) | Termination::PowerLoss(..) => dir.recover(),
         }

@@ -87,7 +87,7 @@ fn newest_snapshot(
             }
             Err(error) => {
                 failed =
-                    failed.or(Some(RecoveryError::Snapshot { file: file.clone(), reason: error }))
+                    failed.or(Some(RecoveryError::Snapshot { file: file.clone(), reason: error }));
             }
         }
     }

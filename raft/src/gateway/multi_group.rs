@@ -63,7 +63,7 @@ impl Gateway {
                 for position in part {
                     let pair = charges.get(position).zip(outcomes.get_mut(position));
                     pair.into_iter().for_each(|(charge, outcome)| {
-                        *outcome = rolled_back_outcome(charge, outcome)
+                        *outcome = rolled_back_outcome(charge, outcome);
                     });
                 }
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::fixture::{NAMES, Nodes, PORT, options, simulate, sleep, wait_until};
+use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::{ClusterChange, Phase};
 use crate::network::ClusterSecret;
 
@@ -104,9 +104,9 @@ fn live_member_is_not_replaced() {
             spec.members().iter().map(|member| member.id).collect()
         };
         let before = ids(&nodes);
-        sleep(Duration::from_secs(2)).await;
+        advance(Duration::from_secs(2)).await;
         nodes.crash("c");
-        sleep(Duration::from_secs(1)).await;
+        advance(Duration::from_secs(1)).await;
         nodes.bounce("c");
         wait_until("it is refused", || matches!(nodes.phase("c"), Some(Phase::Refused(_)))).await;
         assert_eq!(ids(&nodes), before);
@@ -121,14 +121,14 @@ fn full_restart_creates_a_new_cluster() {
         // The last survivor ends while the others want to join it.
         nodes.crash("a");
         nodes.crash("b");
-        sleep(Duration::from_secs(1)).await;
+        advance(Duration::from_secs(1)).await;
         nodes.bounce("a");
         nodes.bounce("b");
         wait_until("they want to join", || {
             ["a", "b"].iter().all(|name| matches!(nodes.phase(name), Some(Phase::Joining { .. })))
         })
         .await;
-        sleep(Duration::from_secs(5)).await;
+        advance(Duration::from_secs(5)).await;
         assert!(nodes.node("a").spec().is_none());
         nodes.crash("c");
         nodes.bounce("c");
@@ -146,7 +146,7 @@ fn graceful_shutdown_transfers_leadership() {
             nodes.node(leader).transfer_leadership().await;
             // No election timeout has fired yet: it takes at least 100 ms.
             let rest = others(leader);
-            sleep(Duration::from_millis(20)).await;
+            advance(Duration::from_millis(20)).await;
             for group in 0..=2 {
                 let now = nodes.leader(&rest, group);
                 assert!(now.is_some_and(|(now, _)| now != leader), "group {group}: {now:?}");
@@ -207,9 +207,9 @@ fn survivors_count_each_election_once() {
 #[test]
 fn missing_node_blocks_bootstrap() {
     simulate(5, options, |nodes| async move {
-        sleep(Duration::from_millis(1)).await;
+        advance(Duration::from_millis(1)).await;
         nodes.crash("c");
-        sleep(Duration::from_secs(5)).await;
+        advance(Duration::from_secs(5)).await;
         for name in ["a", "b"] {
             assert!(nodes.node(name).spec().is_none());
         }
@@ -231,7 +231,7 @@ fn partitioned_follower_catches_up_without_election() {
         }
         wait_until("the others go on", || nodes.leader(&rest, 1).is_some()).await;
         write(&nodes, &rest, 1, 3_000).await;
-        sleep(Duration::from_secs(5)).await;
+        advance(Duration::from_secs(5)).await;
         let status = nodes.group(cut, 1).status();
         assert_eq!(status.term, term, "it raised its term alone");
         let behind = last_applied(&nodes, leader, 1) - last_applied(&nodes, cut, 1);
@@ -264,7 +264,7 @@ async fn assert_few_dials(nodes: &Nodes, dead: &'static str) {
     let before = alive.map(dial_stats);
     for _ in 0..10 {
         write(nodes, &alive, 0, 10).await;
-        sleep(Duration::from_secs(1)).await;
+        advance(Duration::from_secs(1)).await;
     }
     for (name, (requested, dialed)) in alive.into_iter().zip(before) {
         let (requested, dialed) = (dial_stats(name).0 - requested, dial_stats(name).1 - dialed);
@@ -307,7 +307,7 @@ fn long_absent_follower_gets_a_snapshot() {
         wait_until("the others go on", || nodes.leader(&rest, 0).is_some()).await;
         write(&nodes, &rest, 0, 100).await;
         // Entries older than a minute go.
-        sleep(Duration::from_secs(70)).await;
+        advance(Duration::from_secs(70)).await;
         write(&nodes, &rest, 0, 1).await;
         for name in rest {
             turmoil::repair(cut, name);
@@ -333,7 +333,7 @@ fn mismatched_secret_or_peers_blocks_bootstrap() {
         options
     };
     simulate(8, other_secret, |nodes| async move {
-        sleep(Duration::from_secs(5)).await;
+        advance(Duration::from_secs(5)).await;
         for name in NAMES {
             assert!(nodes.node(name).spec().is_none(), "{name}");
         }
@@ -350,7 +350,7 @@ fn mismatched_secret_or_peers_blocks_bootstrap() {
     simulate(9, exchanged, |nodes| async move {
         wait_until("the mistake is seen", || matches!(nodes.phase("a"), Some(Phase::Refused(_))))
             .await;
-        sleep(Duration::from_secs(3)).await;
+        advance(Duration::from_secs(3)).await;
         for name in NAMES {
             assert!(nodes.node(name).spec().is_none(), "{name}");
         }

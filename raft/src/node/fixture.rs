@@ -155,7 +155,7 @@ pub(super) async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) 
 }
 
 /// Lets this much virtual time go by.
-pub(super) async fn sleep(time: Duration) {
+pub(super) async fn advance(time: Duration) {
     tokio::time::sleep(time).await; // tidy: virtual time
 }
 

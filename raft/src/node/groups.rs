@@ -251,7 +251,7 @@ async fn start_group(
     if let Some(files) = node.data_dir.clone() {
         let (task, until) = (Arc::clone(&maintenance), shutdown.clone());
         let task = async move {
-            task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock).await
+            task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock).await;
         };
         node.tasks.spawn(async move { until.run_until_cancelled(task).await });
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tempfile::TempDir;
 
 use super::cluster_tests::others;
-use super::fixture::{NAMES, Nodes, options, simulate, sleep, wait_until};
+use super::fixture::{NAMES, Nodes, advance, options, simulate, wait_until};
 use super::{DataOptions, NodeOptions, Phase, WriteError};
 use crate::durable::Durability;
 use crate::meta::{ClusterId, Precondition, RecordWrite};
@@ -69,7 +69,7 @@ fn origin(nodes: &Nodes) -> ClusterId {
 /// Crashes all nodes at once and restarts them.
 async fn restart_all(nodes: &Nodes, meanwhile: impl FnOnce()) {
     NAMES.into_iter().for_each(|name| nodes.crash(name));
-    sleep(Duration::from_millis(10)).await;
+    advance(Duration::from_millis(10)).await;
     meanwhile();
     NAMES.into_iter().for_each(|name| nodes.bounce(name));
 }
@@ -96,7 +96,7 @@ fn every_node_reads_its_own_writes() {
         // Writes continue after the leader is lost.
         let (leader, _) = nodes.leader(&NAMES, 0).unwrap();
         nodes.crash(leader);
-        sleep(Duration::from_millis(1)).await;
+        advance(Duration::from_millis(1)).await;
         let [one, other] = others(leader);
         assert_eq!(put(&nodes, one, "k3").await, 4);
         wait_until("the other has it", || keys(&nodes, other).len() == 4).await;
@@ -125,7 +125,7 @@ fn node_tracks_its_record_staleness() {
         let rest = others(leader);
         rest.iter().for_each(|name| turmoil::partition(leader, *name));
         for _ in 0..20 {
-            sleep(Duration::from_millis(500)).await;
+            advance(Duration::from_millis(500)).await;
             assert!(age(leader).unwrap() < Duration::from_secs(11));
         }
         assert!(age(leader).unwrap() > Duration::from_secs(9), "{:?}", age(leader));
@@ -188,7 +188,7 @@ fn records_survive_early_bootstrapper_crash() {
                 wait_until("the founder is one", || nodes.phase("a") == Some(Phase::Bootstrapped))
                     .await;
                 victims.iter().for_each(|name| nodes.crash(name));
-                sleep(Duration::from_millis(10)).await;
+                advance(Duration::from_millis(10)).await;
                 victims.iter().for_each(|name| nodes.bounce(name));
                 nodes.wait_members(&NAMES).await;
                 all_have(&nodes, &["k".to_owned()]).await;

@@ -7,7 +7,7 @@ use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::VoteRequest;
 
 use super::cluster_tests::{others, write};
-use super::fixture::{NAMES, Nodes, PORT, options, simulate, sleep, wait_until};
+use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::{ChangeError, Cluster, ClusterChange, Phase, WriteError, admin};
 use crate::group::ProposeError;
 use crate::meta::{META_GROUP, MetaState, Precondition, RecordWrite};
@@ -20,7 +20,7 @@ const A_SECOND: Duration = Duration::from_secs(1);
 async fn remove(nodes: &Nodes, by: &str, name: &str) {
     while nodes.node(by).spec().unwrap().by_name(name).is_some() {
         let _ = nodes.node(by).change(ClusterChange::Remove(name.into())).await;
-        sleep(Duration::from_millis(50)).await;
+        advance(Duration::from_millis(50)).await;
     }
 }
 
@@ -114,13 +114,13 @@ fn removal_during_partition_keeps_leaders() {
         .await;
         remove(&nodes, rest[0], gone).await;
         // By then each of the two leads its share.
-        sleep(Duration::from_secs(15)).await;
+        advance(Duration::from_secs(15)).await;
         assert!(!is_removed(&nodes, gone), "it cannot know yet");
         let leaders = || [0, 1, 2].map(|group| nodes.leader(&rest, group));
         let before = leaders();
         rest.iter().for_each(|name| turmoil::repair(gone, *name));
         wait_until("it knows of it", || is_removed(&nodes, gone)).await;
-        sleep(Duration::from_secs(2)).await;
+        advance(Duration::from_secs(2)).await;
         assert_eq!(leaders(), before);
     });
 }

@@ -10,7 +10,7 @@ use tollgate_core::time::{Clock as _, LogTime, Now, Wall, saturating_nanos};
 use tollgate_proto::log::encode_batch;
 
 use super::cluster_tests::{last_applied, others, write};
-use super::fixture::{NAMES, Nodes, SimClock, options, simulate, sleep};
+use super::fixture::{NAMES, Nodes, SimClock, advance, options, simulate};
 use super::records_tests::copy_dir;
 use super::{DataOptions, NodeOptions};
 use crate::durable::Durability;
@@ -33,7 +33,7 @@ fn ids(nodes: &Nodes) -> [u64; 3] {
 /// Crashes all nodes at once and restarts them after a pause.
 async fn restart_all(nodes: &Nodes, pause: Duration) {
     NAMES.into_iter().for_each(|name| nodes.crash(name));
-    sleep(pause).await;
+    advance(pause).await;
     NAMES.into_iter().for_each(|name| nodes.bounce(name));
     nodes.wait_members(&NAMES).await;
 }
@@ -70,7 +70,7 @@ fn wiped_node_joins_with_new_id() {
         nodes.wait_members(&NAMES).await;
         let before = ids(&nodes);
         nodes.crash("b");
-        sleep(Duration::from_secs(1)).await;
+        advance(Duration::from_secs(1)).await;
         std::fs::remove_dir_all(dir.path().join("b")).unwrap();
         nodes.bounce("b");
         nodes.wait_members(&NAMES).await;
@@ -91,7 +91,7 @@ fn stale_data_copy_gets_new_id() {
             nodes.wait_members(&NAMES).await;
             let before = ids(&nodes);
             nodes.crash(old);
-            sleep(Duration::from_secs(1)).await;
+            advance(Duration::from_secs(1)).await;
             let (local, image) = (dir.path().join(old), dir.path().join("image"));
             copy_dir(&local, &image);
             // An up-to-date directory is never taken for a stale copy.
@@ -101,9 +101,9 @@ fn stale_data_copy_gets_new_id() {
                 assert_eq!(ids(&nodes), before);
                 write(&nodes, &NAMES, 1, 10).await;
                 // By then a leader has reported its log position to the others.
-                sleep(Duration::from_secs(2)).await;
+                advance(Duration::from_secs(2)).await;
                 nodes.crash(old);
-                sleep(Duration::from_secs(1)).await;
+                advance(Duration::from_secs(1)).await;
             }
             copy_dir(&image, &local);
             nodes.bounce(old);
@@ -136,7 +136,7 @@ fn time_jumps_only_after_full_stop() {
         // Surviving nodes know the elapsed time, whatever wall clocks say.
         for victim in NAMES {
             nodes.crash(victim);
-            sleep(Duration::from_secs(5)).await;
+            advance(Duration::from_secs(5)).await;
             nodes.bounce(victim);
             nodes.wait_members(&NAMES).await;
             let lag = lag(&nodes, victim);
@@ -144,7 +144,7 @@ fn time_jumps_only_after_full_stop() {
         }
         for victim in NAMES {
             others(victim).into_iter().for_each(|name| nodes.crash(name));
-            sleep(Duration::from_secs(5)).await;
+            advance(Duration::from_secs(5)).await;
             others(victim).into_iter().for_each(|name| nodes.bounce(name));
             nodes.wait_members(&NAMES).await;
             assert!(lag(&nodes, victim) >= HOUR);

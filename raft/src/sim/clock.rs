@@ -18,8 +18,8 @@ const WALL: Duration = Duration::from_secs(1_700_000_003);
 const WALL_ERROR_MILLIS_MAX: u64 = 2_000;
 
 /// Sleeps in virtual time.
-pub(super) async fn sleep(time: Duration) {
-    tokio::time::sleep(time).await; // tidy: bounded poll
+pub(super) async fn advance(time: Duration) {
+    tokio::time::sleep(time).await; // tidy: virtual time
 }
 
 /// True time since the start: simulated time plus global pauses.

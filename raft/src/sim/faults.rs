@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::clock::sleep;
+use super::clock::advance;
 use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::host_name;
 use super::restarts;
@@ -154,7 +154,7 @@ async fn force_snapshot(harness: &Harness, host: usize, rng: &mut SimRng) {
             let Some(applied) = group.machine().applied() else { continue };
             drop(group.raft().trigger().snapshot().await);
             // Another task records the snapshot.
-            sleep(Duration::from_millis(2)).await;
+            advance(Duration::from_millis(2)).await;
             drop(group.raft().trigger().purge_log(applied.index).await);
         }
     }
@@ -164,7 +164,7 @@ async fn force_snapshot(harness: &Harness, host: usize, rng: &mut SimRng) {
 }
 
 pub(super) async fn sleep_random(rng: &mut SimRng, first_millis: u64, last_millis: u64) {
-    sleep(Duration::from_millis(rng.between(first_millis, last_millis))).await;
+    advance(Duration::from_millis(rng.between(first_millis, last_millis))).await;
 }
 
 fn two_hosts(hosts: usize, rng: &mut SimRng) -> (usize, usize) {

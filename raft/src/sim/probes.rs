@@ -7,7 +7,7 @@ use tollgate_core::command::{Atomicity, Call, Command, Reply};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::Algorithm;
 
-use super::clock::sleep;
+use super::clock::advance;
 use super::history::host_name;
 use super::keys::{SimLimit, Usage, quota, sim_limit};
 use super::rng::SimRng;
@@ -96,7 +96,7 @@ impl Caller {
             let undecided = result.into_iter().filter(|(_, over)| over.is_none());
             pending = undecided.map(|(bucket, _)| bucket).collect();
             // Calls to a leaderless group fail fast, so pause here.
-            sleep(RETRY_INTERVAL).await;
+            advance(RETRY_INTERVAL).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use tollgate_core::command::ChargeOp;
 use tollgate_core::key::Key;
 use tollgate_core::time::{Monotonic, Now};
 
-use super::clock::{TrueTime, sleep};
+use super::clock::{TrueTime, advance};
 use super::history::{SharedHistory, host_name};
 use super::rng::SimRng;
 use crate::gateway::DenialCache;
@@ -134,7 +134,7 @@ impl LossyForward {
         let position = usize::try_from(group).unwrap() - 1;
         let handle = self.groups.get(position).cloned();
         Box::pin(async move {
-            sleep(late).await;
+            advance(late).await;
             let leader = handle.and_then(|group| group.leader()).map(|(leader, _)| leader);
             drop(inner.forward(leader.unwrap_or(to), group, batch).await);
         })
@@ -162,7 +162,7 @@ impl Forward for LossyForward {
                 duplicate.into_iter().for_each(|duplicate| drop(tokio::spawn(duplicate)));
             }
             let Some(millis) = lost else { return result };
-            sleep(Duration::from_millis(millis)).await;
+            advance(Duration::from_millis(millis)).await;
             result.and(Err(ProposeError::Unknown))
         })
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::bugs::{self, InjectedBug};
-use super::clock::sleep;
+use super::clock::advance;
 use super::disk::Survives;
 use super::faults::sleep_random;
 use super::harness::{GROUPS, Harness, HostCommand};
@@ -94,7 +94,7 @@ pub(super) async fn lose_all(harness: &Harness, last: usize, rng: &mut SimRng) {
         for host in others() {
             harness.crash(host, loss_kind(harness, rng));
         }
-        sleep(Duration::from_millis(2)).await;
+        advance(Duration::from_millis(2)).await;
         others().for_each(|host| harness.start(host));
         sleep_random(rng, 1_000, 5_000).await;
         others().for_each(|host| turmoil::repair(host_name(last), host_name(host)));
@@ -170,7 +170,7 @@ async fn commit_change(
         if specs.into_iter().any(|spec| condition(&spec)) {
             return true;
         }
-        sleep(Duration::from_millis(50)).await;
+        advance(Duration::from_millis(50)).await;
     }
     false
 }

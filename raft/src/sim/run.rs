@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::bugs::{self, InjectedBug};
-use super::clock::sleep;
+use super::clock::advance;
 use super::faults::{self, LATENCY_MAX};
 use super::harness::{GROUPS, Harness, HostCommand};
 use super::history::{Violation, host_name};
@@ -88,7 +88,7 @@ fn run_loop(harness: &Arc<Harness>, rng: &mut SimRng) {
                 HostCommand::Bounce(host) => sim.bounce(host_name(host)),
                 HostCommand::Reset => harness.reset(),
                 HostCommand::Slow(a, b, limit) => {
-                    sim.set_link_max_message_latency(host_name(a), host_name(b), limit)
+                    sim.set_link_max_message_latency(host_name(a), host_name(b), limit);
                 }
             }
         }
@@ -104,7 +104,7 @@ async fn drive(harness: Arc<Harness>, mut rng: SimRng) {
             .lock()
             .record_violation("progress", "no cluster is born".to_owned());
     }
-    sleep(Duration::from_millis(rng.between(0, 1_000))).await;
+    advance(Duration::from_millis(rng.between(0, 1_000))).await;
     let mut second = rng.fork();
     if rng.percent(40) {
         tokio::join!(
@@ -197,7 +197,7 @@ pub(super) async fn wait_until(limit: Duration, condition: impl Fn() -> bool) ->
         if turmoil::sim_elapsed().unwrap() - started > limit {
             return false;
         }
-        sleep(Duration::from_millis(5)).await;
+        advance(Duration::from_millis(5)).await;
     }
     true
 }
@@ -207,7 +207,7 @@ pub(super) async fn run_caller(harness: Arc<Harness>, caller: Caller, rng: SimRn
     let calling = caller.run(rng);
     let ended = async {
         while harness.is_calling.load(Ordering::Relaxed) {
-            sleep(Duration::from_millis(20)).await;
+            advance(Duration::from_millis(20)).await;
         }
     };
     tokio::select! {

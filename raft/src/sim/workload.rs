@@ -10,7 +10,7 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{Fingerprint, ReservationId};
 use tollgate_core::time::Clock as _;
 
-use super::clock::{NodeClock, TrueTime, sleep};
+use super::clock::{NodeClock, TrueTime, advance};
 use super::history::{Op, SharedHistory, host_name};
 use super::keys::{SimLimit, Usage, charge_tag};
 use super::rng::SimRng;
@@ -53,7 +53,7 @@ impl Caller {
     /// Sends calls for as long as it is polled.
     pub(super) async fn run(self, mut rng: SimRng) {
         loop {
-            sleep(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX))).await;
+            advance(Duration::from_millis(rng.between(1, PAUSE_MILLIS_MAX))).await;
             if rng.percent(6) {
                 drop(tokio::spawn(self.clone().exhaust_and_refund(rng.fork())));
             }

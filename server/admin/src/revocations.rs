@@ -109,8 +109,8 @@ impl Api {
         let (existing, action) = (self.registry.find_revocation(id), Action::TokensRestored);
         let unknown = || {
             existing.iter().for_each(|existing| {
-                audit_revocation(audit::write_unknown, actor, action, existing)
-            })
+                audit_revocation(audit::write_unknown, actor, action, existing);
+            });
         };
         let is_in_doubt = |error: &WriteError| *error == WriteError::NoResponse;
         let revoked = match dry_run {

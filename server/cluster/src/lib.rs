@@ -56,7 +56,7 @@ impl ClusterHandle {
     /// `progress`. `None` on a single node.
     ///
     /// # Errors
-    /// The peers' address cannot be bound, or [`JoinError`].
+    /// The peers' address cannot be bound, or the node could not join.
     pub fn join(
         config: &Config,
         member: Option<&str>,

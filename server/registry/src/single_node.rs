@@ -167,7 +167,7 @@ async fn wait_until_loaded(cluster: &Cluster) -> anyhow::Result<Phase> {
         match tokio::time::timeout(PROGRESS_INTERVAL, phases.wait_for(is_settled)).await {
             Ok(settled) => return Ok(settled?.clone()),
             Err(_) => {
-                tracing::info!(event = "records_read", "the node's records are still loading")
+                tracing::info!(event = "records_read", "the node's records are still loading");
             }
         }
     }

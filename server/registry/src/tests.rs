@@ -68,7 +68,7 @@ fn key_is_valid_until_revoked() {
         let outcome = verify(&registry, &text, NOW);
         match expected {
             Some(reason) => {
-                assert_eq!(outcome, AuthnResult::Invalid(CredentialError::Suspended(reason)))
+                assert_eq!(outcome, AuthnResult::Invalid(CredentialError::Suspended(reason)));
             }
             None => assert!(matches!(outcome, AuthnResult::Verified(_))),
         }

@@ -109,7 +109,7 @@ impl StartupListener {
             let both = async { tokio::try_join!(tcp, socket) };
             runtime.block_on(both).map(|((), ())| ())
         };
-        let accepting = std::thread::Builder::new().name("porch".to_owned()).spawn(accept)?;
+        let accepting = std::thread::Builder::new().name("startup".to_owned()).spawn(accept)?;
         tracing::info!(event = "alive", %address, "/readyz tells what the node waits for");
         Ok(Self { closing, accepting, cores })
     }

@@ -17,7 +17,7 @@ pub trait BlockOn: Future + Sized {
                 return output;
             }
         }
-        panic!("not done after {POLLS_MAX} looks")
+        panic!("not done after {POLLS_MAX} polls")
     }
 }
 

@@ -1,5 +1,7 @@
 //! Helpers that the unit tests of the server's crates share.
 
+#[expect(clippy::panic, reason = "fails the calling test")]
 pub mod block_on;
 pub mod logs;
+#[expect(clippy::unwrap_used, reason = "fails the calling test")]
 pub mod test_vectors;

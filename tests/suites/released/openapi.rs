@@ -32,7 +32,7 @@ fn every_route_stays_backward_compatible() -> anyhow::Result<()> {
                 match new["paths"][path].get(method) {
                     None => broken.push(format!("{location} is gone")),
                     Some(current) => {
-                        documents.compare(&location, operation, current, &mut broken)?
+                        documents.compare(&location, operation, current, &mut broken)?;
                     }
                 }
             }
@@ -77,7 +77,7 @@ impl Documents<'_> {
         for (kind, body) in old["requestBody"]["content"].as_object().into_iter().flatten() {
             match new["requestBody"]["content"].get(kind) {
                 Some(one) => {
-                    check_input(format!("{location} {kind}"), &body["schema"], &one["schema"])?
+                    check_input(format!("{location} {kind}"), &body["schema"], &one["schema"])?;
                 }
                 None => gone.push(format!("{location}: no {kind} is taken any more")),
             }

@@ -149,7 +149,7 @@ fn each(node: &mut Value, tokens: &[Token], visit: &mut dyn FnMut(&mut Value)) {
             all.values_mut().for_each(|one| each(one, rest, visit));
         }
         (Value::Array(all), Token::Wildcard) => {
-            all.iter_mut().for_each(|one| each(one, rest, visit))
+            all.iter_mut().for_each(|one| each(one, rest, visit));
         }
         (Value::Object(all), Token::Name(name)) => {
             all.get_mut(&**name).into_iter().for_each(|one| each(one, rest, visit));

@@ -54,7 +54,7 @@ pub(crate) fn kong_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile
         let consumer = root.get("consumers").list().find(|one| has_name(one, name));
         match consumer {
             Some(consumer) => {
-                reader.add(&keys.index(index), &key, &consumer_metadata(&consumer, &root))
+                reader.add(&keys.index(index), &key, &consumer_metadata(&consumer, &root));
             }
             None => {
                 let note = format!("a key of `{name}`, who is no consumer, was left out");

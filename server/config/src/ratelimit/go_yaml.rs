@@ -104,7 +104,7 @@ fn write_node(node: &Node, text: &mut String) {
             GoScalar::Null => text.push_str("<nil>"),
             GoScalar::Boolean(value) => text.push_str(if value { "true" } else { "false" }),
             GoScalar::Integer(_) | GoScalar::Number | GoScalar::Text(_) => {
-                text.push_str(&scalar.text)
+                text.push_str(&scalar.text);
             }
         },
         Kind::Sequence(elements) => {

@@ -20,6 +20,7 @@ mod san;
 mod settings;
 mod sni;
 #[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod test_certs;
 
 pub use self::acceptor::{MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor};

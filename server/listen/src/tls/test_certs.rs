@@ -15,6 +15,7 @@ pub struct TestCerts {
 
 impl TestCerts {
     /// Creates a CA in a temporary directory.
+    #[expect(clippy::new_without_default, reason = "it writes files")]
     pub fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);

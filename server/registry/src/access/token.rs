@@ -92,7 +92,7 @@ impl Digest {
     }
 
     /// As hexadecimal digits.
-    pub(super) fn to_hex(&self) -> String {
+    pub(super) fn to_hex(self) -> String {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 

@@ -90,7 +90,7 @@ pub(super) fn build(
                 built.accepted += 1;
             }
             Err(report) if domain.is_empty() => {
-                built.reject_unreadable("a domain without a name", report)
+                built.reject_unreadable("a domain without a name", report);
             }
             Err(report) => {
                 built.refused.push((truncate(&domain), report));

@@ -39,10 +39,10 @@ routes:
 "#;
 
 /// A header line.
-type LineBuffer<'a> = (&'a str, &'a [u8]);
+type HeaderLine<'a> = (&'a str, &'a [u8]);
 
 /// An Envoy check request, in either header format.
-fn message(method: &str, target: &str, lines: &[LineBuffer<'_>], is_raw: bool) -> CheckRequest {
+fn message(method: &str, target: &str, lines: &[HeaderLine<'_>], is_raw: bool) -> CheckRequest {
     let mut http = HttpAttributes {
         method: method.to_owned(),
         path: target.to_owned(),
@@ -50,7 +50,7 @@ fn message(method: &str, target: &str, lines: &[LineBuffer<'_>], is_raw: bool) -
         ..HttpAttributes::default()
     };
     if is_raw {
-        let line = |(name, value): &LineBuffer<'_>| HeaderValue {
+        let line = |(name, value): &HeaderLine<'_>| HeaderValue {
             key: (*name).to_owned(),
             raw_value: value.to_vec(),
             ..HeaderValue::default()
@@ -98,7 +98,7 @@ impl Fixture {
     }
 
     /// The same in both forms, which must not differ.
-    fn check(&self, method: &str, target: &str, lines: &[LineBuffer<'_>]) -> u16 {
+    fn check(&self, method: &str, target: &str, lines: &[HeaderLine<'_>]) -> u16 {
         let [map, raw] =
             [false, true].map(|is_raw| self.status(&message(method, target, lines, is_raw)));
         assert_eq!(map, raw, "{method} {target} {lines:?}");

@@ -16,6 +16,7 @@ mod path_tests;
 mod route_version;
 mod shared_state;
 #[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod testing;
 
 use std::sync::Arc;

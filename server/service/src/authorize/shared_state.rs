@@ -219,6 +219,7 @@ impl SharedAuthState {
 
     /// For configurations that fetch nothing.
     #[cfg(any(test, feature = "testing"))]
+    #[allow(clippy::unwrap_used, reason = "a test fixture")]
     pub fn none() -> Arc<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         Arc::new(Self::new(Registry::none(), runtime.handle().clone()))

@@ -307,6 +307,7 @@ fn is_atomic(plan: &Plan<'_>) -> bool {
 }
 
 #[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod testing;
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ impl Decider {
         let reserved = self.reserve(active, request, hold_for, options).await;
         match &reserved {
             Ok(ReserveResult { id: Some(id), .. }) => {
-                self.origins.admissions.lock().set_id(number, *id)
+                self.origins.admissions.lock().set_id(number, *id);
             }
             Err(ReserveError::Unavailable(error)) if error.may_be_executed() => {}
             Ok(_) | Err(_) => self.origins.admissions.lock().remove(number),

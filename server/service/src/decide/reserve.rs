@@ -51,7 +51,7 @@ pub enum ReserveError {
          cancel some, present a token, or raise ledger.anonymous_reservations_percent"
     )]
     OriginFull,
-    /// See [`Unavailable`].
+    /// See [`DecideError`].
     #[error(transparent)]
     Unavailable(#[from] DecideError),
 }

@@ -29,7 +29,7 @@ pub enum SettleError {
     /// It was never made, or it has expired, or it was committed or cancelled.
     #[error("there is no open reservation of this name")]
     Unknown,
-    /// See [`Unavailable`]; the reservation stays open.
+    /// See [`DecideError`]; the reservation stays open.
     #[error(transparent)]
     Unavailable(#[from] DecideError),
 }

@@ -251,7 +251,7 @@ impl Session {
             *last_seen = now;
             match message.map(|message| message.kind) {
                 Some(Some(FromEdge::Reports(reports))) => {
-                    slot.report(decode_reports(edge, reports))
+                    slot.report(decode_reports(edge, reports));
                 }
                 // A message from a newer version.
                 Some(_) => {}

@@ -29,7 +29,7 @@ impl Mogrifier {
     /// A rule; `$0`, `$1`, … in the name and in values of tags stand for what the pattern matched.
     ///
     /// # Errors
-    /// [`MogrifierError`] for anything empty and a pattern that cannot be compiled.
+    /// If a part is empty, or the pattern does not compile.
     pub fn new(
         pattern: &str,
         name: &str,
