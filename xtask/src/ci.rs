@@ -116,7 +116,9 @@ fn clippy(_workspace: &Workspace) -> Result<Option<String>> {
 
 fn doc(_workspace: &Workspace) -> Result<Option<String>> {
     let mut doc = cargo();
-    doc.args(["doc", "--workspace", "--no-deps", "--locked"]).env("RUSTDOCFLAGS", "-D warnings");
+    // With the examples, dependencies have the features that clippy has checked them with.
+    doc.args(["doc", "--lib", "--bins", "--examples", "--workspace", "--no-deps", "--locked"])
+        .env("RUSTDOCFLAGS", "-D warnings");
     process::run(&mut doc).map(|()| None)
 }
 

@@ -151,7 +151,7 @@ fn create_venv(venv: &Path) -> Result<()> {
 fn pip(venv: &Path, packages: &[&str]) -> Result<()> {
     eprintln!("xtask: installing {} into {}", packages.join(", "), venv.display());
     let install = ["-m", "pip", "install", "--quiet", "--no-input", "--disable-pip-version-check"];
-    process::run(Command::new(python_of(venv)).args(install).args(packages))
+    process::run(Command::new(python_of(venv)).args(install).arg("--no-compile").args(packages))
 }
 
 /// The package's `bin/envoy` is a Python script that starts this one; a test that kills its child
