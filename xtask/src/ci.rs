@@ -4,9 +4,10 @@
 //! is made goes to the target folder. A failing stage ends the run, but the table of minutes and
 //! the list of what was left out are always printed, so no gap hides behind a green line.
 
-use std::fs;
+use std::panic::resume_unwind;
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, thread};
 
 use anyhow::{Context as _, Result, bail};
 
@@ -23,29 +24,41 @@ struct Stage {
     run: fn(&Workspace) -> Result<Option<String>>,
 }
 
-const STAGES: [Stage; 9] = [
+const CHECKS: [Stage; 6] = [
     Stage { name: "fmt", about: "formatting", run: fmt },
     Stage { name: "house", about: "house checks: arrows and tidy", run: house },
     Stage { name: "clippy", about: "lints, warnings are errors", run: clippy },
-    Stage { name: "doc", about: "documentation, warnings are errors", run: doc },
     Stage { name: "deny", about: "licences, bans and sources of dependencies", run: deny },
     Stage { name: "advisories", about: "known faults of dependencies", run: advisories },
+    Stage { name: "build", about: "the test programs", run: build },
+];
+
+const TESTS: [Stage; 2] = [
     Stage { name: "test", about: "every test, doc tests included", run: test },
     Stage {
         name: "released",
         about: "promises to users of earlier versions",
         run: released::run_ci,
     },
-    Stage { name: "sim", about: "seeds of the cluster in simulation", run: sim },
 ];
+
+/// These need only CPU time, so they run at the lowest priority while [`TESTS`] wait for timers.
+/// `doc` comes last because it locks the target directory, which `cargo test` needs to start.
+const BACKGROUND: [Stage; 2] = [
+    Stage { name: "sim", about: "seeds of the cluster in simulation", run: sim },
+    Stage { name: "doc", about: "documentation, warnings are errors", run: doc },
+];
+
+/// The highest nice value.
+const LOWEST_PRIORITY: i32 = 19;
 
 /// Longest wait for the database of advisories, in seconds.
 const ADVISORIES_SECONDS: &str = "60";
 
 enum Outcome {
     Ok,
-    Failed,
-    Skipped,
+    Failed(anyhow::Error),
+    Skipped(String),
     NotRun,
 }
 
@@ -58,38 +71,59 @@ struct Row {
 /// Runs the stages; fails with the first stage that fails.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     skips::clear(workspace)?;
-    let mut rows = Vec::new();
+    let watch = Stopwatch::start();
     let mut skipped: Vec<_> = toolchain_mismatch(workspace)?.into_iter().collect();
+    let mut rows = run_stages(workspace, &CHECKS, false);
+    let has_failed = rows.iter().any(|row| matches!(row.outcome, Outcome::Failed(_)));
+    thread::scope(|scope| {
+        let background = scope.spawn(|| {
+            // On Linux this applies to the calling thread and the processes that it starts.
+            let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
+            run_stages(workspace, &BACKGROUND, has_failed)
+        });
+        rows.extend(run_stages(workspace, &TESTS, has_failed));
+        rows.extend(background.join().unwrap_or_else(|panic| resume_unwind(panic)));
+    });
+    print!("{}", table(&rows, minutes(watch.read())));
     let mut failure = None;
-    for (index, stage) in STAGES.iter().enumerate() {
-        if failure.is_some() {
-            rows.push(Row { name: stage.name, minutes: None, outcome: Outcome::NotRun });
-            continue;
+    for Row { name, outcome, .. } in rows {
+        match outcome {
+            Outcome::Failed(error) => {
+                failure.get_or_insert(error.context(format!("stage {name} failed")));
+            }
+            Outcome::Skipped(reason) => skipped.push(Skip { name: name.into(), reason }),
+            Outcome::Ok | Outcome::NotRun => {}
         }
-        eprintln!("xtask: stage {}/{} {}: {}", index + 1, STAGES.len(), stage.name, stage.about);
+    }
+    skipped.extend(skips::read(workspace)?);
+    skips::print(&skipped);
+    failure.map_or(Ok(()), Err)
+}
+
+/// Runs the stages in order, and none after a failure.
+fn run_stages(workspace: &Workspace, stages: &[Stage], mut has_failed: bool) -> Vec<Row> {
+    let run = |&Stage { name, about, run }: &Stage| {
+        if has_failed {
+            return Row { name, minutes: None, outcome: Outcome::NotRun };
+        }
+        eprintln!("xtask: stage {name}: {about}");
         let watch = Stopwatch::start();
-        let result = (stage.run)(workspace);
-        let minutes = Some(minutes(watch.read()));
-        let outcome = match result {
+        let outcome = match run(workspace) {
             Ok(None) => Outcome::Ok,
             Ok(Some(reason)) => {
-                eprintln!("xtask: {} is left out: {reason}", stage.name);
-                skipped.push(Skip { name: stage.name.into(), reason });
-                Outcome::Skipped
+                eprintln!("xtask: {name} is left out: {reason}");
+                Outcome::Skipped(reason)
             }
             Err(error) => {
                 // The error is printed last, below the table.
-                eprintln!("xtask: stage {} failed", stage.name);
-                failure = Some(error.context(format!("stage {} failed", stage.name)));
-                Outcome::Failed
+                eprintln!("xtask: stage {name} failed");
+                has_failed = true;
+                Outcome::Failed(error)
             }
         };
-        rows.push(Row { name: stage.name, minutes, outcome });
-    }
-    skipped.extend(skips::read(workspace)?);
-    print!("{}", table(&rows));
-    skips::print(&skipped);
-    failure.map_or(Ok(()), Err)
+        Row { name, minutes: Some(minutes(watch.read())), outcome }
+    };
+    stages.iter().map(run).collect()
 }
 
 fn fmt(_workspace: &Workspace) -> Result<Option<String>> {
@@ -154,6 +188,10 @@ fn toolchain_mismatch(workspace: &Workspace) -> Result<Option<Skip>> {
     Ok((!is_pinned).then(|| Skip { name: format!("rustc {pinned}, as releases have it"), reason }))
 }
 
+fn build(_workspace: &Workspace) -> Result<Option<String>> {
+    process::run(cargo().args(["test", "--workspace", "--locked", "--no-run"])).map(|()| None)
+}
+
 fn test(workspace: &Workspace) -> Result<Option<String>> {
     test::run_tests(workspace, &[]).map(|()| None)
 }
@@ -166,35 +204,49 @@ fn minutes(duration: Duration) -> f64 {
     duration.as_secs_f64() / 60.0
 }
 
-fn table(rows: &[Row]) -> String {
+/// `total` is less than the sum of the rows, because stages overlap.
+fn table(rows: &[Row], total: f64) -> String {
     let mut table = format!("\n{:<11}{:>8}  result\n", "stage", "minutes");
     for Row { name, minutes, outcome } in rows {
         let minutes = minutes.map_or_else(|| "-".to_owned(), |minutes| format!("{minutes:.2}"));
         let outcome = match outcome {
             Outcome::Ok => "ok",
-            Outcome::Failed => "FAILED",
-            Outcome::Skipped => "left out",
+            Outcome::Failed(_) => "FAILED",
+            Outcome::Skipped(_) => "left out",
             Outcome::NotRun => "not run",
         };
         table.push_str(&format!("{name:<11}{minutes:>8}  {outcome}\n"));
     }
-    let total: f64 = rows.iter().filter_map(|row| row.minutes).sum();
     table.push_str(&format!("{:<11}{total:>8.2}\n", "all"));
     table
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Outcome, Row, table};
+    use anyhow::anyhow;
+
+    use super::{Outcome, Row, Stage, Workspace, run_stages, table};
+
+    #[test]
+    fn no_stage_runs_after_a_failure() {
+        let workspace = Workspace { root: "".into(), target: "".into(), packages: Vec::new() };
+        let stage = |run| Stage { name: "example", about: "a unit test", run };
+        let stages = [stage(|_| Ok(None)), stage(|_| Err(anyhow!(""))), stage(|_| Ok(None))];
+        let outcomes = |has_failed| -> Vec<_> {
+            run_stages(&workspace, &stages, has_failed).into_iter().map(|row| row.outcome).collect()
+        };
+        assert!(matches!(outcomes(false)[..], [Outcome::Ok, Outcome::Failed(_), Outcome::NotRun]));
+        assert!(outcomes(true).iter().all(|outcome| matches!(outcome, Outcome::NotRun)));
+    }
 
     #[test]
     fn table_lists_stages_and_total() {
         let rows = [
-            Row { name: "fmt", minutes: Some(0.25), outcome: Outcome::Failed },
+            Row { name: "fmt", minutes: Some(0.25), outcome: Outcome::Failed(anyhow!("")) },
             Row { name: "test", minutes: None, outcome: Outcome::NotRun },
         ];
         let expected = "\nstage       minutes  result\nfmt            0.25  FAILED\n\
                         test              -  not run\nall            0.25\n";
-        assert_eq!(table(&rows), expected);
+        assert_eq!(table(&rows, 0.25), expected);
     }
 }

@@ -6,8 +6,8 @@ cargo xtask VERB: checks, tests, benchmarks and packaging for this workspace
 
 Every day
   ci                 everything that must hold before a change lands; never writes to the
-                     source tree. Stages: fmt, house (arrows + tidy), clippy, doc, deny,
-                     advisories, test, released, sim (a minute of seeds).
+                     source tree. Stages: fmt, house (arrows + tidy), clippy, deny, advisories,
+                     build, test, released; sim and doc run beside the tests at the lowest priority.
                      Stops at the first stage that fails; always ends with a table of minutes
                      and the list of what was skipped and why.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
