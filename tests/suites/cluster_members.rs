@@ -7,12 +7,14 @@ use serde_json::Value;
 use tollgate_client::Check;
 use tollgate_tests::cluster::{Cluster, NAMES};
 use tollgate_tests::history::Outcome;
+use tollgate_tests::http;
 use tollgate_tests::startup::events;
 use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::{LIMITS, SECTIONS};
 use crate::cluster_callers::Callers;
 use crate::cluster_faults::hits;
+use crate::cluster_rejoin::durability_keys;
 
 /// For lines that follow an answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,6 +56,33 @@ async fn removed_member_rejoins_only_after_add() -> anyhow::Result<()> {
     wait_audit(&cluster, "cluster_changed", "socket:", "no member").await?;
     wait_audit(&cluster, "cluster_changed", "socket:", "may join").await?;
     wait_audit(&cluster, "member_admitted", "node:c", "start ").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_share_shrinks_after_add() -> anyhow::Result<()> {
+    let sections = format!(
+        "{SECTIONS}  split: {{by: [client], limit: 6, window: 365d, on_unavailable: local}}\n"
+    );
+    let mut cluster = Cluster::start_with(&durability_keys("os"), LIMITS, &sections).await?;
+    cluster.node("a")?.run_json(&["cluster", "remove", "c", "--yes"])?;
+    cluster.stop("c").await?;
+    cluster.wait_members(&["a", "b"]).await?;
+    // This process of `b` starts as one of two members.
+    cluster.stop("b").await?;
+    cluster.start_again("b").await?;
+    cluster.node("a")?.run_json(&["cluster", "add", "c"])?;
+    cluster.start_again("c").await?;
+    cluster.wait_members(&NAMES).await?;
+    cluster.kill("a")?;
+    cluster.kill("c")?;
+    let request = r#"{"subject": {"limit": {"name": "split", "values": {"client": "c"}}}}"#;
+    let address = cluster.node("b")?.addresses().http;
+    let mut statuses = Vec::new();
+    for _ in 0..3 {
+        statuses.push(http::post(address, "/v1/check", &[], request).await?.status.as_u16());
+    }
+    ensure!(statuses == [200, 200, 429], "a third of 6 is 2: {statuses:?}");
+    Ok(())
 }
 
 /// Waits until some node has logged this change of `c`.

@@ -34,7 +34,6 @@ pub struct ReplicatedLedger {
     secret: KeySecret,
     /// The counter groups, from 1 on.
     groups: Vec<Arc<Group>>,
-    voters: u32,
     /// The cluster's feature level, as it was a second ago.
     level: AtomicU32,
     /// Seconds for which this node has reached no majority of the members.
@@ -49,18 +48,9 @@ impl ReplicatedLedger {
     pub(super) fn new(cluster: Cluster, gateway: Arc<Gateway>) -> Option<Self> {
         let spec = cluster.spec()?;
         let groups = (1..=spec.groups()).map(|id| cluster.group(id)).collect::<Option<_>>()?;
-        let voters = u32::try_from(spec.members().len()).ok()?;
         let level = AtomicU32::new(spec.level());
         let no_quorum_secs = AtomicU32::new(0);
-        Some(Self {
-            cluster,
-            gateway,
-            secret: spec.key_secret(),
-            groups,
-            voters,
-            level,
-            no_quorum_secs,
-        })
+        Some(Self { cluster, gateway, secret: spec.key_secret(), groups, level, no_quorum_secs })
     }
 
     /// Refreshes the cluster's metrics and feature level. Called once a second.
@@ -185,7 +175,9 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn voters(&self) -> u32 {
-        self.voters
+        // Read on each use: an outdated, smaller number would make the shares exceed the limit.
+        let members = self.cluster.spec().map(|spec| spec.members().len());
+        members.and_then(|members| u32::try_from(members).ok()).unwrap_or(u32::MAX)
     }
 
     fn now(&self) -> Now {
