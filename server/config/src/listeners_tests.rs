@@ -48,6 +48,7 @@ fn incomplete_tls_names_missing_key() {
         ("cert: cert.pem", "cert: goes with `key`, which is not set"),
         ("key: key.pem", "key: goes with `cert`, which is not set"),
         ("client_ca: ca.pem", "client_ca: goes with `cert`, which is not set"),
+        ("others: [{cert: cert.pem, key: key.pem}]", "others: goes with `cert`, which is not set"),
         ("client_auth: require", "client_auth: goes with `client_ca`, which is not set"),
         ("client_sans: [a]", "client_sans: goes with `client_ca`, which is not set"),
     ] {

@@ -216,6 +216,10 @@ impl Validator<'_> {
                 refuse(key, other);
             }
         }
+        // Ignoring `others` would serve plaintext where TLS is meant.
+        if !raw.others.is_empty() && raw.cert.is_empty() {
+            refuse("others", "cert");
+        }
         let has_sans = !raw.client_sans.is_empty();
         for (key, is_set) in
             [("client_auth", raw.client_auth == RawClientAuth::Require), ("client_sans", has_sans)]
