@@ -1,7 +1,5 @@
 //! JSON edits, always in this order: unwrap, keep, remove, rename, set, wrap.
 
-use std::cmp::Ordering;
-
 use super::name::Name;
 use super::node::{Node, NodeBudget, index};
 use super::pointer::Token;
@@ -63,8 +61,11 @@ impl<V> Edits<V> {
                 root = Node::null();
             }
         }
-        for pointer in removal_order(&self.remove) {
-            remove(&mut root, pointer, &mut budget)?;
+        if !self.remove.is_empty() {
+            let removed: Vec<_> = self.remove.iter().map(Pointer::tokens).collect();
+            if !remove(&mut root, &removed, &mut budget)? {
+                root = Node::null();
+            }
         }
         for (pointer, name) in &self.rename {
             rename(&mut root, pointer, name, &mut budget)?;
@@ -90,90 +91,77 @@ impl<V> Edits<V> {
     }
 }
 
-/// Orders removals so that later array elements go first and indexes stay valid.
-pub(super) fn removal_order(all: &[Pointer]) -> Vec<&Pointer> {
-    let number = |token: &Token| match token {
-        Token::Wildcard => None,
-        Token::Name(name) => index(name),
-    };
-    let mut all: Vec<_> = all.iter().collect();
-    all.sort_by(|one, other| {
-        let tokens = one.tokens().iter().zip(other.tokens());
-        let first = tokens.map(|(one, other)| number(other).cmp(&number(one)));
-        first.fold(Ordering::Equal, Ordering::then)
-    });
-    all
-}
-
 /// Retains only the given paths; false if nothing remains.
 fn keep(
     node: &mut Node<'_>,
     retained: &[&[Token]],
     budget: &mut NodeBudget,
 ) -> Result<bool, BudgetError> {
+    if retained.is_empty() {
+        return Ok(false);
+    }
     if retained.iter().any(|tokens| tokens.is_empty()) {
         return Ok(true);
     }
-    let below = |is: &dyn Fn(&Token) -> bool| -> Vec<&[Token]> {
-        let split = retained.iter().filter_map(|tokens| tokens.split_first());
-        split.filter(|(first, _)| is(first)).map(|(_, rest)| rest).collect()
-    };
+    retain_children(node, retained, budget, keep)
+}
+
+/// Removes the given paths; false if the node itself is among them. All paths are followed in one
+/// pass, so that every index refers to the list as it was.
+fn remove(
+    node: &mut Node<'_>,
+    removed: &[&[Token]],
+    budget: &mut NodeBudget,
+) -> Result<bool, BudgetError> {
+    if removed.iter().any(|tokens| tokens.is_empty()) {
+        return Ok(false);
+    }
+    if !removed.is_empty() {
+        retain_children(node, removed, budget, remove)?;
+    }
+    Ok(true)
+}
+
+/// Edits a child by the paths that continue below it, and says whether it remains.
+type ChildFilter = fn(&mut Node<'_>, &[&[Token]], &mut NodeBudget) -> Result<bool, BudgetError>;
+
+/// Applies `filter` to each member or element; false if the node is a scalar.
+fn retain_children(
+    node: &mut Node<'_>,
+    paths: &[&[Token]],
+    budget: &mut NodeBudget,
+    filter: ChildFilter,
+) -> Result<bool, BudgetError> {
     // On failure the partly edited value is discarded.
     let mut failed = None;
-    let mut stays = |node: &mut Node<'_>, below: &[&[Token]], budget: &mut NodeBudget| {
-        let is_retained = !below.is_empty() && failed.is_none();
-        is_retained
-            && keep(node, below, budget).unwrap_or_else(|error| {
+    let mut stays = |node: &mut Node<'_>, is: &dyn Fn(&Token) -> bool, budget: &mut NodeBudget| {
+        let split = paths.iter().filter_map(|tokens| tokens.split_first());
+        let below: Vec<_> = split.filter(|(first, _)| is(first)).map(|(_, rest)| rest).collect();
+        failed.is_none()
+            && filter(node, &below, budget).unwrap_or_else(|error| {
                 failed = Some(error);
                 false
             })
     };
-    let exists = if let Some(members) = node.members(budget)? {
-        members.retain_mut(|(name, node)| {
-            let below = below(&|token| token.matches(name));
-            stays(node, &below, budget)
-        });
+    let has_children = if let Some(members) = node.members(budget)? {
+        members.retain_mut(|(name, node)| stays(node, &|token| token.matches(name), budget));
         true
     } else if let Some(elements) = node.elements(budget)? {
         let mut at = 0;
         elements.retain_mut(|node| {
-            let below = below(&|token| match token {
+            let is_match = |token: &Token| match token {
                 Token::Wildcard => true,
                 Token::Name(name) => index(name) == Some(at),
-            });
+            };
+            let is_retained = stays(node, &is_match, budget);
             at += 1;
-            stays(node, &below, budget)
+            is_retained
         });
         true
     } else {
         false
     };
-    failed.map_or(Ok(exists), Err)
-}
-
-fn remove(
-    root: &mut Node<'_>,
-    pointer: &Pointer,
-    budget: &mut NodeBudget,
-) -> Result<(), BudgetError> {
-    let Some((last, parents)) = pointer.tokens().split_last() else {
-        *root = Node::null();
-        return Ok(());
-    };
-    root.for_each(parents, budget, &mut |node, budget| {
-        if let Some(members) = node.members(budget)? {
-            members.retain(|(name, _)| !last.matches(name));
-        } else if let Some(elements) = node.elements(budget)? {
-            match last {
-                Token::Wildcard => elements.clear(),
-                Token::Name(name) => {
-                    let found = index(name).filter(|index| *index < elements.len());
-                    found.into_iter().for_each(|index| drop(elements.remove(index)));
-                }
-            }
-        }
-        Ok(())
-    })
+    failed.map_or(Ok(has_children), Err)
 }
 
 fn rename(

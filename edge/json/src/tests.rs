@@ -111,6 +111,19 @@ fn removal_uses_original_indexes() {
 }
 
 #[test]
+fn removals_never_shift_each_other() {
+    for (remove, expected) in [
+        (&["/a/0", "/x", "/a/1"] as &[&str], r#"{"a":[2]}"#),
+        (&["/a/0", "/*/1", "/x"], r#"{"a":[2]}"#),
+        (&["/a/1", "/*/1", "/x"], r#"{"a":[0,2]}"#),
+    ] {
+        let edits =
+            Edits { remove: remove.iter().map(|at| pointer(at)).collect(), ..Edits::default() };
+        assert_eq!(edited(r#"{"a":[0,1,2],"x":0}"#, &edits), expected, "{remove:?}");
+    }
+}
+
+#[test]
 fn scalars_and_lists_render_as_text() {
     let text_at = |text, at| Json::parse(text).unwrap().text(&pointer(at)).unwrap();
     let text = r#"{"id": 1.50, "s": "\u00e4/", "l": [1, "b"], "o": [{"id": 3}, {"id": 4}], "n": null, "m": [1, null], "e": []}"#;

@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-use crate::edits::removal_order;
 use crate::node::index;
 use crate::pointer::Token;
 use crate::{Edits, Pointer};
@@ -107,20 +106,11 @@ pub(super) fn edited(mut root: Value, edits: &Edits<Value>) -> Value {
         let retained: Vec<_> = edits.keep.iter().map(Pointer::tokens).collect();
         root = keep(&root, &retained).unwrap_or(Value::Null);
     }
-    for pointer in removal_order(&edits.remove) {
-        match pointer.tokens().split_last() {
-            None => root = Value::Null,
-            Some((last, parents)) => each(&mut root, parents, &mut |node| match (node, last) {
-                (Value::Object(all), Token::Name(name)) => drop(all.remove(&**name)),
-                (Value::Object(all), Token::Wildcard) => all.clear(),
-                (Value::Array(all), Token::Wildcard) => all.clear(),
-                (Value::Array(all), Token::Name(name)) => {
-                    index(name).filter(|at| *at < all.len()).map(|at| all.remove(at));
-                }
-                _ => {}
-            }),
-        }
+    // Marking shifts no index, so the order of the pointers cannot matter.
+    for pointer in &edits.remove {
+        each(&mut root, pointer.tokens(), &mut |node| *node = REMOVED.into());
     }
+    sweep(&mut root);
     for (pointer, to) in &edits.rename {
         if let Some((Token::Name(from), parents)) = pointer.tokens().split_last() {
             each(&mut root, parents, &mut |node| {
@@ -140,6 +130,24 @@ pub(super) fn edited(mut root: Value, edits: &Edits<Value>) -> Value {
         at(&mut root, position.tokens(), &mut |node| *node = inner.clone());
     }
     root
+}
+
+/// Marks a value for removal; longer than any generated string.
+const REMOVED: &str = "marked for removal";
+
+fn sweep(node: &mut Value) {
+    match node {
+        Value::Object(all) => {
+            all.retain(|_, one| one != REMOVED);
+            all.values_mut().for_each(sweep);
+        }
+        Value::Array(all) => {
+            all.retain(|one| one != REMOVED);
+            all.iter_mut().for_each(sweep);
+        }
+        root if root == REMOVED => *root = Value::Null,
+        _ => {}
+    }
 }
 
 fn each(node: &mut Value, tokens: &[Token], visit: &mut dyn FnMut(&mut Value)) {
