@@ -72,12 +72,12 @@ impl Segments {
 
     /// Returns when all that was written before is on the disk.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let unsynced: Vec<_> = {
+        // Both under one lock: a segment added in between would count as synced.
+        let (unsynced, last): (Vec<_>, _) = {
             let list = self.list.lock();
             let files = list.iter().filter_map(|segment| segment.unsynced.clone());
-            files.collect()
+            (files.collect(), list.back().map_or(0, |last| last.number))
         };
-        let last = self.list.lock().back().map_or(0, |last| last.number);
         let synced = unsynced.iter().try_for_each(|file| file.sync());
         // After a failed sync, the data may be gone from the page cache and is never rewritten.
         synced.and_then(|()| self.folder.sync()).inspect_err(|error| self.fail(error))?;
