@@ -13,7 +13,7 @@ use crate::template::{Piece, Scope, TemplateError, TextTemplate};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegTarget {
     pub(crate) path: Vec<TextTemplate>,
-    /// Names as they are, not encoded.
+    /// Names and values, not encoded.
     pub(crate) query: Vec<(Box<str>, TextTemplate)>,
     /// Bitmask of the legs that must finish first.
     pub(crate) depends_on: u32,
@@ -77,7 +77,7 @@ impl LegTarget {
         let parameters = query.split('&').filter(|parameter| !parameter.is_empty());
         let parameters = parameters.map(|parameter| {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            Ok((decode(name).into(), parse(value)?))
+            Ok((decode(name).into(), parse(value)?.percent_decoded()))
         });
         let query = parameters.collect::<Result<_, _>>()?;
         let this = Self { path, query, depends_on: 0, text: text.into() };
@@ -95,5 +95,20 @@ impl LegTarget {
 
     fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
         self.path.iter().chain(self.query.iter().map(|(_, value)| value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fixed_query_text_is_decoded_once() {
+        let pattern = PathPattern::parse("/").unwrap();
+        for (written, value) in [("a%20b", "a b"), ("%2541", "%41"), ("%7Bx}", "{x}"), ("5%", "5%")]
+        {
+            let target = LegTarget::parse(&format!("/?q={written}"), &pattern, &[]).unwrap();
+            assert_eq!(target.query[0].1.fixed(), Some(value), "{written}");
+        }
     }
 }

@@ -44,14 +44,15 @@ impl CacheHeaders {
 
     /// Writes the merged headers.
     pub(super) fn write(self, headers: &mut HeaderMap) {
-        let strictest = [
-            (self.no_store, "no-store"),
-            (self.is_private, "private"),
-            (self.no_cache, "no-cache"),
-        ];
-        let strictest = strictest.into_iter().find(|(is_set, _)| *is_set);
-        headers
-            .extend(strictest.map(|(_, value)| (CACHE_CONTROL, HeaderValue::from_static(value))));
+        // `private` says who may store and `no-cache` when to revalidate: neither implies the other.
+        let strictest = match (self.no_store, self.is_private, self.no_cache) {
+            (true, _, _) => Some("no-store"),
+            (false, true, true) => Some("private, no-cache"),
+            (false, true, false) => Some("private"),
+            (false, false, true) => Some("no-cache"),
+            (false, false, false) => None,
+        };
+        headers.extend(strictest.map(|value| (CACHE_CONTROL, HeaderValue::from_static(value))));
         headers.extend(self.vary.into_iter().map(|value| (VARY, value)));
         if self.is_gzip {
             headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -77,7 +78,7 @@ mod tests {
             caching.merge(&headers.into_iter().collect());
         }
         caching.write(&mut merged);
-        assert_eq!(merged[CACHE_CONTROL], "private");
+        assert_eq!(merged[CACHE_CONTROL], "private, no-cache");
         assert_eq!(merged.get_all(VARY).iter().collect::<Vec<_>>(), ["Accept", "Cookie"]);
         assert!(!merged.contains_key(CONTENT_ENCODING));
     }

@@ -299,6 +299,18 @@ impl TextTemplate {
         Ok(Self(pieces))
     }
 
+    /// Percent-decodes the fixed text, for a template whose result is encoded as a whole.
+    pub(crate) fn percent_decoded(mut self) -> Self {
+        for piece in &mut self.0 {
+            if let Piece::Text(text) = piece
+                && let Ok(decoded) = percent_encoding::percent_decode_str(text).decode_utf8()
+            {
+                *text = decoded.into();
+            }
+        }
+        self
+    }
+
     /// The text, if it is the same for every request.
     pub(crate) fn fixed(&self) -> Option<&str> {
         match &*self.0 {
