@@ -4,18 +4,24 @@ use serde_json::{Map, Value, json};
 
 use super::{Field, jwt_provider};
 
+/// Lets everybody pass. Only a route can require it, not a list of requirements.
+const PUBLIC: &str = "none";
+
 /// The sections `requirements` and `routes`.
 pub(super) fn translate(
     filter: &Field<'_>,
     notes: &mut Vec<String>,
 ) -> (Map<String, Value>, Vec<Value>) {
     let mut requirements = Requirements { all: Map::new(), notes };
+    let mut public = Vec::new();
     for (name, source) in filter.get("requirement_map").entries() {
         let name = jwt_provider::sanitize_name(name);
         let required = requirements.define(&name, &source);
         // A requirement that is one provider has no need of a name, but a rule may call it by this
         // one.
-        if required != name {
+        if required == PUBLIC {
+            public.push(name);
+        } else if required != name {
             requirements.all.insert(name, json!({"any": [required]}));
         }
     }
@@ -23,12 +29,13 @@ pub(super) fn translate(
     for (index, rule) in filter.get("rules").list().enumerate() {
         let id = format!("rule-{}", index + 1);
         let Some(matches) = matches(&id, &rule.get("match"), requirements.notes) else { continue };
-        let require = match rule.get("requirement_name").text() {
-            Some(name) => jwt_provider::sanitize_name(name),
+        let require = match rule.get("requirement_name").text().map(jwt_provider::sanitize_name) {
+            Some(name) if public.contains(&name) => PUBLIC.to_owned(),
+            Some(name) => name,
             None if rule.get("requires").is_present() => {
                 requirements.define(&id, &rule.get("requires"))
             }
-            None => "none".to_owned(),
+            None => PUBLIC.to_owned(),
         };
         routes.push(json!({"id": id, "match": matches, "require": require}));
     }
@@ -42,7 +49,7 @@ pub(super) fn translate(
         let note =
             "Envoy lets pass what no rule is for: the route `everything-else` does that here";
         requirements.notes.push(note.to_owned());
-        routes.push(json!({"id": "everything-else", "require": "none"}));
+        routes.push(json!({"id": "everything-else", "require": PUBLIC}));
     }
     (requirements.all, routes)
 }
@@ -101,7 +108,7 @@ impl Requirements<'_> {
         let lists = [("any", source.get("requires_any")), ("all", source.get("requires_all"))];
         let Some((how, list)) = lists.into_iter().find(|(_, list)| list.is_present()) else {
             // Nothing, or only that it may be missing.
-            return "none".to_owned();
+            return PUBLIC.to_owned();
         };
         let (mut each, mut may_be_missing) = (Vec::new(), false);
         for (index, one) in list.get("requirements").list().enumerate() {
@@ -115,8 +122,15 @@ impl Requirements<'_> {
             if may_fail || one.get("allow_missing").is_present() {
                 may_be_missing = true;
             } else {
-                each.push(self.define(&format!("{name}-{}", index + 1), &one));
+                match self.define(&format!("{name}-{}", index + 1), &one) {
+                    // An empty requirement always holds: it satisfies `any` and adds nothing to `all`.
+                    required if required == PUBLIC => may_be_missing |= how == "any",
+                    required => each.push(required),
+                }
             }
+        }
+        if each.is_empty() && list.get("requirements").list().next().is_some() {
+            return PUBLIC.to_owned();
         }
         let mut requirement = json!({how: each});
         if may_be_missing {

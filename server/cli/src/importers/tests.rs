@@ -67,6 +67,27 @@ fn bootstrap_becomes_a_valid_configuration() {
 }
 
 #[test]
+fn empty_requirements_import_as_optional() {
+    let rules = ENVOY.find("              rules:").unwrap();
+    let text = format!(
+        "{}              requirement_map:
+                open: {{}}
+                either: {{requires_any: {{requirements: [{{provider_name: partner}}, {{}}]}}}}
+                both: {{requires_all: {{requirements: [{{provider_name: partner}}, {{}}]}}}}
+              rules:
+              - {{match: {{path: /open}}, requirement_name: open}}
+              - {{match: {{path: /either}}, requirement_name: either}}
+              - {{match: {{path: /both}}, requirement_name: both}}
+",
+        &ENVOY[..rules]
+    );
+    let yaml = imported(&text).unwrap().yaml;
+    Config::parse("t.yaml", &yaml, Path::new("")).unwrap();
+    assert_eq!(yaml.matches("allow_missing").count(), 1, "only `either`: {yaml}");
+    assert_eq!(yaml.matches("require: none").count(), 2, "`open` and the rest: {yaml}");
+}
+
+#[test]
 fn missing_filter_is_reported() {
     let report = imported("static_resources: {listeners: []}").unwrap_err();
     assert!(report.to_string().contains("no jwt_authn"), "{report}");
