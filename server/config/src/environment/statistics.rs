@@ -180,8 +180,9 @@ fn prometheus_page<F: Fn(&str) -> Option<String>>(
 fn refuse_overlaps<F: Fn(&str) -> Option<String>>(vars: &mut EnvReader<F>, config: &Config) {
     let Some(page) = &config.telemetry.ratelimit_prometheus else { return };
     let at = &config.listeners;
-    let admin = Some(at.admin);
-    for (name, taken) in [("GRPC_PORT", at.decide), ("PORT", at.http), ("DEBUG_PORT", admin)] {
+    // A port that is not bound cannot conflict.
+    let (decide, admin) = (at.decide.filter(|_| at.decide_socket.is_none()), Some(at.admin));
+    for (name, taken) in [("GRPC_PORT", decide), ("PORT", at.http), ("DEBUG_PORT", admin)] {
         let taken = taken.filter(|taken| overlap(page.address, *taken));
         if let Some(taken) = taken {
             let message = format!("{} is taken by {name}, which has {taken}", page.address);

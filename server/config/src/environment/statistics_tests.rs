@@ -125,6 +125,14 @@ fn prometheus_address_parses_as_in_go() {
 }
 
 #[test]
+fn grpc_socket_frees_its_port() {
+    let set =
+        [("USE_PROMETHEUS", "true"), ("PROMETHEUS_ADDR", ":8081"), ("GRPC_UDS", "/run/a.sock")];
+    assert_eq!(errors(&set[..2]).len(), 1);
+    assert_eq!(config(&set).telemetry.ratelimit_prometheus.unwrap().address.port(), 8_081);
+}
+
+#[test]
 fn mapper_file_overrides_unit_variable() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("conf.yaml");
