@@ -136,7 +136,7 @@ impl Denial {
         let (code, message) = (self.kind.code(), self.kind.message());
         match &self.header {
             Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#),
-            None => format!(r#"{{"error":"{code}","message":"{message}"}}"#),
+            None => [r#"{"error":""#, code, r#"","message":""#, message, r#""}"#].concat(),
         }
     }
 }

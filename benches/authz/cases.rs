@@ -101,7 +101,7 @@ pub(crate) const CASES: [Case; 4] = [
         path: "/orders/4711?expand=items",
         credential: Credential::ExpiredToken,
         expected: Code::OverLimit,
-        allocations: 60,
+        allocations: 59,
         goal_nanos: None,
     },
 ];

@@ -5,13 +5,25 @@
 pub struct NameSet {
     all: Box<[Box<str>]>,
     /// The union of the names' filter bits.
-    filter: u64,
+    filter: [u64; FILTER_WORDS],
 }
+
+/// 256 bits, of which the few dozen spellings of the reserved headers set a tenth.
+const FILTER_WORDS: usize = 4;
 
 impl NameSet {
     /// Whether the set contains `name` (case-sensitive).
+    #[inline]
     pub fn contains(&self, name: &str) -> bool {
-        self.filter & filter_bit(name) != 0 && self.all.iter().any(|one| **one == *name)
+        let (word, bit) = filter_bit(name);
+        self.filter[word] & bit != 0 && self.search(name)
+    }
+
+    fn search(&self, name: &str) -> bool {
+        // The last byte tells most names of one length apart, without a call to `memcmp`.
+        let last = name.as_bytes().last();
+        let is_similar = |one: &str| one.len() == name.len() && one.as_bytes().last() == last;
+        self.all.iter().any(|one| is_similar(one) && **one == *name)
     }
 
     /// Creates a set from lower-case names.
@@ -28,18 +40,24 @@ impl NameSet {
 impl FromIterator<Box<str>> for NameSet {
     fn from_iter<T: IntoIterator<Item = Box<str>>>(names: T) -> Self {
         let all: Box<[_]> = names.into_iter().collect();
-        let filter = all.iter().fold(0, |filter, name| filter | filter_bit(name));
+        let mut filter = [0; FILTER_WORDS];
+        for (word, bit) in all.iter().map(|name| filter_bit(name)) {
+            filter[word] |= bit;
+        }
         Self { all, filter }
     }
 }
 
-/// Hashes a name to one of 64 bits.
-fn filter_bit(name: &str) -> u64 {
-    match name.as_bytes() {
-        [] => 1,
-        [first, .., last] => 1 << ((usize::from(first ^ last.rotate_left(3)) ^ name.len()) % 64),
-        [only] => 1 << (*only % 64),
-    }
+/// Hashes a name to a word of the filter and a bit in it.
+#[inline]
+fn filter_bit(name: &str) -> (usize, u64) {
+    let ends = match name.as_bytes() {
+        [] => 0,
+        [first, .., last] => first ^ last.rotate_left(3),
+        [only] => *only,
+    };
+    let hash = usize::from(ends).wrapping_add(name.len().wrapping_mul(37));
+    (hash / 64 % FILTER_WORDS, 1 << (hash % 64))
 }
 
 #[cfg(test)]

@@ -207,13 +207,27 @@ pub(crate) fn normalize_segment(text: &str) -> Option<Box<str>> {
 /// Fast check that a path starting with `/` is unambiguous as it is. All others take the full
 /// check.
 fn is_simple(path: &str) -> bool {
+    const ANYWHERE: u8 = 2;
+    const NOT_AFTER_SLASH: u8 = 1;
+    // A table, since every byte of every path is checked.
+    const CLASSES: [u8; 256] = {
+        let mut classes = [0; 256];
+        let mut at = 0;
+        while at < 256 {
+            classes[at] = match at as u8 {
+                b'/' | b'.' => NOT_AFTER_SLASH,
+                byte if is_pchar(byte) && byte != b';' => ANYWHERE,
+                _ => 0,
+            };
+            at += 1;
+        }
+        classes
+    };
     let mut before = 0;
     path.bytes().all(|byte| {
         let after_slash = std::mem::replace(&mut before, byte) == b'/';
-        match byte {
-            b'/' | b'.' => !after_slash,
-            _ => is_pchar(byte) && byte != b';',
-        }
+        let class = CLASSES[usize::from(byte)];
+        class == ANYWHERE || class == NOT_AFTER_SLASH && !after_slash
     })
 }
 

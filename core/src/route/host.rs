@@ -14,10 +14,11 @@ pub enum HostPattern {
 /// Normalizes an authority's host: lower case, no port, no trailing dot. An IPv6 address keeps its
 /// brackets. Returns `None` if invalid.
 pub fn normalize_host(authority: &str) -> Option<Cow<'_, str>> {
-    // Fast path: nearly all hosts are already normalized.
-    let is_simple = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    if authority.bytes().all(is_simple) && !authority.is_empty() && !authority.ends_with('.') {
-        return Some(authority.into());
+    // Fast path: nearly all hosts are already normalized, but for a port.
+    let end = authority.bytes().position(|byte| !IS_SIMPLE[usize::from(byte)]);
+    let (name, rest) = authority.split_at(end.unwrap_or(authority.len()));
+    if !name.is_empty() && !name.ends_with('.') && is_port(rest) {
+        return Some(name.into());
     }
     let name = match authority.rfind(']') {
         Some(end) if authority.starts_with('[') => {
@@ -40,10 +41,24 @@ pub fn normalize_host(authority: &str) -> Option<Cow<'_, str>> {
     Some(if has_upper { name.to_ascii_lowercase().into() } else { name.into() })
 }
 
+/// Whether `rest` is empty, or a colon and digits.
 fn is_port(rest: &str) -> bool {
-    let port = rest.strip_prefix(':').unwrap_or(rest);
-    (rest.is_empty() || rest.starts_with(':')) && port.bytes().all(|byte| byte.is_ascii_digit())
+    match rest.as_bytes() {
+        [] => true,
+        [first, port @ ..] => *first == b':' && port.iter().all(u8::is_ascii_digit),
+    }
 }
+
+/// The bytes of a host name that needs no normalization.
+const IS_SIMPLE: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        table[byte] = matches!(byte as u8, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+        byte += 1;
+    }
+    table
+};
 
 impl HostPattern {
     /// Parses a host, optionally prefixed with `*.`.

@@ -202,7 +202,23 @@ impl PathPattern {
 /// The segments of a path, ignoring one trailing slash.
 pub(super) fn segments(path: &str) -> impl Iterator<Item = &str> {
     // Skip the empty part before the leading slash; `*` has none.
-    path.strip_suffix('/').unwrap_or(path).split('/').skip(usize::from(path != "*"))
+    let mut rest = match path {
+        "*" => Some(path),
+        _ => split_segment(path.strip_suffix('/').unwrap_or(path)).1,
+    };
+    std::iter::from_fn(move || {
+        let segment;
+        (segment, rest) = split_segment(rest?);
+        Some(segment)
+    })
+}
+
+/// The text before the first slash, and after it. Segments are too short to repay `str::split`.
+fn split_segment(path: &str) -> (&str, Option<&str>) {
+    match path.bytes().position(|byte| byte == b'/') {
+        Some(at) => (&path[..at], Some(&path[at + 1..])),
+        None => (path, None),
+    }
 }
 
 impl fmt::Display for PathPattern {

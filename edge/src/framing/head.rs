@@ -221,9 +221,7 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
         Some((name, [b':', value @ ..])) if !name.is_empty() => (name, value),
         _ => return Err(FramingError::malformed(name_error(line))),
     };
-    // No short circuit, so that this vectorizes.
-    let is_text = |byte: &u8| (*byte == b'\t') | (*byte >= b' ') & (*byte != 0x7f);
-    if !value.iter().fold(true, |all, byte| all & is_text(byte)) {
+    if !is_text(value) {
         return Err(FramingError::malformed("header_value"));
     }
     let value = value.trim_ascii();
@@ -251,6 +249,22 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
         }
         NAME_BYTES_MAX.. => Err(FramingError::HEADERS),
         _ => Ok(()),
+    }
+}
+
+/// Whether a value has no control characters except tabs.
+fn is_text(value: &[u8]) -> bool {
+    // No short circuit, so that a block takes a few vector instructions.
+    let is_allowed = |byte: &u8| (*byte == b'\t') | (*byte >= b' ') & (*byte != 0x7f);
+    let is_text = |block: &[u8; 16]| block.iter().fold(true, |all, byte| all & is_allowed(byte));
+    match value.last_chunk() {
+        // The last block overlaps the one before it.
+        Some(last) => value.as_chunks().0.iter().all(is_text) && is_text(last),
+        None => {
+            let mut padded = [b' '; 16];
+            padded[..value.len()].copy_from_slice(value);
+            is_text(&padded)
+        }
     }
 }
 
@@ -305,4 +319,21 @@ const COMMON_TARGET_BYTES: [bool; 256] = {
 
 pub(super) fn is_token(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(|byte| TOKEN[usize::from(*byte)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_text;
+
+    #[test]
+    fn control_byte_is_found_anywhere() {
+        for length in 1..50 {
+            for (at, byte) in (0..length).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                let mut value = vec![b'a'; length];
+                value[at] = byte;
+                let expected = byte == b'\t' || !byte.is_ascii_control();
+                assert_eq!(is_text(&value), expected, "{byte} at {at} of {length}");
+            }
+        }
+    }
 }

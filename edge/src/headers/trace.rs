@@ -37,11 +37,12 @@ pub(crate) fn propagate(headers: &mut HeaderMap, request: &HeaderValue, ids: &Id
 /// The digits of a UUID.
 fn from_request_id(name: &HeaderValue) -> Option<[u8; ID_BYTES]> {
     let (mut id, mut count) = ([0; ID_BYTES], 0);
-    for byte in name.as_bytes().iter().filter(|byte| **byte != b'-') {
-        *id.get_mut(count)? = *byte;
-        count += 1;
+    for group in name.as_bytes().split(|byte| *byte == b'-') {
+        id.get_mut(count..count + group.len())?.copy_from_slice(group);
+        count += group.len();
     }
-    (count == ID_BYTES && id.iter().all(is_digit)).then_some(id)
+    // No short circuit, so that this vectorizes.
+    (count == ID_BYTES && id.iter().fold(true, |all, byte| all & is_digit(byte))).then_some(id)
 }
 
 const fn is_digit(byte: &u8) -> bool {
