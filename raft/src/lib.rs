@@ -15,6 +15,7 @@ mod progress;
 pub mod runtime;
 pub mod snapshot;
 pub mod status;
+mod task;
 pub mod testing;
 mod transfer;
 pub mod types;

@@ -10,6 +10,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::task::futures::TaskLocalFuture;
@@ -31,6 +32,17 @@ thread_local! {
 /// `seed` alone.
 pub fn seeded<F: Future>(seed: u64, future: F) -> TaskLocalFuture<Cell<u64>, F> {
     SEED.scope(Cell::new(seed), future)
+}
+
+/// [`seeded`] if there is a seed. Both cases have one type, so what spawns it is compiled once.
+pub(crate) fn with_seed<T: 'static>(
+    seed: Option<u64>,
+    future: BoxFuture<'_, T>,
+) -> BoxFuture<'_, T> {
+    match seed {
+        Some(seed) => Box::pin(seeded(seed, future)),
+        None => future,
+    }
 }
 
 /// Tokio, with randomness from [`seeded`] where a task is within it.
@@ -56,10 +68,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        match SEED.try_with(|seed| advance(seed, SPAWN_STEP)) {
-            Ok(child) => TokioRuntime::spawn(seeded(child, future)),
-            Err(_) => TokioRuntime::spawn(future),
-        }
+        let child = SEED.try_with(|seed| advance(seed, SPAWN_STEP)).ok();
+        TokioRuntime::spawn(with_seed(child, Box::pin(future)))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

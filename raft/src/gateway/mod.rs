@@ -200,6 +200,17 @@ impl Gateway {
         result
     }
 
+    /// [`Gateway::execute`], boxed here so that this crate compiles it and not a caller built for
+    /// size.
+    #[inline(never)]
+    pub fn execute_boxed(
+        self: Arc<Self>,
+        call: Call,
+        deadline: Option<Monotonic>,
+    ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
+        Box::pin(async move { self.execute(call, deadline).await })
+    }
+
     async fn dispatch(
         &self,
         call: Call,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 use tollgate_core::time::Clock;
 
@@ -62,7 +63,13 @@ impl GatewayTasks {
 
     /// Runs the tasks on the current runtime; dropping the future aborts them. It returns only if a
     /// task fails, which is a bug.
-    pub async fn run(self) {
+    // Boxed and never inlined, so that this crate compiles it and not a caller built for size.
+    #[inline(never)]
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.supervise())
+    }
+
+    async fn supervise(self) {
         let mut tasks = JoinSet::new();
         for (batcher, proposer) in self.tasks {
             tasks.spawn(batcher.run());

@@ -20,6 +20,7 @@ use super::forward_server::IN_FLIGHT_MAX;
 use super::peer::{Client, PeerPool};
 use crate::group::{Committed, ProposeError};
 use crate::machine::ClusterMembership;
+use crate::task::spawn_until;
 use crate::types::NodeId;
 
 /// Batches that wait for a peer's stream, at most.
@@ -92,7 +93,7 @@ impl Forwarder {
         let stream =
             PeerStream { client: self.peers.at(&member.address).bulk.clone(), route, jobs };
         let shutdown = self.shutdown.clone();
-        self.tasks.spawn(async move { shutdown.run_until_cancelled(stream.run()).await });
+        spawn_until(&self.tasks, shutdown, Box::pin(stream.run()));
         open.insert(to, queue.clone());
         Some(queue)
     }

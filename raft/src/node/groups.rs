@@ -21,8 +21,9 @@ use crate::log::Retention;
 use crate::machine::{ClusterMembership, run_compaction};
 use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
 use crate::network::{Forwarder, NetworkFactory};
-use crate::runtime::seeded;
+use crate::runtime::with_seed;
 use crate::snapshot::GroupRef;
+use crate::task::spawn_until;
 use crate::types::{LogId, Member, NodeId};
 
 /// Longest wait for the groups' tasks to end.
@@ -116,8 +117,7 @@ impl RunningGroups {
         let membership = ClusterMembership::new(spec, meta.machine().clone());
         for group in &groups {
             let task = reconcile_loop(Arc::clone(group), membership.clone(), factory.clone());
-            let shutdown = shutdown.clone();
-            node.tasks.spawn(async move { shutdown.run_until_cancelled(task).await });
+            spawn_until(&node.tasks, shutdown.clone(), Box::pin(task));
         }
         let forwarder = Forwarder::new(
             Arc::clone(&node.peers),
@@ -239,21 +239,18 @@ async fn start_group(
     let GroupStorage { log, store, memory, machine, maintenance } = opened;
     let (id, group) = (factory.from, factory.group);
     let raft = Raft::new(id, config, factory, log, store);
-    let raft = match node.seed {
-        Some(seed) => seeded(seed.wrapping_add(u64::from(group)), raft).await,
-        None => raft.await,
-    };
+    let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
+    let raft = with_seed(seed, Box::pin(raft)).await;
     let raft = raft.map_err(|fatal| format!("group {group} does not start: {fatal}"))?;
     let compaction = run_compaction(raft.clone(), memory.clone(), Retention::default());
-    let until = shutdown.clone();
-    node.tasks.spawn(async move { until.run_until_cancelled(compaction).await });
+    spawn_until(&node.tasks, shutdown.clone(), Box::pin(compaction));
     let maintenance = Arc::new(maintenance);
     if let Some(files) = node.data_dir.clone() {
-        let (task, until) = (Arc::clone(&maintenance), shutdown.clone());
+        let task = Arc::clone(&maintenance);
         let task = async move {
             task.run(SnapshotThresholds::for_group(group), &files.snapshot_lock).await;
         };
-        node.tasks.spawn(async move { until.run_until_cancelled(task).await });
+        spawn_until(&node.tasks, shutdown.clone(), Box::pin(task));
     }
     let lease = node.options.timers.election_max;
     Ok((Arc::new(Group::new(group, raft, machine, memory, lease)), maintenance))

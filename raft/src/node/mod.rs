@@ -62,7 +62,7 @@ use crate::durable::Durability;
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::meta::{ClusterSpec, META_GROUP, MetaState, RecordWrite, Records};
 use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
-use crate::runtime::seeded;
+use crate::runtime::with_seed;
 use crate::status::ClusterStatus;
 pub use crate::status::Phase;
 use crate::types::NodeId;
@@ -143,17 +143,9 @@ impl Cluster {
             }
         };
         let lifecycle = bootstrap::run_lifecycle(Arc::clone(&inner), identity_loaded);
-        let lifecycle = async move { shutdown.run_until_cancelled(lifecycle).await };
-        match seed {
-            Some(seed) => {
-                inner.tasks.spawn(seeded(seed, serving));
-                inner.tasks.spawn(seeded(seed.rotate_left(32), lifecycle));
-            }
-            None => {
-                inner.tasks.spawn(serving);
-                inner.tasks.spawn(lifecycle);
-            }
-        }
+        let lifecycle = async move { shutdown.run_until_cancelled(lifecycle).await.unwrap_or(()) };
+        inner.tasks.spawn(with_seed(seed, Box::pin(serving)));
+        inner.tasks.spawn(with_seed(seed.map(|seed| seed.rotate_left(32)), Box::pin(lifecycle)));
         Ok(Self { inner })
     }
 

@@ -162,9 +162,9 @@ impl ReplicatedStore for ReplicatedLedger {
         if level < LEVEL_OF_NOTED_REQUESTS {
             downgrade(level, &self.secret, &mut call.command);
         }
-        let gateway = Arc::clone(&self.gateway);
+        let reply = Arc::clone(&self.gateway).execute_boxed(call, deadline);
         Box::pin(async move {
-            let reply = gateway.execute(call, deadline).await.map_err(map_unavailable)?;
+            let reply = reply.await.map_err(map_unavailable)?;
             let gateway::CallResponse { response, at, is_repeated, .. } = reply;
             Ok(LedgerReply { response, at, is_replay: is_repeated })
         })

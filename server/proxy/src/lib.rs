@@ -2,6 +2,7 @@
 //! request.
 
 mod access_log;
+mod decider;
 mod leg_metrics;
 mod local_decider;
 mod proxy_protocol;
@@ -15,9 +16,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use ipnet::IpNet;
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
-use tollgate_edge::{
-    CertificateHosts, Decide, Downstream, Edge, HttpsRedirect, Protocol, Settings,
-};
+use tollgate_edge::{CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings};
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::drain::unless_drained;
 use tollgate_listen::tls::TlsAcceptor;
@@ -29,6 +28,7 @@ use tollgate_service::authorize::AuthzService;
 use tollgate_service::decide::Decider;
 
 use self::access_log::AccessLog;
+use self::decider::EdgeDecider;
 use self::local_decider::LocalDecider;
 use self::recorder::RequestRecorder;
 use self::remote_decider::RemoteDecider;
@@ -77,29 +77,14 @@ impl EdgeServer {
     ) -> anyhow::Result<Self> {
         let authorize = AuthzService::new(Arc::clone(decider), "edge").with_full_delay();
         let addresses = addresses(all, draining);
-        match decided_by {
-            DecidedBy::Local => Self::start_with(addresses, config, options, decider, move || {
-                LocalDecider(authorize.clone())
-            }),
+        let (clock, name) = (Arc::clone(decider.clock()), host_name());
+        let decide = move || match decided_by {
+            DecidedBy::Local => EdgeDecider::Local(LocalDecider(authorize.clone())),
             DecidedBy::Nodes => {
-                let clock = Arc::clone(decider.clock());
-                let name = host_name();
-                let remote = move || {
-                    RemoteDecider::new(authorize.clone(), Arc::clone(&clock), Arc::clone(&name))
-                };
-                Self::start_with(addresses, config, options, decider, remote)
+                let (clock, name) = (Arc::clone(&clock), Arc::clone(&name));
+                EdgeDecider::Remote(RemoteDecider::new(authorize.clone(), clock, name))
             }
-        }
-    }
-
-    /// `decide` creates each core's decider.
-    fn start_with<D: Decide>(
-        addresses: Vec<ListenerState>,
-        config: &EdgeConnectionConfig,
-        options: Options,
-        decider: &Arc<Decider>,
-        decide: impl Fn() -> D + Send + Sync + 'static,
-    ) -> anyhow::Result<Self> {
+        };
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).context("no random bytes for request ids")?;
         let log = config.log.as_ref().map(AccessLog::open).transpose();
@@ -178,13 +163,13 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
 }
 
 /// Serves the connections to one address on one core.
-struct EdgeHandler<D> {
-    edge: Rc<Edge<D>>,
+struct EdgeHandler {
+    edge: Rc<Edge<EdgeDecider>>,
     address: Rc<ListenerState>,
     settings: Settings,
 }
 
-impl<D: Decide> Serve for EdgeHandler<D> {
+impl Serve for EdgeHandler {
     fn connection(
         &self,
         mut stream: Stream,

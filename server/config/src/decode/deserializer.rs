@@ -1,12 +1,16 @@
 //! A serde deserializer over a document node. Scalars are typed on demand and errors carry
 //! positions.
+//!
+//! Each method is compiled once for every type that it reads, so it handles only the kinds of node
+//! that such a type accepts and leaves the others to `mismatch`.
 
-use std::slice;
+use std::convert::Infallible;
+use std::{fmt, slice};
 
 use serde::de::value::{SeqDeserializer, StrDeserializer};
 use serde::de::{
-    DeserializeSeed, Deserializer, Error as _, IntoDeserializer as _, MapAccess, SeqAccess,
-    Unexpected, Visitor,
+    DeserializeSeed, Deserializer, Error as _, Expected, IntoDeserializer as _, MapAccess,
+    SeqAccess, Unexpected, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
@@ -27,9 +31,54 @@ pub(super) struct NodeDeserializer<'a> {
     pub(super) skipped: &'a Skipped,
 }
 
-impl NodeDeserializer<'_> {
+impl<'a> NodeDeserializer<'a> {
+    /// An element or a key, which is itself left out if it is wrong.
+    fn child<'b>(&self, node: &'b Node, key_path: &'b KeyPath<'b>) -> NodeDeserializer<'b>
+    where
+        'a: 'b,
+    {
+        let (position, skipped) = (node.position, self.skipped);
+        NodeDeserializer { node, position, key_path, cause: node, skipped }
+    }
+
+    fn locate(&self, error: DecodeError) -> DecodeError {
+        error.at(self.key_path, self.position, self.cause)
+    }
+
     fn located<T>(&self, result: Result<T, DecodeError>) -> Result<T, DecodeError> {
-        result.map_err(|error| error.at(self.key_path, self.position, self.cause))
+        match result {
+            Ok(value) => Ok(value),
+            Err(error) => Err(self.locate(error)),
+        }
+    }
+
+    /// The error of a visitor that does not accept this kind of node.
+    fn mismatch(&self, expected: &dyn Expected) -> DecodeError {
+        let Err(error) = self.visit(RejectAll(expected));
+        self.locate(error)
+    }
+
+    /// Any scalar except null.
+    fn text(&self) -> Option<&'a str> {
+        self.node.as_text().filter(|_| !self.node.is_null())
+    }
+
+    /// A list whose elements are all commented out is empty.
+    fn elements(self) -> Option<Elements<'a>> {
+        let elements: &[Node] = match &self.node.kind {
+            Kind::Sequence(elements) => elements,
+            _ if self.node.is_null() => &[],
+            _ => return None,
+        };
+        Some(Elements { parent: self, rest: elements.iter().enumerate() })
+    }
+
+    /// A section whose keys are all commented out is empty.
+    fn entries(self) -> Option<Entries<'a>> {
+        match &self.node.kind {
+            Kind::Mapping(entries) => Some(Entries::new(self, entries)),
+            _ => self.node.is_null().then(|| Entries::new(self, &[])),
+        }
     }
 
     fn visit<'de, V: Visitor<'de>>(&self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -46,6 +95,17 @@ impl NodeDeserializer<'_> {
                 Resolved::Text(text) => visitor.visit_str(text),
             },
         }
+    }
+}
+
+/// Accepts nothing, and says what another visitor expects.
+struct RejectAll<'a>(&'a dyn Expected);
+
+impl Visitor<'_> for RejectAll<'_> {
+    type Value = Infallible;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 
@@ -68,13 +128,11 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         self.located(self.visit(visitor))
     }
 
-    /// Any scalar except null is accepted as a string.
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        let text = self.node.as_text().filter(|_| !self.node.is_null());
-        self.located(match text {
-            Some(text) => visitor.visit_str(text),
-            None => self.visit(visitor),
-        })
+        match self.text() {
+            Some(text) => self.located(visitor.visit_str(text)),
+            None => Err(self.mismatch(&visitor)),
+        }
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -97,21 +155,18 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         visitor.visit_newtype_struct(self)
     }
 
-    /// A list whose elements are all commented out is empty.
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        if self.node.is_null() {
-            let none = Elements { parent: self, rest: [].iter().enumerate() };
-            return self.located(visitor.visit_seq(none));
+        match self.elements() {
+            Some(elements) => self.located(visitor.visit_seq(elements)),
+            None => Err(self.mismatch(&visitor)),
         }
-        self.deserialize_any(visitor)
     }
 
-    /// A section whose keys are all commented out is empty.
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        if self.node.is_null() {
-            return self.located(visitor.visit_map(Entries::new(self, &[])));
+        match self.entries() {
+            Some(entries) => self.located(visitor.visit_map(entries)),
+            None => Err(self.mismatch(&visitor)),
         }
-        self.deserialize_any(visitor)
     }
 
     /// Only a mapping: serde would also take a list, by position.
@@ -121,10 +176,6 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         _fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        if let Kind::Sequence(_) = self.node.kind {
-            let error = DecodeError::invalid_type(Unexpected::Seq, &visitor);
-            return self.located(Err(error));
-        }
         self.deserialize_map(visitor)
     }
 
@@ -134,8 +185,7 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        let text = self.node.as_text().filter(|_| !self.node.is_null());
-        self.located(match text {
+        self.located(match self.text() {
             Some(text) => {
                 let name: StrDeserializer<'_, DecodeError> = text.into_deserializer();
                 visitor.visit_enum(name)
@@ -160,6 +210,15 @@ struct Elements<'a> {
     rest: std::iter::Enumerate<slice::Iter<'a, Node>>,
 }
 
+impl<'a> Elements<'a> {
+    /// The next element and its key path.
+    fn advance(&mut self) -> Option<(&'a Node, KeyPath<'a>)> {
+        let skipped = self.parent.skipped;
+        let (index, node) = self.rest.find(|(_, node)| !skipped.contains(node))?;
+        Some((node, self.parent.key_path.index(index)))
+    }
+}
+
 impl<'de> SeqAccess<'de> for Elements<'_> {
     type Error = DecodeError;
 
@@ -167,21 +226,12 @@ impl<'de> SeqAccess<'de> for Elements<'_> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, DecodeError> {
-        let skipped = self.parent.skipped;
-        let Some((index, node)) = self.rest.find(|(_, node)| !skipped.contains(node)) else {
-            return Ok(None);
-        };
-        let key_path = self.parent.key_path.index(index);
-        let element = NodeDeserializer {
-            node,
-            position: node.position,
-            key_path: &key_path,
-            cause: node,
-            skipped,
-        };
-        seed.deserialize(element)
-            .map_err(|error| error.at(&key_path, node.position, node))
-            .map(Some)
+        let Some((node, key_path)) = self.advance() else { return Ok(None) };
+        let element = self.parent.child(node, &key_path);
+        match seed.deserialize(element) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => Err(element.locate(error)),
+        }
     }
 }
 
@@ -199,6 +249,28 @@ impl<'a> Entries<'a> {
         let placeholders = parent.skipped.placeholders(parent.cause).iter();
         Self { parent, rest: entries.iter(), current: None, placeholders, placeholder: None }
     }
+
+    /// Moves to the next entry and returns its key and key path, or else to the next placeholder.
+    fn advance(&mut self) -> Option<(&'a Node, KeyPath<'a>)> {
+        let skipped = self.parent.skipped;
+        self.current = self.rest.find(|(key, _)| !skipped.contains(key));
+        let Some((key, _)) = self.current else {
+            self.placeholder = self.placeholders.next().map(String::as_str);
+            return None;
+        };
+        Some((key, self.key_path(key)))
+    }
+
+    fn key_path(&self, key: &'a Node) -> KeyPath<'a> {
+        self.parent.key_path.key(key.as_text().unwrap_or("?"))
+    }
+
+    /// Does not suggest a key that is already present.
+    fn without_taken_suggestion(&self, mut error: DecodeError) -> DecodeError {
+        let entries = self.parent.node;
+        error.0.suggestion = error.0.suggestion.filter(|name| entries.entry(name).is_none());
+        error
+    }
 }
 
 impl<'de> MapAccess<'de> for Entries<'_> {
@@ -208,31 +280,15 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, DecodeError> {
-        let skipped = self.parent.skipped;
-        self.current = self.rest.find(|(key, _)| !skipped.contains(key));
-        let Some((key, _)) = self.current else {
-            self.placeholder = self.placeholders.next().map(String::as_str);
+        let Some((key, key_path)) = self.advance() else {
             let Some(name) = self.placeholder else { return Ok(None) };
-            let name: StrDeserializer<'_, DecodeError> = name.into_deserializer();
-            return seed.deserialize(name).map(Some);
+            return Ok(Some(seed.deserialize(StrDeserializer::<DecodeError>::new(name))?));
         };
-        let name = key.as_text().unwrap_or("?");
-        let key_path = self.parent.key_path.key(name);
-        let node = NodeDeserializer {
-            node: key,
-            position: key.position,
-            key_path: &key_path,
-            cause: key,
-            skipped,
-        };
-        let entries = self.parent.node;
-        let located = |mut error: DecodeError| {
-            // Do not suggest a key that is already present.
-            error.0.suggestion =
-                error.0.suggestion.filter(|suggestion| entries.entry(suggestion).is_none());
-            error.at(&key_path, key.position, key)
-        };
-        seed.deserialize(node).map_err(located).map(Some)
+        let key = self.parent.child(key, &key_path);
+        match seed.deserialize(key) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => Err(key.locate(self.without_taken_suggestion(error))),
+        }
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(
@@ -240,17 +296,17 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         seed: V,
     ) -> Result<V::Value, DecodeError> {
         if let Some(name) = self.placeholder.take() {
-            return seed.deserialize(Placeholder).map_err(|_| DecodeError::missing(name));
+            let Ok(value) = seed.deserialize(Placeholder) else {
+                return Err(DecodeError::missing(name));
+            };
+            return Ok(value);
         }
-        let Some((key, value)) = self.current else {
+        let Some((key, node)) = self.current else {
             return Err(DecodeError::custom("a value was requested before its key"));
         };
-        let key_path = self.parent.key_path.key(key.as_text().unwrap_or("?"));
-        let position = value.position_under(key);
-        let skipped = self.parent.skipped;
-        let node =
-            NodeDeserializer { node: value, position, key_path: &key_path, cause: key, skipped };
-        seed.deserialize(node).map_err(|error| error.at(&key_path, position, key))
+        let (key_path, position) = (self.key_path(key), node.position_under(key));
+        let value = NodeDeserializer { node, position, ..self.parent.child(key, &key_path) };
+        value.located(seed.deserialize(value))
     }
 }
 

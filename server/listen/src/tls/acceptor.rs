@@ -139,7 +139,7 @@ impl TlsAcceptor {
     pub async fn accept(self, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
         match self.0 {
             None => Some(MaybeTlsStream::Plain(stream)),
-            Some(state) => state.handshake(stream, peer).await,
+            Some(state) => state.handshake_boxed(stream, peer).await,
         }
     }
 
@@ -159,6 +159,16 @@ impl TlsAcceptor {
 }
 
 impl AcceptorState {
+    /// Boxed here, so that rustls's handshake is not compiled again for each listener.
+    #[inline(never)]
+    fn handshake_boxed(
+        &self,
+        stream: Stream,
+        peer: Peer,
+    ) -> Pin<Box<dyn Future<Output = Option<MaybeTlsStream>> + Send + '_>> {
+        Box::pin(self.handshake(stream, peer))
+    }
+
     async fn handshake(&self, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
         let stream = BudgetedStream::new(stream, self.budget);
         let loaded = self.current.load_full();

@@ -1,0 +1,31 @@
+//! The edge's decider, local or remote.
+
+use tollgate_edge::{Decide, DecisionRequest, Verdict};
+
+use super::local_decider::{LocalDecider, Snapshot};
+use super::remote_decider::RemoteDecider;
+
+/// One type for both, because the whole edge, with hyper and h2, is compiled for each type.
+pub(super) enum EdgeDecider {
+    Local(LocalDecider),
+    Remote(RemoteDecider),
+}
+
+impl Decide for EdgeDecider {
+    type Snapshot = Snapshot;
+
+    fn snapshot(&self) -> Snapshot {
+        match self {
+            Self::Local(local) => local.snapshot(),
+            Self::Remote(remote) => remote.snapshot(),
+        }
+    }
+
+    async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
+        match self {
+            Self::Local(local) => local.decide(snapshot, request).await,
+            // Boxed, so that a locally decided request has no room for a gRPC call in its future.
+            Self::Remote(remote) => Box::pin(remote.decide(snapshot, request)).await,
+        }
+    }
+}
