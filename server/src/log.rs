@@ -3,11 +3,10 @@
 //! Every line has a field `event` with a fixed name; programs match on that, people read the rest.
 //! `RUST_LOG` overrides the configured level, for one module too.
 
-use std::io::IsTerminal as _;
-
 use tollgate_config::{LogFormat, LogLevel, Telemetry};
 use tollgate_listen::secret_permissions;
 use tollgate_registry::audit;
+use tollgate_telemetry::subscriber;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -28,18 +27,10 @@ pub(crate) fn init(telemetry: &Telemetry) {
     };
     let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok();
     let filter = filter(level, directives.and_then(|text| log_targets::parse(&text)));
-    let builder = tracing_subscriber::fmt().with_writer(std::io::stderr).with_env_filter(filter);
-    // A closed log pipe must not stop the node.
-    let builder = builder.log_internal_errors(false);
-    let started = match telemetry.log_format {
-        LogFormat::Json => builder.json().flatten_event(true).with_current_span(false).try_init(),
-        LogFormat::Text => {
-            let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-            builder.with_ansi(colour).with_target(false).try_init()
-        }
-    };
-    // Only a test process starts twice; its first subscriber goes on.
-    drop(started);
+    match telemetry.log_format {
+        LogFormat::Json => subscriber::install_json(filter),
+        LogFormat::Text => subscriber::install_text(filter),
+    }
     secret_permissions::flush_pending();
 }
 

@@ -3,7 +3,6 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use tollgate_admin::openapi;
 use tollgate_cli::environment::value;
 use tollgate_cli::error::{CliError, CliResult, next};
 use tollgate_cli::exit::{Cause, Exit};
@@ -29,7 +28,6 @@ pub fn launch(command: Launch) -> CliResult {
         Launch::Serve { config, node, recover_from } => serve(&config, node, recover_from),
         Launch::ServeWithoutFile { is_ratelimit } => serve_without_file(is_ratelimit),
         Launch::Edge { config, take_over } => edge(&config, take_over),
-        Launch::Openapi => openapi(),
     }
 }
 
@@ -176,12 +174,4 @@ fn warn_of_overridden() {
         let names = overridden.join(", ");
         tracing::warn!(event = "environment_overridden", names, "the file wins");
     }
-}
-
-fn openapi() -> CliResult {
-    let text = openapi::yaml();
-    let text =
-        text.map_err(|error| CliError::new(Cause::Other, error.to_string(), next::STATUS))?;
-    output::print_out(&text)?;
-    Ok(Exit::Success)
 }

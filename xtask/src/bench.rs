@@ -8,10 +8,10 @@ use std::process::{Command, ExitCode};
 use anyhow::Result;
 
 use crate::process::{self, cargo};
-use crate::setup;
 use crate::test::binary;
 use crate::usage;
 use crate::workspace::Workspace;
+use crate::{build_time, setup};
 
 /// The subcommands of the program `bench`.
 const DRIVERS: [&str; 9] =
@@ -27,8 +27,11 @@ const AGAINST: &str = "--against";
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     let Some((name, args)) = args.split_first() else {
         let names = DRIVERS.join(", ");
-        return Ok(usage(&format!("`bench` wants the name of a driver: {names}")));
+        return Ok(usage(&format!("`bench` wants the name of a driver: {names}; or `build`")));
     };
+    if name == "build" {
+        return build_time::run(workspace, args);
+    }
     if !DRIVERS.contains(&name.as_str()) {
         let names = DRIVERS.join(", ");
         return Ok(usage(&format!("there is no driver `{name}`, only {names}")));

@@ -15,7 +15,7 @@ use crate::process::{self, cargo};
 use crate::skips::{self, Skip};
 use crate::stopwatch::Stopwatch;
 use crate::workspace::Workspace;
-use crate::{arrows, released, sim as simulation, test, tidy};
+use crate::{arrows, dist, released, sim as simulation, test, tidy};
 
 struct Stage {
     name: &'static str,
@@ -43,10 +43,11 @@ const TESTS: [Stage; 2] = [
 ];
 
 /// These need only CPU time, so they run at the lowest priority while [`TESTS`] wait for timers.
-/// `doc` comes last because it locks the target directory, which `cargo test` needs to start.
-const BACKGROUND: [Stage; 2] = [
+/// `sim` comes first: the others lock the target directory, which `cargo test` needs to start.
+const BACKGROUND: [Stage; 3] = [
     Stage { name: "sim", about: "seeds of the cluster in simulation", run: sim },
     Stage { name: "doc", about: "documentation, warnings are errors", run: doc },
+    Stage { name: "binary", about: "lints, with the features of a release", run: binary },
 ];
 
 /// The highest nice value.
@@ -148,6 +149,12 @@ fn clippy(_workspace: &Workspace) -> Result<Option<String>> {
     process::run(cargo().args(args)).map(|()| None)
 }
 
+/// Every other stage has the features that tests turn on, which an installed binary lacks.
+fn binary(_workspace: &Workspace) -> Result<Option<String>> {
+    let args = ["clippy", "--package", dist::PACKAGE, "--locked", "--", "-D", "warnings"];
+    process::run(cargo().args(args)).map(|()| None)
+}
+
 fn doc(_workspace: &Workspace) -> Result<Option<String>> {
     let mut doc = cargo();
     // With the examples, dependencies have the features that clippy has checked them with.
@@ -189,6 +196,7 @@ fn toolchain_mismatch(workspace: &Workspace) -> Result<Option<Skip>> {
 }
 
 fn build(_workspace: &Workspace) -> Result<Option<String>> {
+    test::build()?;
     process::run(cargo().args(["test", "--workspace", "--locked", "--no-run"])).map(|()| None)
 }
 

@@ -4,13 +4,12 @@ use anyhow::Result;
 
 use crate::generated;
 use crate::process::{self, cargo};
-use crate::workspace::Workspace;
 
 /// Formats last: what clippy and the generators write is not always formatted.
-pub(crate) fn run(workspace: &Workspace) -> Result<()> {
+pub(crate) fn run() -> Result<()> {
     generated::code()?;
     let clippy = ["clippy", "--workspace", "--all-targets", "--fix"];
     process::run(cargo().args(clippy).args(["--allow-dirty", "--allow-staged"]))?;
-    generated::write(workspace)?;
+    generated::documents()?;
     process::run(cargo().args(["fmt", "--all"]))
 }

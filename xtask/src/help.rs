@@ -7,13 +7,13 @@ cargo xtask VERB: checks, tests, benchmarks and packaging for this workspace
 Every day
   ci                 everything that must hold before a change lands; never writes to the
                      source tree. Stages: fmt, house (arrows + tidy), clippy, deny, advisories,
-                     build, test, released; sim and doc run beside the tests at the lowest priority.
-                     Stops at the first stage that fails; always ends with a table of minutes
-                     and the list of what was skipped and why.
+                     build, test, released; sim, doc and binary (clippy with a release's features) run
+                     beside the tests at the lowest priority. Stops at the first stage that fails;
+                     always ends with a table of minutes and the list of what was skipped and why.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
-  codegen            writes proto/src/generated from proto/tollgate; needs no protoc. A test
-                     fails where it is stale.
+  codegen            writes proto/src/generated from proto/tollgate (needs no protoc), and the
+                     JSON Schema and OpenAPI document in docs/. A test fails where one is stale.
   test [ARGS]        installs what the tests need into target/, builds the binaries, runs
                      cargo test --workspace. ARGS go to cargo test as they are:
                        cargo xtask test denies_the_hit -- --nocapture
@@ -35,11 +35,10 @@ Packaging
                      includes them.
 
 Conventions (both are part of ci)
-  tidy [--no-build]  file and function lengths, missing //! headers, sleeps in tests, machine
-                     paths, unreachable files, blanket allows, stale generated files,
-                     undocumented metrics, crates without a licence, unpinned toolchain or base
-                     images, retired names, tuple parameters, and what would break cargo install --git.
-                     --no-build skips generated files, the only check that builds the server.
+  tidy               file and function lengths, missing //! headers, sleeps in tests, machine
+                     paths, unreachable files, blanket allows, undocumented metrics, crates
+                     without a licence, unpinned toolchain or base images, retired names, tuple
+                     parameters, and what would break cargo install --git.
                      Exceptions to the file length are in xtask/tidy-exceptions.txt.
   arrows             which workspace crate may depend on which; what core may never depend on;
                      no import cycles between the top-level modules of a crate.
@@ -63,6 +62,7 @@ Benchmarks
   bench neighbours [ARGS] how long a caller waits beside a greedy one on every listener, 60 s; an error if
                      that is more than three times as long as alone
   bench start [ARGS] the restart time of a single node with a million API keys
+  bench build        a clean release build of HEAD, compared with its dependencies alone
 
 Fuzzing and fault injection
   fuzz [TARGET…] [--minutes N]

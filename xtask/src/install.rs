@@ -51,12 +51,17 @@ fn install_command(repository: &Path, root: &Path) -> Command {
     // Without --force, cargo skips the build if the root already has this commit.
     cargo.args(["install", "--locked", "--force", "--git"]);
     cargo.arg(format!("file://{}", repository.display())).arg(PACKAGE).arg("--root").arg(root);
+    clear_build_settings(&mut cargo);
+    cargo
+}
+
+/// Makes `cargo` build as it would for somebody who has set nothing.
+pub(crate) fn clear_build_settings(cargo: &mut Command) {
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(is_build_setting) {
             cargo.env_remove(name);
         }
     }
-    cargo
 }
 
 /// Whether a variable affects compilation. Toolchain, registry and network settings do not count.

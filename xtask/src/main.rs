@@ -5,6 +5,7 @@
 
 mod arrows;
 mod bench;
+mod build_time;
 mod ci;
 mod dist;
 mod failures;
@@ -62,13 +63,11 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
     let workspace = Workspace::read()?;
     match verb {
         "ci" => ci::run(&workspace)?,
-        "fix" => fix::run(&workspace)?,
-        "codegen" => generated::code()?,
-        "tidy" => match rest {
-            [] => tidy::run(&workspace)?,
-            [flag] if flag == "--no-build" => tidy::run_without_build(&workspace)?,
-            _ => return Ok(usage("`tidy` takes only `--no-build`")),
-        },
+        "fix" => fix::run()?,
+        "codegen" => generated::code().and_then(|()| generated::documents())?,
+        // `--no-build` is from when tidy built the server; scripts may still pass it.
+        "tidy" if rest.iter().all(|flag| flag == "--no-build") => tidy::run(&workspace)?,
+        "tidy" => return Ok(usage("`tidy` takes no argument")),
         "arrows" => arrows::run(&workspace)?,
         "notices" => print!("{}", notices::text(&workspace)?),
         "dist" => return dist::run(&workspace, rest),

@@ -19,8 +19,8 @@ mod tree;
 
 use anyhow::{Result, bail};
 
+use crate::notices;
 use crate::workspace::Workspace;
-use crate::{generated, notices};
 use tree::Tree;
 
 /// One violation of a rule.
@@ -40,13 +40,6 @@ impl Finding {
 
 /// Runs all checks, and fails if there are findings.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
-    let mut findings = check_sources(workspace)?;
-    findings.extend(generated::check(workspace));
-    finish(&mut findings)
-}
-
-/// Like [`run`], but skips the check of generated files, which has to build the server.
-pub(crate) fn run_without_build(workspace: &Workspace) -> Result<()> {
     finish(&mut check_sources(workspace)?)
 }
 

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
-use schemars::JsonSchema;
 use serde::Deserialize;
 use tollgate_api::view::{ClusterChanged, ClusterView};
 use tollgate_raft::node::{ChangeError, ClusterChange};
@@ -33,9 +32,9 @@ pub trait ClusterAdmin: Send + Sync {
 }
 
 /// The body of `POST /v1/cluster`: one of these.
-#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterChange"))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-#[schemars(rename = "ClusterChange")]
 pub(crate) enum ClusterRequest {
     /// A node of this name may join, as one more member.
     Add(String),

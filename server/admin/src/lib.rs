@@ -18,7 +18,8 @@ mod grpc_reservations;
 mod keys;
 mod limits;
 pub mod listener;
-pub mod openapi;
+#[cfg(test)]
+mod openapi;
 mod query;
 mod quotas;
 mod reservations;
@@ -32,20 +33,12 @@ mod usage;
 
 pub use api::{Api, ApiParts};
 pub use cluster::ClusterAdmin;
-pub(crate) use cluster::ClusterRequest;
-pub(crate) use endpoints::{
-    AdminOp, ENDPOINTS, Endpoint, EndpointMatch, MatchError, find, find_rpc,
-};
+pub(crate) use endpoints::{Endpoint, EndpointMatch, MatchError, find, find_rpc};
 pub(crate) use grpc::GrpcService;
-pub(crate) use keys::{CreateKeyRequest, ImportKeysRequest, RotateKeyRequest, UpdateKeyRequest};
-pub(crate) use reservations::ReleaseRequest;
-pub(crate) use revocations::RevokeRequest;
-pub(crate) use rollouts::RolloutRequest;
 pub use socket_server::{
     CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, SocketConnections, SocketServer,
 };
 pub use status::ListenerInfo;
-pub(crate) use tokens::CreateTokenRequest;
 
 #[cfg(test)]
 mod access_tests;

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use schemars::JsonSchema;
 use serde::Deserialize;
 use tollgate_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
@@ -33,7 +32,8 @@ const RELEASE_BATCH: usize = 64;
 const TTL_SECONDS_MAX: usize = 3_600;
 
 /// The body of `POST /v1/reservations/release`: `ids`, or what all of them have in common.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ReleaseRequest {
     /// These. Nothing else goes with them.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::Deserialize;
 use tollgate_api::view::{RevocationChanged, RevocationRow, Revocations};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -22,9 +21,9 @@ use super::query::Query;
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The body of `POST /v1/revocations`: with `token`, or else with `user`.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RevocationRequest"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(rename = "RevocationRequest")]
 pub(crate) struct RevokeRequest {
     /// Whose tokens (`iss`). Required.
     pub(super) issuer: String,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
@@ -20,7 +19,8 @@ use super::query::Query;
 const REASON_BYTES_MAX: usize = 256;
 
 /// The body of `POST /v1/rollouts/NAME`.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RolloutRequest {
     /// What is to be done.
@@ -34,9 +34,9 @@ pub(crate) struct RolloutRequest {
 }
 
 /// What operators do to a rollout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RolloutChange {
     /// Begins it.
     Start,

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use tollgate_api::role::{Permission, Role};
+#[cfg(test)]
 use tollgate_api::tokens::TTL_MAX;
 use tollgate_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -18,12 +18,12 @@ use tollgate_telemetry::time_format;
 use super::error::ApiError;
 
 /// The body of `POST /v1/tokens`.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "TokenRequest"))]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "TokenRequest")]
 pub(crate) struct CreateTokenRequest {
     /// What it is called: 1 to 64 letters, digits and any of . _ - @ / :
-    #[schemars(regex(pattern = "^[A-Za-z0-9._@/:-]{1,64}$"))]
+    #[cfg_attr(test, schemars(regex(pattern = "^[A-Za-z0-9._@/:-]{1,64}$")))]
     name: String,
     /// Its role. Absent or null: a caller of the decision API.
     #[serde(default)]
@@ -33,7 +33,7 @@ pub(crate) struct CreateTokenRequest {
     permissions: Vec<Permission>,
     /// How long it lasts. Absent: 90 days; null: it never ends.
     #[serde(default, deserialize_with = "present")]
-    #[schemars(range(min = 1, max = TTL_MAX.as_secs()))]
+    #[cfg_attr(test, schemars(range(min = 1, max = TTL_MAX.as_secs())))]
     expires_seconds: Option<Option<u64>>,
 }
 

@@ -1,4 +1,4 @@
-//! The OpenAPI document that nodes serve. `tollgate-admin` generates it.
+//! The OpenAPI document that nodes serve. A test of `tollgate-admin` generates it.
 
 /// The document as it is committed. What is served is never made anew for a request.
 pub const COMMITTED: &str = include_str!("../../../docs/openapi.yaml");

@@ -31,8 +31,6 @@ pub enum Launch {
         /// Hot restart: take the sockets of the running edge.
         take_over: bool,
     },
-    /// `tollgate openapi`.
-    Openapi,
 }
 
 /// Where the embedded defaults listen; a file has its own `listeners` section.

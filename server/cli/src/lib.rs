@@ -34,7 +34,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
-use tollgate_config::schema;
+use tollgate_api::openapi;
+use tollgate_config::SCHEMA;
 
 pub use self::error::CliError;
 use self::error::CliResult;
@@ -248,11 +249,8 @@ pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> 
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
         Some(Command::Check { env: true, output, .. }) => environment::check(output),
         Some(Command::Check { files, output, .. }) => check::run(&files, output),
-        Some(Command::Schema) => {
-            output::print_out(&schema())?;
-            Ok(Exit::Success)
-        }
-        Some(Command::Openapi) => launch(Launch::Openapi),
+        Some(Command::Schema) => print_document(SCHEMA),
+        Some(Command::Openapi) => print_document(openapi::COMMITTED),
         Some(Command::Limits(limits)) => limits.run(),
         Some(Command::Counters(counters)) => counters.run(),
         Some(Command::Keys(keys)) => keys.run(),
@@ -269,6 +267,11 @@ pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> 
         Some(Command::Man(man)) => man.run(),
         Some(Command::Version(version)) => version.run(),
     }
+}
+
+fn print_document(text: &str) -> CliResult {
+    output::print_out(text)?;
+    Ok(Exit::Success)
 }
 
 #[cfg(test)]

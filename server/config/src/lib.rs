@@ -52,7 +52,7 @@ pub use self::quantity::{HumanDuration, Rate};
 pub use self::raw::LEEWAY_MAX;
 pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
 pub use self::rollout::Rollout;
-pub use self::schema::schema;
+pub use self::schema::SCHEMA;
 pub use self::service::{
     CertificateRole, HealthPolicy, IssueSettings, OriginBounds, ResponseOptions,
 };

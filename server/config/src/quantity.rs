@@ -2,11 +2,9 @@
 //!
 //! Each form has one parser and one formatter here. The fields check their own ranges.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// Units of a duration, longest first: the order in which they may follow each other.
@@ -159,26 +157,6 @@ impl<'de> Deserialize<'de> for HumanDuration {
     }
 }
 
-impl JsonSchema for HumanDuration {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Duration".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let units: Vec<_> = DURATION_UNITS.iter().map(|(name, _)| *name).collect();
-        json_schema!({
-            "type": "string",
-            // Looser than the reader, which also wants longer units first.
-            "pattern": format!("^([0-9]+({}))+$", units.join("|")),
-            "examples": ["15s", "500ms", "1m30s", "1h", "7d"],
-        })
-    }
-}
-
 impl Serialize for Timeout {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
@@ -217,25 +195,6 @@ impl<'de> Deserialize<'de> for Timeout {
     }
 }
 
-impl JsonSchema for Timeout {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Timeout".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let units: Vec<_> = DURATION_UNITS.iter().map(|(name, _)| *name).collect();
-        json_schema!({
-            "type": ["string", "boolean"],
-            "pattern": format!("^(off|([0-9]+({}))+)$", units.join("|")),
-            "examples": ["15s", "1m30s", "off"],
-        })
-    }
-}
-
 impl Serialize for Rate {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
@@ -259,27 +218,6 @@ impl<'de> Deserialize<'de> for Rate {
             }
         }
         deserializer.deserialize_any(Visitor)
-    }
-}
-
-impl JsonSchema for Rate {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Rate".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let units: Vec<_> = RATE_UNITS.iter().map(|(name, _)| *name).collect();
-        let lengths: Vec<_> = DURATION_UNITS.iter().map(|(name, _)| *name).collect();
-        let (units, lengths) = (units.join("|"), lengths.join("|"));
-        json_schema!({
-            "type": "string",
-            "pattern": format!("^[0-9]+/({units}|([0-9]+({lengths}))+)$"),
-            "examples": ["600/m", "50000/s", "100/15s"],
-        })
     }
 }
 
@@ -317,26 +255,9 @@ impl<'de> Deserialize<'de> for ByteSize {
     }
 }
 
-impl JsonSchema for ByteSize {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Size".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let units: Vec<_> = SIZE_UNITS.iter().map(|(name, _)| *name).collect();
-        json_schema!({
-            "type": ["integer", "string"],
-            "minimum": 0,
-            "pattern": format!("^[0-9]+ *({})$", units.join("|")),
-            "examples": [65536, "64KiB", "512MiB"],
-        })
-    }
-}
-
+#[cfg(any(test, feature = "schema"))]
+#[path = "quantity_schema.rs"]
+mod schema;
 #[cfg(test)]
 #[path = "quantity_tests.rs"]
 mod tests;

@@ -3,14 +3,30 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use schemars::Schema;
+use schemars::generate::SchemaSettings;
+use schemars::transform::{RecursiveTransform, Transform as _};
 use serde_json::Value;
+use tollgate_testing::generated::assert_current;
 
-use super::*;
 use crate::raw::RawConfig;
 use crate::{Config, document};
 
-const COMMITTED: &str = include_str!("../../../docs/tollgate.schema.json");
 const EXAMPLE: &str = include_str!("../../../docs/config.example.yaml");
+
+fn schema() -> String {
+    let generator = SchemaSettings::draft2020_12().into_generator();
+    let mut schema = generator.into_root_schema_for::<RawConfig>();
+    RecursiveTransform(unwrap_lines).transform(&mut schema);
+    format!("{:#}\n", schema.as_value())
+}
+
+/// Joins the lines of descriptions, because editors would display the line breaks.
+fn unwrap_lines(schema: &mut Schema) {
+    if let Some(Value::String(text)) = schema.get_mut("description") {
+        *text = text.replace('\n', " ");
+    }
+}
 
 fn schema_value() -> Value {
     serde_json::from_str(&schema()).unwrap()
@@ -45,11 +61,8 @@ fn mentions(value: &Value, steps: &[&str]) -> bool {
 }
 
 #[test]
-fn the_committed_copy_is_current() {
-    assert!(
-        COMMITTED == schema(),
-        "docs/tollgate.schema.json is stale: `cargo xtask fix` writes it anew"
-    );
+fn generated_file_is_current() {
+    assert_current("docs/tollgate.schema.json", &schema());
 }
 
 #[test]

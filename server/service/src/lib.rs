@@ -8,6 +8,7 @@ pub mod edge_control;
 pub mod error;
 pub mod grpc;
 pub mod http;
+#[cfg(feature = "in-process")]
 pub mod in_process;
 mod key_throttle;
 pub mod native;

@@ -4,4 +4,5 @@ pub mod catch_panic;
 mod ledger;
 pub mod metrics;
 pub mod statistics;
+pub mod subscriber;
 pub mod time_format;

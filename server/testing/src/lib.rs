@@ -2,6 +2,8 @@
 
 #[expect(clippy::panic, reason = "fails the calling test")]
 pub mod block_on;
+#[expect(clippy::panic, reason = "fails the calling test")]
+pub mod generated;
 pub mod logs;
 #[expect(clippy::unwrap_used, reason = "fails the calling test")]
 pub mod test_vectors;

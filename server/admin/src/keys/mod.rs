@@ -1,7 +1,7 @@
 //! Admin endpoints for API keys. A key's text appears in one response and nowhere else.
 
 mod import;
-mod request;
+pub(crate) mod request;
 mod warnings;
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ use tollgate_telemetry::time_format::rfc3339;
 use self::request::KeyValidator;
 pub(super) use self::request::parse_body;
 pub(crate) use self::request::{
-    CreateKeyRequest, ImportKeysRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
+    CreateKeyRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
 };
 use super::api::{Api, ROWS_DEFAULT};
 use super::counters::ROWS_MAX;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::Deserialize;
-use tollgate_api::keys::{ROTATION_OVERLAP_MAX, validate_count, validate_field};
+#[cfg(test)]
+use tollgate_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_api::keys::{validate_count, validate_field};
 use tollgate_auth::{KeyStatus, QuotaOverride, RouteLimit};
 use tollgate_config::Rate;
 use tollgate_core::time::Wall;
@@ -15,9 +16,9 @@ use tollgate_service::http::v1::Object;
 use crate::error::ApiError;
 
 /// The body of `POST /v1/keys`.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyRequest"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(rename = "ApiKeyRequest")]
 pub(crate) struct CreateKeyRequest {
     /// The application or customer that it is for. Keys of one client share its limits. Required.
     pub(crate) client: String,
@@ -38,9 +39,9 @@ pub(crate) struct CreateKeyRequest {
 }
 
 /// The body of `PATCH /v1/keys/ID`: what is absent stays.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyChange"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(rename = "ApiKeyChange")]
 pub(crate) struct UpdateKeyRequest {
     /// What operators call it.
     pub(crate) name: Option<String>,
@@ -59,9 +60,9 @@ pub(crate) struct UpdateKeyRequest {
 }
 
 /// Whether a key is to count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyStatus"))]
 #[serde(rename_all = "snake_case")]
-#[schemars(rename = "ApiKeyStatus")]
 pub(crate) enum RequestedStatus {
     /// It does.
     Active,
@@ -72,19 +73,19 @@ pub(crate) enum RequestedStatus {
 }
 
 /// The body of `POST /v1/keys/ID/rotate`.
-#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyRotation"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(rename = "ApiKeyRotation")]
 pub(crate) struct RotateKeyRequest {
     /// How long the secret before counts beside the new one. Default: 86400, a day. 0: it ends at once.
-    #[schemars(range(max = ROTATION_OVERLAP_MAX.as_secs()))]
+    #[cfg_attr(test, schemars(range(max = ROTATION_OVERLAP_MAX.as_secs())))]
     pub(crate) overlap_seconds: Option<u64>,
 }
 
 /// The body of `POST /v1/keys/import`: at most 1000 keys that were made elsewhere.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyImport"))]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "ApiKeyImport")]
 pub(crate) struct ImportKeysRequest {
     /// The keys.
     pub(crate) keys: Vec<ImportEntry>,
@@ -94,9 +95,9 @@ pub(crate) struct ImportKeysRequest {
 }
 
 /// A key that was made elsewhere.
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ImportedApiKey"))]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "ImportedApiKey")]
 pub(crate) struct ImportEntry {
     /// Its text, to the letter: 8 to 1024 printable characters without a space or a comma.
     pub(crate) key: String,

@@ -7,11 +7,15 @@ use tollgate_api::view;
 use super::explain;
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;
-use crate::{
-    AdminOp, ClusterRequest, CreateKeyRequest, CreateTokenRequest, ENDPOINTS, Endpoint,
-    ImportKeysRequest, ReleaseRequest, RevokeRequest, RolloutRequest, RotateKeyRequest,
-    UpdateKeyRequest,
+use crate::cluster::ClusterRequest;
+use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
+use crate::keys::request::{
+    CreateKeyRequest, ImportKeysRequest, RotateKeyRequest, UpdateKeyRequest,
 };
+use crate::reservations::ReleaseRequest;
+use crate::revocations::RevokeRequest;
+use crate::rollouts::RolloutRequest;
+use crate::tokens::CreateTokenRequest;
 
 /// A 503 of every operation on what the members of a cluster share.
 const REMOVED: &str = "`removed`: this node is no member any more.";

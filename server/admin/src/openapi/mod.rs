@@ -1,5 +1,5 @@
-//! Generates the OpenAPI document from the routing tables and the request and response types. A
-//! copy is committed as `docs/openapi.yaml`, and served.
+//! Generates the OpenAPI document from the routing tables and the request and response types.
+//! Only tests compile this: the binary embeds the result, `docs/openapi.yaml`.
 //!
 //! `decisions`, `admin` and `plain` say what no type says: what an operation is called, which
 //! errors it has and who may call it. `/json` is envoyproxy/ratelimit's and stays out.
@@ -34,10 +34,7 @@ struct Document {
 }
 
 /// The document as YAML.
-///
-/// # Errors
-/// If it cannot be written as YAML, which no document of ours is.
-pub fn yaml() -> Result<String, serde_saphyr::ser::Error> {
+fn yaml() -> Result<String, serde_saphyr::ser::Error> {
     let mut options = serde_saphyr::SerializerOptions::default();
     options.prefer_block_scalars = false; // a sentence stays on one line
     serde_saphyr::to_string_with_options(&document(), options)

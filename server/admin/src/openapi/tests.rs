@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use tollgate_api::openapi::COMMITTED;
 use tollgate_service::http::v1::PATHS;
+use tollgate_testing::generated::assert_current;
 
 use super::*;
-use crate::ENDPOINTS;
+use crate::endpoints::ENDPOINTS;
 
 fn value() -> Value {
     serde_json::to_value(document()).unwrap()
@@ -25,8 +25,8 @@ fn operations(document: &Value) -> Vec<(String, &Value)> {
 }
 
 #[test]
-fn committed_document_is_current() {
-    assert!(yaml().unwrap() == COMMITTED, "run cargo xtask fix");
+fn generated_file_is_current() {
+    assert_current("docs/openapi.yaml", &yaml().unwrap());
 }
 
 #[test]

@@ -1,14 +1,13 @@
 //! Types for explaining an authorization decision.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::traffic::ChosenView;
 
 /// The body of `POST /v1/explain/request`: a request that a proxy would ask about.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "RequestAsked"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(rename = "RequestAsked")]
 pub struct ExplainInput {
     /// To the letter. Default: `GET`.
     pub method: String,
@@ -25,9 +24,9 @@ pub struct ExplainInput {
 }
 
 /// A header of a request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "HeaderAsked"))]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "HeaderAsked")]
 pub struct HeaderInput {
     /// Its name, in any case.
     pub name: String,
@@ -36,7 +35,8 @@ pub struct HeaderInput {
 }
 
 /// A header that an upstream is told.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeaderView {
     /// Its name, in lower case.
     pub name: String,
@@ -45,7 +45,8 @@ pub struct HeaderView {
 }
 
 /// The answer of `POST /v1/explain/request`. Nothing that the request shows of its sender is in it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedRequest {
     /// Whether it would go on.
     pub allowed: bool,
@@ -89,7 +90,8 @@ pub struct ExplainedRequest {
 }
 
 /// A request of the edge for a part of an answer.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LegView {
     /// Its name.
     pub name: String,
@@ -111,7 +113,8 @@ pub struct LegView {
 }
 
 /// A limit that a request would be charged against.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MetCounter {
     /// The limit's name.
     pub limit: String,
@@ -128,7 +131,8 @@ pub struct MetCounter {
 }
 
 /// What a provider says of a request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProviderSays {
     /// Its name.
     pub provider: String,
@@ -142,7 +146,8 @@ pub struct ProviderSays {
 }
 
 /// Who a request comes from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IdentityView {
     /// Who vouches for it.
     pub provider: String,

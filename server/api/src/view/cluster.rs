@@ -1,10 +1,10 @@
 //! Response types for cluster status and changes.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The answer of `GET /v1/cluster`: the cluster as this node sees it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterView {
     /// This node's name.
     pub node: String,
@@ -33,7 +33,8 @@ pub struct ClusterView {
 }
 
 /// The answer of `POST /v1/cluster`: what is so now, or would be.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterChanged {
     /// The member, or the folder.
     pub name: String,
@@ -44,7 +45,8 @@ pub struct ClusterChanged {
 }
 
 /// A member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberView {
     /// Its name.
     pub name: String,
@@ -57,7 +59,8 @@ pub struct MemberView {
 }
 
 /// A group, as this node has it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupView {
     /// Its number.
     pub group: u32,
@@ -92,8 +95,8 @@ pub struct GroupView {
 }
 
 /// What a node asks of the groups, since its start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "AskedView")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "AskedView"))]
 pub struct GatewayView {
     /// Requests that were put into batches.
     pub calls: u64,

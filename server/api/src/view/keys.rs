@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// An API key, without its secrets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKey")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKey"))]
 pub struct KeyRow {
     /// Its public name: the ten digits before the last `_` of its text.
     pub id: String,
@@ -41,8 +40,8 @@ pub struct KeyRow {
 }
 
 /// A secret of a key, without the secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKeySecret")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeySecret"))]
 pub struct SecretRow {
     /// When it came.
     pub created_at: String,
@@ -53,8 +52,8 @@ pub struct SecretRow {
 }
 
 /// The answer of `GET /v1/keys`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKeys")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeys"))]
 pub struct Keys {
     /// In the order of their IDs.
     pub keys: Vec<KeyRow>,
@@ -66,8 +65,8 @@ pub struct Keys {
 }
 
 /// The answer of `POST /v1/keys` and `POST /v1/keys/ID/rotate`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKeyIssued")]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeyIssued"))]
 pub struct KeyIssued {
     /// The key.
     pub issued: KeyRow,
@@ -88,8 +87,8 @@ impl std::fmt::Debug for KeyIssued {
 }
 
 /// The answer of `PATCH /v1/keys/ID` and `DELETE /v1/keys/ID`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKeyChanged")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeyChanged"))]
 pub struct KeyChanged {
     /// The key as it was.
     pub before: KeyRow,
@@ -101,8 +100,8 @@ pub struct KeyChanged {
 }
 
 /// The answer of `POST /v1/keys/import`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ApiKeysImported")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeysImported"))]
 pub struct KeysImported {
     /// Keys that are new here.
     pub imported: usize,
@@ -117,8 +116,8 @@ pub struct KeysImported {
 }
 
 /// Tokens that do not count any more: one, or all of a user that were issued before a moment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Revocation")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Revocation"))]
 pub struct RevocationRow {
     /// Its name: 64 hexadecimal digits.
     pub id: String,
@@ -137,7 +136,8 @@ pub struct RevocationRow {
 }
 
 /// The answer of `GET /v1/revocations`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Revocations {
     /// In no particular order.
     pub revocations: Vec<RevocationRow>,
@@ -146,7 +146,8 @@ pub struct Revocations {
 }
 
 /// The answer of `POST /v1/revocations` and `DELETE /v1/revocations/ID`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RevocationChanged {
     /// What counts no more; or, where it was taken away, counts again.
     pub revocation: RevocationRow,
@@ -156,7 +157,8 @@ pub struct RevocationChanged {
 }
 
 /// The answer of `GET /v1/usage`: what somebody has spent, and what is left.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Usage {
     /// The client, or else the user; neither where all were asked for.
     pub client: Option<String>,
@@ -169,7 +171,8 @@ pub struct Usage {
 }
 
 /// What is spent of one limit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UsageRow {
     /// The limit's name.
     pub limit: String,

@@ -9,7 +9,6 @@ mod reservations;
 mod tokens;
 mod traffic;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::authorization::{
@@ -29,7 +28,8 @@ pub use self::traffic::{
 };
 
 /// One configured limit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LimitRow {
     /// The domain it stands in.
     pub domain: String,
@@ -65,14 +65,16 @@ pub struct LimitRow {
 }
 
 /// The answer of `GET /v1/limits`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Limits {
     /// By domain, then in the order of the files.
     pub limits: Vec<LimitRow>,
 }
 
 /// One `key = value` pair.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EntryView {
     /// The pair's key.
     pub key: String,
@@ -87,7 +89,8 @@ impl From<tollgate_core::descriptor::Entry<'_>> for EntryView {
 }
 
 /// One live counter.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CounterRow {
     /// Its key, as 32 hexadecimal digits.
     pub key: String,
@@ -117,7 +120,8 @@ pub struct CounterRow {
 }
 
 /// The answer of `GET /v1/counters` and `GET /v1/counters/top`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counters {
     /// By key where they were searched, the greatest first where the top was asked for.
     pub counters: Vec<CounterRow>,
@@ -127,8 +131,8 @@ pub struct Counters {
 }
 
 /// The answer of `DELETE /v1/counters/KEY`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "CounterReset")]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CounterReset"))]
 pub struct Reset {
     /// The counter as it was.
     pub reset: CounterRow,
@@ -141,7 +145,8 @@ pub struct Reset {
 }
 
 /// The answer of `POST /v1/explain`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explained {
     /// The domain that was asked in.
     pub domain: String,
@@ -158,7 +163,8 @@ pub struct Explained {
 }
 
 /// What one descriptor meets and would be told.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedDescriptor {
     /// What was asked.
     pub entries: Vec<EntryView>,
@@ -183,7 +189,8 @@ pub struct ExplainedDescriptor {
 }
 
 /// One rule that a descriptor passes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Step {
     /// The entry that led to it.
     pub entry: EntryView,
@@ -197,7 +204,8 @@ pub struct Step {
 }
 
 /// One counter that a descriptor would charge.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedCounter {
     /// Its key, as 32 hexadecimal digits.
     pub key: String,
@@ -214,7 +222,8 @@ pub struct ExplainedCounter {
 }
 
 /// The answer of `GET /v1/status`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status {
     /// The running version.
     pub version: String,
@@ -248,7 +257,8 @@ pub struct Status {
 }
 
 /// A route of which an edge apart has another version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RouteMismatchView {
     /// The edge: its host's name.
     pub edge: String,
@@ -261,7 +271,8 @@ pub struct RouteMismatchView {
 }
 
 /// A listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ListenerView {
     /// `decide`, `http`, `edge`, `admin` or `admin_socket`; further addresses of the edge are `edge_2` and so on.
     pub name: String,
@@ -278,7 +289,8 @@ pub struct ListenerView {
 }
 
 /// The certificate of a listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TlsView {
     /// When the served one ends.
     pub not_after: String,
@@ -290,7 +302,8 @@ pub struct TlsView {
 }
 
 /// The state of the configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigView {
     /// Where it comes from.
     pub source: String,
@@ -316,7 +329,8 @@ pub struct ConfigView {
 }
 
 /// The connection to the server that the limits come from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerView {
     /// Whether there is one.
     pub connected: bool,
@@ -329,7 +343,8 @@ pub struct ServerView {
 }
 
 /// The state of the ledger.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LedgerView {
     /// Keys.
     pub keys: usize,

@@ -1,10 +1,10 @@
 //! Reservations as operators see them.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// An open reservation.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationRow {
     /// Its name, as its caller was told it: 32 hexadecimal digits.
     pub id: String,
@@ -19,7 +19,8 @@ pub struct ReservationRow {
 }
 
 /// What a reservation holds of one counter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HoldRow {
     /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
@@ -30,7 +31,8 @@ pub struct HoldRow {
 }
 
 /// The answer of `GET /v1/reservations`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reservations {
     /// By ID.
     pub reservations: Vec<ReservationRow>,
@@ -40,7 +42,8 @@ pub struct Reservations {
 }
 
 /// The answer of `POST /v1/reservations/release`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationsReleased {
     /// The reservations as they were.
     pub released: Vec<ReservationRow>,

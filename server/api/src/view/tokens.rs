@@ -1,10 +1,10 @@
 //! Response types for operators and their tokens.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The answer of `GET /v1/whoami`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Whoami {
     /// By what the caller is known: `socket:UID`, `token:ID:NAME` or `certificate:NAME`.
     pub who: String,
@@ -15,7 +15,8 @@ pub struct Whoami {
 }
 
 /// A token without its secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenRow {
     /// Its public part; empty in a dry run that makes none.
     pub id: String,
@@ -34,7 +35,8 @@ pub struct TokenRow {
 }
 
 /// The answer of `GET /v1/tokens`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Tokens {
     /// The oldest first.
     pub tokens: Vec<TokenRow>,
@@ -43,7 +45,8 @@ pub struct Tokens {
 }
 
 /// The answer of `POST /v1/tokens`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenCreated {
     /// The token as it is listed from now on.
     pub made: TokenRow,
@@ -64,7 +67,8 @@ impl std::fmt::Debug for TokenCreated {
 }
 
 /// The answer of `DELETE /v1/tokens/ID`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Revoked {
     /// The token as it was.
     pub revoked: TokenRow,

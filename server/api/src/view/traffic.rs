@@ -1,10 +1,10 @@
 //! Response types for edge traffic: rollouts and ejected endpoints.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A rollout of a new version.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RolloutRow {
     /// Its name.
     pub name: String,
@@ -44,7 +44,8 @@ pub struct RolloutRow {
 }
 
 /// What a version did.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VersionView {
     /// Requests that have ended.
     pub requests: u64,
@@ -59,14 +60,16 @@ pub struct VersionView {
 }
 
 /// The answer of `GET /v1/rollouts`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rollouts {
     /// Those of the configuration and those that have begun, by name.
     pub rollouts: Vec<RolloutRow>,
 }
 
 /// The answer of `POST /v1/rollouts/NAME`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RolloutChanged {
     /// As it is now, or would be.
     pub rollout: RolloutRow,
@@ -75,7 +78,8 @@ pub struct RolloutChanged {
 }
 
 /// A service of the edge of which some servers get no requests.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServiceView {
     /// One of `upstreams`.
     pub name: String,
@@ -95,7 +99,8 @@ pub struct ServiceView {
 }
 
 /// A server that gets no requests.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerOutView {
     /// Its address.
     pub endpoint: String,
@@ -106,7 +111,8 @@ pub struct ServerOutView {
 }
 
 /// An edge that stands apart, and hears of this node how rollouts stand.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EdgeView {
     /// Its host's name.
     pub name: String,
@@ -117,7 +123,8 @@ pub struct EdgeView {
 }
 
 /// The service that a request would get.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChosenView {
     /// One of `upstreams`.
     pub service: String,

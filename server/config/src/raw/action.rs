@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::traffic::{RawBreaker, RawFallback, RawVersion};
@@ -16,9 +15,9 @@ pub(crate) const STATUSES: Range = range(200, 599);
 pub(crate) const CORS_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Where the edge sends a route's requests.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawForward {
     /// One of `upstreams`. Required, if there is no `split`.
     #[serde(default)]
@@ -51,7 +50,7 @@ pub(crate) struct RawForward {
     pub(crate) host: String,
     /// Bytes of a request's body, at most; more is refused (413). Default: 10MiB. Range: 0 to 1TiB.
     #[serde(default = "body_bytes_max")]
-    #[schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max)))]
     pub(crate) body_bytes_max: ByteSize,
     /// In place of the upstream's `answer_timeout`. 0s: that one. `off`: an answer may take as long as it likes,
     /// for events and long polls. Default: 0s. Range: 0s to 10m, or `off`.
@@ -72,9 +71,9 @@ const fn of_upstream() -> Timeout {
 }
 
 /// Where clients are sent instead. What is not set stays as they asked for it.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRedirect {
     /// `http` or `https`. Default: empty.
     pub(crate) scheme: String,
@@ -96,12 +95,12 @@ impl Default for RawRedirect {
 }
 
 /// An answer that needs no upstream.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawReply {
     /// Default: 200. Range: 200 to 599.
-    #[schemars(range(min = STATUSES.min, max = STATUSES.max))]
+    #[cfg_attr(test, schemars(range(min = STATUSES.min, max = STATUSES.max)))]
     pub(crate) status: u64,
     /// Text, or JSON if it begins so. Default: empty.
     pub(crate) body: String,
@@ -115,9 +114,9 @@ impl Default for RawReply {
 
 /// Changes to headers, in this order. Values may have `{client_ip}`, `{host}`, `{method}`, `{path}`,
 /// `{request_id}`, `{route}`, `{scheme}`, and `{:NAME}` for what stood in the path.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawHeaderEdits {
     /// Headers that go. Default: none.
     pub(crate) remove: Vec<String>,
@@ -130,9 +129,9 @@ pub(crate) struct RawHeaderEdits {
 }
 
 /// Who may use a route from a browser (CORS). Preflights are answered before anybody is asked who it is.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCors {
     /// Sites, as `https://shop.example`, `https://*.shop.example` or `*`. Required.
     pub(crate) origins: Vec<String>,
@@ -162,9 +161,9 @@ impl Default for RawCors {
 }
 
 /// Tells clients that a route goes (RFC 9745, RFC 8594).
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawDeprecated {
     /// Since when it should not be used, as `2026-01-31`. Required.
     pub(crate) since: String,

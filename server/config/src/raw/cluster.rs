@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_raft::meta::{GROUPS_MAX, LEVEL_MAX};
 use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
@@ -23,9 +22,9 @@ pub(crate) const ELECTION: RangeInclusive<Duration> =
 
 /// The nodes that count as one. All of them read the same file; each is told its own name by
 /// `--node`. Default: none, the node counts alone.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCluster {
     /// This node's name among `members`, where `--node` and TOLLGATE_NODE do not say it. Default:
     /// empty.
@@ -44,7 +43,7 @@ pub(crate) struct RawCluster {
     pub(crate) listen: String,
     /// Groups that the counters are divided into, each with a leader of its own. The first start of
     /// the cluster decides. Default: 3. Range: 1 to 8.
-    #[schemars(range(min = GROUPS.min, max = GROUPS.max))]
+    #[cfg_attr(test, schemars(range(min = GROUPS.min, max = GROUPS.max)))]
     pub(crate) groups: u64,
     /// What the counters outlast. `memory`: a minority of the members; a member that starts again gets
     /// them from the others. `os`: also the end of all processes, but not a loss of power at a
@@ -59,7 +58,7 @@ pub(crate) struct RawCluster {
     /// The newest feature level that this node agrees to: what all members agree to is used, and never
     /// taken back. Hold it at the old one while a new version is tried that may have to go; for a node
     /// alone with node.data_dir, too. Default: 0, all that it knows. Range: 0 to 5.
-    #[schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max))]
+    #[cfg_attr(test, schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max)))]
     pub(crate) feature_level_max: u64,
     /// How often a leader tells its followers that it is there. Default: 30ms. Range: 10ms to 5s.
     pub(crate) heartbeat: HumanDuration,
@@ -88,9 +87,9 @@ impl Default for RawCluster {
 }
 
 /// What counters outlast.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
-#[schemars(inline)]
 pub(crate) enum RawDurability {
     Memory,
     Os,
@@ -100,9 +99,9 @@ pub(crate) enum RawDurability {
 /// TLS between members: all three files on every member, or none on any. Paths are relative to the
 /// folder of this file; what stands in the files may change while the node serves, and is taken over
 /// within seconds.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawClusterTls {
     /// A file with this member's certificate, and behind it those that vouch for it, in PEM. It names
     /// the host of the member's `address` as a subject alternative name. Default: empty, no TLS.
@@ -115,9 +114,9 @@ pub(crate) struct RawClusterTls {
 }
 
 /// A member.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawMember {
     /// Where its peers reach it: a name or an IP address, and a port.
     pub(crate) address: String,
@@ -128,9 +127,9 @@ pub(crate) struct RawMember {
 }
 
 /// Addresses of a member's listeners; empty ones are those of `listeners`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawMemberListeners {
     /// gRPC.
     pub(crate) decide: String,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -17,9 +16,9 @@ pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_secs(10 * 60);
 
 /// One answer that is put together from those of several services. The client's request is decided and charged once.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCompose {
     /// Requests for services. Each begins as soon as the legs are answered that its `path` names; all others run at the
     /// same time. Their answers are put together in the order in which the legs stand here. Required. At most 16.
@@ -34,7 +33,7 @@ pub(crate) struct RawCompose {
     /// Bytes of the request's body, at most, where a leg sends it on; more is refused (413). Default: 1MiB. Range: 1 to
     /// 16MiB.
     #[serde(default = "body_bytes_max")]
-    #[schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
     pub(crate) body_bytes_max: ByteSize,
 }
 
@@ -51,9 +50,9 @@ fn errors() -> String {
 }
 
 /// A request for one service.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawLeg {
     /// Its name, in the answer, logs and metrics: 1 to 64 letters, digits, `_` and `-`. Required.
     pub(crate) name: String,
@@ -108,9 +107,9 @@ const fn yes() -> bool {
 
 /// Changes to a body of JSON, in this order. Places are JSON pointers, as `/user/name`; `*` stands for all elements of a
 /// list and all members of an object, `/` for the whole. What is not named stays as it came.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawBodyEdits {
     /// The part that takes the place of the whole. Default: empty.
     pub(crate) unwrap: String,
@@ -126,7 +125,7 @@ pub(crate) struct RawBodyEdits {
     /// The place of the whole in a new object. Default: empty.
     pub(crate) wrap: String,
     /// Bytes of the body, at most, unpacked. Default: 1MiB. Range: 1 to 16MiB.
-    #[schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
     pub(crate) bytes_max: ByteSize,
     /// What becomes of bodies that are no JSON. Default: `refuse`.
     pub(crate) others: RawNonJson,
@@ -148,9 +147,9 @@ impl Default for RawBodyEdits {
 }
 
 /// What becomes of bodies that are no JSON.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawNonJson {
     /// The client gets an error: 415 for its own body, 502 for that of the upstream.
     #[default]
@@ -162,9 +161,9 @@ pub(crate) enum RawNonJson {
 /// Changes to the parameters of the query that the upstream gets, in this order. Values may have `{identity.user}`,
 /// `{claims.NAME}`, `{query.NAME}`, `{:NAME}` and what `request_headers` may have; without that, the parameter is left
 /// out.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawQueryEdits {
     /// Parameters that go. Default: none.
     pub(crate) remove: Vec<String>,
@@ -177,9 +176,9 @@ pub(crate) struct RawQueryEdits {
 }
 
 /// One form for all answers of a route whose status is 400 or more, from whomever they come.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawErrorFormat {
     /// The body. Strings may have `{status}`, `{reason}` (its text), `{error}` (a word for programs), `{message}`, `{body}` (what whoever
     /// refuses has said, if that is JSON) and what `request_headers` may have. Default: problem details (RFC 9457).

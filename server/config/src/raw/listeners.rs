@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_api::role::{Permission, Role};
 
@@ -22,9 +21,9 @@ pub(crate) const HTTPS_PORT: Range = range(0, 65_535);
 pub(crate) const HEAD_BYTES: Range = range(8 << 10, 128 << 10);
 
 /// Where the node listens.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawListeners {
     /// gRPC: the rate-limit service and health.
     pub(crate) decide: RawDecideListener,
@@ -38,9 +37,9 @@ pub(crate) struct RawListeners {
 }
 
 /// The edge's listener.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawEdgeListener {
     /// An IP address and a port, as `[::]:8000`. Port 0 lets the system choose one. Default: empty, or `off`, there
     /// is no edge.
@@ -61,7 +60,7 @@ pub(crate) struct RawEdgeListener {
     pub(crate) proxy_protocol: bool,
     /// Bytes of a request's head: its first line and all of its headers. One header, as a large token, may have
     /// nearly all of them. Default: 32KiB. Range: 8KiB to 128KiB.
-    #[schemars(range(min = HEAD_BYTES.min, max = HEAD_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = HEAD_BYTES.min, max = HEAD_BYTES.max)))]
     pub(crate) head_bytes_max: ByteSize,
     /// Whether requests are answered with a redirect (308) to the same host and path at `https`. Not those that
     /// one of `trusted_proxies` says came over `https`, nor those of a route for `/.well-known/acme-challenge/`.
@@ -69,7 +68,7 @@ pub(crate) struct RawEdgeListener {
     pub(crate) redirect_to_https: bool,
     /// The port to which `redirect_to_https` sends clients. Default: 0, the port of the first address with `tls`
     /// for clients that name the port of this address, and 443 for others, whose ports are mapped on the way.
-    #[schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max))]
+    #[cfg_attr(test, schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max)))]
     pub(crate) https_port: u64,
     /// Further addresses, with the same routes, threads, connections to upstreams and access log. Default: none.
     /// At most 15.
@@ -111,9 +110,9 @@ impl Default for RawEdgeListener {
 }
 
 /// The header in which trusted proxies name the client.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawClientIpSource {
     /// `X-Forwarded-For`, or `Forwarded` in requests without that.
     #[default]
@@ -125,9 +124,9 @@ pub(crate) enum RawClientIpSource {
 }
 
 /// A further address of the edge.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawEdgeAddress {
     /// An IP address and a port. Required.
     pub(crate) address: String,
@@ -148,14 +147,14 @@ pub(crate) struct RawEdgeAddress {
     pub(crate) redirect_to_https: bool,
     /// As for the first address. Default: 0.
     #[serde(default)]
-    #[schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max))]
+    #[cfg_attr(test, schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max)))]
     pub(crate) https_port: u64,
 }
 
 /// The gRPC listener.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawDecideListener {
     /// An IP address and a port. Port 0 lets the system choose one. `[::]` takes IPv4, too. `off`: there is no
     /// such listener. Default: `[::]:8081`.
@@ -196,9 +195,9 @@ impl Default for RawDecideListener {
 }
 
 /// The HTTP listener.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawHttpListener {
     /// An IP address and a port. Port 0 lets the system choose one. `[::]` takes IPv4, too. `off`: there is no
     /// such listener. Default: `[::]:8080`.
@@ -227,9 +226,9 @@ impl Default for RawHttpListener {
 }
 
 /// The operators' listener.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawAdminListener {
     /// An IP address and a port. Port 0 lets the system choose one. Default: `127.0.0.1:6070`.
     pub(crate) address: String,
@@ -260,9 +259,9 @@ impl Default for RawAdminListener {
 }
 
 /// A role that client certificates give.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCertificateRole {
     /// A subject alternative name: a DNS name, in which `*` may stand for the first label, or a URI.
     /// A certificate with a wildcard of its own is given no role.
@@ -273,9 +272,9 @@ pub(crate) struct RawCertificateRole {
 
 /// TLS of a listener. Paths are relative to the folder of this file; what stands in the files may
 /// change while the node serves, and is taken over within seconds.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawTls {
     /// A file with the certificate, and behind it those that vouch for it, in PEM. It is shown to
     /// every client that asks for no name of `others`. Default: empty, no TLS.
@@ -297,9 +296,9 @@ pub(crate) struct RawTls {
 }
 
 /// A certificate and its key.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCertKeyPair {
     /// As `cert` above.
     pub(crate) cert: String,
@@ -308,9 +307,9 @@ pub(crate) struct RawCertKeyPair {
 }
 
 /// Whether clients without a certificate are let in.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawClientAuth {
     /// They are, and they are counted; a certificate that is shown must be right.
     #[default]

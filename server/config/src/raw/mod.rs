@@ -19,7 +19,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 
@@ -99,9 +98,9 @@ pub(super) const ANONYMOUS_HOLD: RangeInclusive<Duration> = HOLD_MIN..=HOLD_MAX;
 
 /// Configuration of a Tollgate node. Every key is optional: an empty file is a working node without
 /// limits. Unknown keys are errors.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(title = "tollgate.yaml"))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(title = "tollgate.yaml")]
 pub(super) struct RawConfig {
     /// What the process takes of the machine.
     pub(super) node: RawNode,
@@ -149,13 +148,13 @@ pub(super) struct RawConfig {
 }
 
 /// What the process takes of the machine.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(super) struct RawNode {
     /// Threads that answer requests, each with a runtime of its own. Default: 0, one per core.
     /// Range: 0 to 1024.
-    #[schemars(range(min = WORKERS.min, max = WORKERS.max))]
+    #[cfg_attr(test, schemars(range(min = WORKERS.min, max = WORKERS.max)))]
     pub(super) workers: u64,
     /// How long a node that is told to end goes on as before, while health checks are told that it
     /// goes: whoever looks after the traffic sends it elsewhere meanwhile. Default: 5s. Range: 0s to
@@ -177,37 +176,37 @@ impl Default for RawNode {
 }
 
 /// What one request may bring.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(super) struct RawBounds {
     /// Descriptors in a request. Each is a bucket to charge, so this bounds what one call costs;
     /// proxies send a few. Default: 100. Range: 1 to 10000.
-    #[schemars(range(min = DESCRIPTORS.min, max = DESCRIPTORS.max))]
+    #[cfg_attr(test, schemars(range(min = DESCRIPTORS.min, max = DESCRIPTORS.max)))]
     pub(super) descriptors_max: u64,
     /// Entries in a descriptor: as deep as a file's descriptors can stand inside each other.
     /// Default: 32. Range: 1 to 256.
-    #[schemars(range(min = ENTRIES.min, max = ENTRIES.max))]
+    #[cfg_attr(test, schemars(range(min = ENTRIES.min, max = ENTRIES.max)))]
     pub(super) entries_max: u64,
     /// Bytes of an entry's key. Default: 256. Range: 1 to 64KiB.
-    #[schemars(range(min = KEY_BYTES.min, max = KEY_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = KEY_BYTES.min, max = KEY_BYTES.max)))]
     pub(super) key_bytes_max: ByteSize,
     /// Bytes of an entry's value: enough for a header or a path. Default: 8KiB. Range: 1 to 1MiB.
-    #[schemars(range(min = VALUE_BYTES.min, max = VALUE_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = VALUE_BYTES.min, max = VALUE_BYTES.max)))]
     pub(super) value_bytes_max: ByteSize,
     /// Bytes of a domain's name. Default: 256. Range: 1 to 64KiB.
-    #[schemars(range(min = DOMAIN_BYTES.min, max = DOMAIN_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = DOMAIN_BYTES.min, max = DOMAIN_BYTES.max)))]
     pub(super) domain_bytes_max: ByteSize,
     /// Bytes of a request as it comes in, before it is decoded. Default: 256KiB. Range: 1KiB to
     /// 64MiB.
-    #[schemars(range(min = MESSAGE_BYTES.min, max = MESSAGE_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = MESSAGE_BYTES.min, max = MESSAGE_BYTES.max)))]
     pub(super) message_bytes_max: ByteSize,
     /// Bytes that calls in flight may hold over all connections: 16 KiB for each gRPC call that has
     /// to wait, and of each body that is still arriving what is there (over gRPC the length that it
     /// declares), beyond 4 KiB. A call beyond that is refused at once with RESOURCE_EXHAUSTED or 503;
     /// one that arrives whole and the first two of a connection are not counted. At least
     /// `message_bytes_max`. Default: 128MiB. Range: 1MiB to 1TiB.
-    #[schemars(range(min = IN_FLIGHT_BYTES.min, max = IN_FLIGHT_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = IN_FLIGHT_BYTES.min, max = IN_FLIGHT_BYTES.max)))]
     pub(super) in_flight_bytes_max: ByteSize,
 }
 
@@ -226,24 +225,24 @@ impl Default for RawBounds {
 }
 
 /// How many buckets are kept.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(super) struct RawLedger {
     /// Buckets. Default: 1000000. Range: 1000 to 1000000000.
-    #[schemars(range(min = LEDGER_KEYS.min, max = LEDGER_KEYS.max))]
+    #[cfg_attr(test, schemars(range(min = LEDGER_KEYS.min, max = LEDGER_KEYS.max)))]
     pub(super) keys_max: u64,
     /// Bytes that buckets and their printable names take. Default: 512MiB. Range: 1MiB to 1TiB.
-    #[schemars(range(min = LEDGER_BYTES.min, max = LEDGER_BYTES.max))]
+    #[cfg_attr(test, schemars(range(min = LEDGER_BYTES.min, max = LEDGER_BYTES.max)))]
     pub(super) bytes_max: ByteSize,
     /// Reservations that are open at once, with four limits each on average; more are refused. 0:
     /// none can be made. Default: 100000. Range: 0 to 10000000.
-    #[schemars(range(min = RESERVATIONS.min, max = RESERVATIONS.max))]
+    #[cfg_attr(test, schemars(range(min = RESERVATIONS.min, max = RESERVATIONS.max)))]
     pub(super) reservations_max: u64,
     /// Percent of `reservations_max` that callers without credentials at one address (of IPv6, one
     /// /64) may have open on a node; more are refused. A reservation counts once for every four
     /// descriptors and every ten minutes that it may last. 100: no bound. Default: 80. Range: 1 to 100.
-    #[schemars(range(min = ANONYMOUS_PERCENT.min, max = ANONYMOUS_PERCENT.max))]
+    #[cfg_attr(test, schemars(range(min = ANONYMOUS_PERCENT.min, max = ANONYMOUS_PERCENT.max)))]
     pub(super) anonymous_reservations_percent: u64,
     /// The longest time that a reservation of a caller without credentials lasts; one that asks for
     /// more gets so much, and is told. Default: 1h. Range: 1s to 1h.

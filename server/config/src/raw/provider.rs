@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, range};
@@ -21,30 +20,31 @@ pub(crate) const PROVIDERS_MAX: usize = 64;
 pub(crate) const LIST_LEN: Range = range(0, 64);
 
 /// Somebody who vouches for clients: one of `jwt`, `api_key` and `certificate`.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline, extend("oneOf" = [
+#[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["jwt"] }, { "required": ["api_key"] }, { "required": ["certificate"] },
-]))]
+])))]
 pub(crate) struct RawProvider {
     /// An issuer of signed tokens (JWT).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "RawJwt")]
+    #[cfg_attr(test, schemars(with = "RawJwt"))]
     pub(crate) jwt: Option<RawJwt>,
     /// API keys, which `tollgate keys` makes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "RawApiKey")]
+    #[cfg_attr(test, schemars(with = "RawApiKey"))]
     pub(crate) api_key: Option<RawApiKey>,
     /// The client's certificate, which a proxy has verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "RawCertificate")]
+    #[cfg_attr(test, schemars(with = "RawCertificate"))]
     pub(crate) certificate: Option<RawCertificate>,
 }
 
 /// An issuer of signed tokens.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawJwt {
     /// What stands in a token's `iss`, to the letter. `{tenantid}` in its path stands for any tenant:
     /// `https://login.microsoftonline.com/{tenantid}/v2.0`. Required.
@@ -90,7 +90,7 @@ pub(crate) struct RawJwt {
     /// Claims that a token must have. Default: `exp`, `iss`, `aud` and `sub`; without `aud` if there are
     /// `clients` and no `audiences`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Vec<String>")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) require: Option<Vec<String>>,
     /// Whether tokens are refused (503) while this node may not know which of them were taken back: see
     /// `authorization.max_staleness`. Default: false, they count by what it knows.
@@ -109,9 +109,9 @@ pub(crate) struct RawJwt {
 }
 
 /// API keys: texts that clients were given.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawApiKey {
     /// Where clients show the key. Default: the header `x-api-key`.
     pub(crate) from: Vec<RawCredentialSource>,
@@ -155,9 +155,9 @@ fn bearer() -> Vec<RawCredentialSource> {
 }
 
 /// A place of a request: one of `header`, `cookie` and `query`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCredentialSource {
     /// A header's name.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -174,9 +174,9 @@ pub(crate) struct RawCredentialSource {
 }
 
 /// Where keys come from: nothing, or one of `url`, `file`, `inline` and `secret`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawKeys {
     /// A key set (JWKS) that is fetched, and again in time; or an issuer's
     /// `/.well-known/openid-configuration`, which names one. Default: empty.
@@ -227,9 +227,9 @@ impl Default for RawKeys {
 
 /// Which claims say who somebody is: names, or paths with dots as `realm_access.roles`. Of several the
 /// first counts that a token has.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawClaims {
     /// The user. Default: `sub`.
     pub(crate) user: Vec<String>,
@@ -260,9 +260,9 @@ impl Default for RawClaims {
 }
 
 /// The client's certificate, which a proxy has verified.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawCertificate {
     /// Names that count: a URI, a DNS name or a subject, to the letter. A URI that ends in `/` stands for
     /// all below it: `spiffe://prod/`. Required.
@@ -294,9 +294,9 @@ const fn whole() -> RawNamePart {
 }
 
 /// Where a proxy tells of the client's certificate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawCertificateSource {
     /// In the message that asks for the decision: the certificate of the client's own connection.
     #[default]
@@ -308,9 +308,9 @@ pub(crate) enum RawCertificateSource {
 }
 
 /// What of a certificate's name is meant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawNamePart {
     /// Nothing.
     #[default]
@@ -322,9 +322,9 @@ pub(crate) enum RawNamePart {
 }
 
 /// Providers, put together: either `any` or `all`. Both name providers and other requirements.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRequirement {
     /// One of these must be shown; two at once are refused. Default: none.
     pub(crate) any: Vec<String>,

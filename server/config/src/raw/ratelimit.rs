@@ -1,14 +1,13 @@
 //! The raw `ratelimit` section.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tollgate_core::limit::HeaderStyle;
 use tollgate_proto::ratelimit::HeaderNames;
 
 /// How rate-limit requests are answered.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRatelimit {
     /// Every request passes, whatever its limits say; they count and are reported. Default: false.
     pub(crate) shadow_mode: bool,
@@ -28,7 +27,7 @@ pub(crate) struct RawRatelimit {
     pub(crate) dynamic_metadata: bool,
     /// The part of a limit from which hits count as near it, in statistics. Default: 0.8. Range:
     /// above 0, to 1.
-    #[schemars(extend("exclusiveMinimum" = 0, "maximum" = 1))]
+    #[cfg_attr(test, schemars(extend("exclusiveMinimum" = 0, "maximum" = 1)))]
     pub(crate) near_limit_ratio: f64,
 }
 
@@ -47,9 +46,9 @@ impl Default for RawRatelimit {
 }
 
 /// What the headers of style `ratelimit` are called: names of HTTP headers, of at most 128 bytes.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawHeaderNames {
     /// The limit's number. Default: `RateLimit-Limit`.
     pub(crate) limit: String,
@@ -71,8 +70,8 @@ impl Default for RawHeaderNames {
 }
 
 /// Which headers tell a client of its limits.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize, JsonSchema)]
-#[schemars(inline)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) enum RawHeaderStyle {
     /// None.
     #[serde(rename = "off")]

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -19,9 +18,9 @@ pub(crate) const WRONG_KEYS_WINDOW: (Duration, Duration) =
 
 /// What holds for some requests. Of all routes that fit, the most specific one counts, whatever their
 /// order: by host, then by path, then by method. What fits none is denied.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRoute {
     /// The route's name: 1 to 64 of `a`-`z`, `0`-`9`, `_`, `-` and `.`. A proxy may name it, too, in
     /// `context_extensions: {route: ID}`. Required.
@@ -101,9 +100,9 @@ pub(crate) struct RawRoute {
 }
 
 /// What becomes of requests whose limits cannot be asked.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawRouteUnavailable {
     /// What each limit says.
     #[default]
@@ -116,9 +115,9 @@ pub(crate) enum RawRouteUnavailable {
 pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, Rate>>;
 
 /// Which requests a route is for.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawMatch {
     /// Hosts, without ports; `*.example.com` is all below `example.com`. Default: none, every host.
     pub(crate) hosts: Vec<String>,
@@ -155,9 +154,9 @@ impl Default for RawMatch {
 }
 
 /// What holds for all routes.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawAuthorization {
     /// Headers that tell upstreams who asks, each with what it is set to: `identity.user`,
     /// `identity.email`, `identity.roles`, `identity.client`, `identity.tier`, `identity.provider`, or a
@@ -219,9 +218,9 @@ impl Default for RawAuthorization {
 }
 
 /// How API keys are made and kept.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawApiKeys {
     /// What new keys begin with, so that people and scanners for leaked secrets know them: 1 to 32 letters
     /// and digits, and `_` between them. Default: `tg`.
@@ -251,9 +250,9 @@ impl Default for RawApiKeys {
 }
 
 /// What the owner of a key is told that was taken back.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawRevokedKey {
     /// That this is not allowed (403).
     #[default]
@@ -263,9 +262,9 @@ pub(crate) enum RawRevokedKey {
 }
 
 /// A form of paths about which upstreams differ.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawPathTolerance {
     /// `%2F` and `%5C` belong to a segment.
     EncodedSlash,
@@ -279,9 +278,9 @@ pub(crate) enum RawPathTolerance {
 }
 
 /// What becomes of a request on a route that the files of an edge and of a node do not agree about.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawRouteMismatch {
     /// The newest route of that name judges it.
     #[default]
@@ -291,9 +290,9 @@ pub(crate) enum RawRouteMismatch {
 }
 
 /// Which requests are logged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawDecisionLog {
     /// None.
     None,
@@ -305,9 +304,9 @@ pub(crate) enum RawDecisionLog {
 }
 
 /// A token, or all of one user.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRevocation {
     /// Whose they are (`iss`). Required.
     pub(crate) issuer: String,
@@ -323,9 +322,9 @@ pub(crate) struct RawRevocation {
 }
 
 /// Who may ask over HTTP whether a request may go on.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawForwardAuth {
     /// Addresses and networks (`10.0.0.0/8`) of proxies: whoever asks decides what the request was, so
     /// nobody else may. `/auth/forward`, `/auth/nginx` and `/auth/envoy` answer them. Default: none,
@@ -337,9 +336,9 @@ pub(crate) struct RawForwardAuth {
 }
 
 /// What becomes of requests that bring a reserved header.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawReservedHeaders {
     /// They are answered 400.
     #[default]

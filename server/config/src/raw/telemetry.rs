@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, range};
@@ -14,9 +13,9 @@ pub(crate) const STATSD_PORT: Range = range(1, 65_535);
 pub(crate) const FLUSH_INTERVAL: Range = range(100, 3_600_000);
 
 /// What the node says about itself.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawTelemetry {
     /// The form of log lines. Default: `text`.
     pub(crate) log_format: LogFormat,
@@ -30,9 +29,9 @@ pub(crate) struct RawTelemetry {
 }
 
 /// Where figures are pushed.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawStatsd {
     /// What is spoken. Default: `off`, nothing is pushed.
     pub(crate) protocol: RawStatsdProtocol,
@@ -40,7 +39,7 @@ pub(crate) struct RawStatsd {
     /// flush of datagrams. Default: `localhost`.
     pub(crate) host: String,
     /// The peer's port. Default: 8125. Range: 1 to 65535.
-    #[schemars(range(min = STATSD_PORT.min, max = STATSD_PORT.max))]
+    #[cfg_attr(test, schemars(range(min = STATSD_PORT.min, max = STATSD_PORT.max)))]
     pub(crate) port: u64,
     /// The time between two flushes. A flush that cannot be sent is added to the next. Default:
     /// 10s. Range: 100ms to 1h.
@@ -67,9 +66,9 @@ impl Default for RawStatsd {
 }
 
 /// What is spoken with a statsd peer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawStatsdProtocol {
     /// Nothing.
     #[default]
@@ -83,9 +82,9 @@ pub(crate) enum RawStatsdProtocol {
 }
 
 /// A rule that makes another name and tags of a name.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawMogrifier {
     /// A regular expression that takes the name apart.
     pub(crate) pattern: String,
@@ -97,9 +96,9 @@ pub(crate) struct RawMogrifier {
 }
 
 /// The reference's names for Prometheus.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRatelimitPrometheus {
     /// An IP address and a port, such as `[::]:9090`. Port 0 lets the system choose one. Default:
     /// empty, no such listener.
@@ -122,9 +121,9 @@ impl Default for RawRatelimitPrometheus {
 }
 
 /// The unit of a time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawTimeUnit {
     /// Seconds.
     #[default]
@@ -134,9 +133,9 @@ pub(crate) enum RawTimeUnit {
 }
 
 /// The form of log lines.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub enum LogFormat {
     /// For people.
     #[default]
@@ -146,9 +145,9 @@ pub enum LogFormat {
 }
 
 /// How severe an event must be to be logged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub enum LogLevel {
     /// What went wrong for good.
     Error,

@@ -4,7 +4,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Range, RawReply, range};
@@ -27,19 +26,19 @@ pub(crate) const STEPS_MAX: usize = 50;
 /// A circuit breaker. While it is open, requests go to other servers; if none is left, they are answered 503 at once,
 /// with `Retry-After`. Then one request is let through: its answer closes the breaker, its failure opens it for twice
 /// as long.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawBreaker {
     /// Failures in a row that open it: connections that fail or break off, answers that come too late, 502, 503 and
     /// 504. 0: any number. Default: 5. Range: 0 to 10000.
-    #[schemars(range(min = FAILURES.min, max = FAILURES.max))]
+    #[cfg_attr(test, schemars(range(min = FAILURES.min, max = FAILURES.max)))]
     pub(crate) failures: u64,
     /// Failures and errors of a hundred requests that open it. Here, other 5xx count, too, and the errors of gRPC
     /// (codes 2, 4, 13, 14 and 15). 0: any rate. Default: 50. Range: 0 to 100.
     pub(crate) error_percent: f64,
     /// With fewer requests in `window`, no rate opens it. Default: 20. Range: 1 to 1000000000.
-    #[schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max))]
+    #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
     /// How long a request counts for the rate. Default: 10s. Range: 100ms to 10m.
     pub(crate) window: HumanDuration,
@@ -65,14 +64,14 @@ impl Default for RawBreaker {
 
 /// Compares the servers of an upstream, and ejects those that do worse than the others: by errors, or by the time of
 /// their answers. One is out as long as its breaker would be open.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawOutliers {
     /// How often. Default: 10s. Range: 100ms to 10m.
     pub(crate) interval: HumanDuration,
     /// A server with fewer requests in an interval is not compared. Default: 100. Range: 1 to 1000000000.
-    #[schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max))]
+    #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
     /// Servers of a hundred that may be out at the same time; one of two or more always. Default: 10. Range: 0 to
     /// 100.
@@ -87,15 +86,15 @@ impl Default for RawOutliers {
 }
 
 /// A service that gets a part of a route's requests.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawVersion {
     /// One of `upstreams`. Required.
     pub(crate) service: String,
     /// Its part, as a part of the sum of all weights. Whoever gets a service stays with it while its weight grows
     /// beside the others'. Required. Range: 0 to 1000000.
-    #[schemars(range(min = WEIGHTS.min, max = WEIGHTS.max))]
+    #[cfg_attr(test, schemars(range(min = WEIGHTS.min, max = WEIGHTS.max)))]
     pub(crate) weight: u64,
     /// Who gets it whatever the weights are: a policy, as `identity.email.endsWith("@example.com")` or `"tester" in
     /// identity.roles`. Default: empty, nobody.
@@ -105,9 +104,9 @@ pub(crate) struct RawVersion {
 
 /// Who answers where an upstream gets no request: its breaker is open, `requests_max` is reached, or it takes no
 /// connection.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawFallback {
     /// One of `upstreams`. Default: empty.
     pub(crate) service: String,
@@ -117,9 +116,9 @@ pub(crate) struct RawFallback {
 
 /// A new version of a service, which gets more and more requests as long as it does as well as the old one.
 /// `tollgate canary start NAME` begins it, on any node: the cluster remembers how far it is.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawRollout {
     /// Routes that take part, by their ids. Each has `from` as its `upstream.service`, and its `sticky` says what
     /// keeps a client with its version. Required.
@@ -138,7 +137,7 @@ pub(crate) struct RawRollout {
     /// Requests that the new version must have had before anything is said of it: until then, a step goes on.
     /// Default: 100. Range: 1 to 1000000000.
     #[serde(default = "requests_min")]
-    #[schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max))]
+    #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
     /// Who gets the new version from the start: a policy, as `identity.email.endsWith("@example.com")` or `"tester" in
     /// identity.roles`. Default: empty, nobody.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::traffic::{REQUESTS_MAX, RawBreaker, RawOutliers};
+#[cfg(test)]
+use super::traffic::REQUESTS_MAX;
+use super::traffic::{RawBreaker, RawOutliers};
 use super::{Range, range};
 use crate::quantity::HumanDuration;
 
@@ -16,9 +17,9 @@ pub(crate) const IDLE_MAX: Duration = Duration::from_secs(60 * 60);
 pub(crate) const RETRIES: Range = range(0, 10);
 
 /// Servers of which each can answer.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawUpstream {
     /// Where they are, each as `HOST:PORT`. Every address of a name is a server; names are looked up every 10
     /// seconds. One that takes no connection is passed over. Without `breaker`, one that has failed 5 times in a row
@@ -51,7 +52,7 @@ pub(crate) struct RawUpstream {
     /// How often a request is tried again, each time at another server, if it got no answer or 502, 503 or 504:
     /// one that may be sent twice (`GET`, `HEAD`, `OPTIONS`, `PUT`, `DELETE`), with at most 64 KiB of body. A
     /// fifth of all requests at most. Default: 2. Range: 0 to 10.
-    #[schemars(range(min = RETRIES.min, max = RETRIES.max))]
+    #[cfg_attr(test, schemars(range(min = RETRIES.min, max = RETRIES.max)))]
     pub(crate) retries: u64,
     /// When a server gets no requests for a while; `{}` is a circuit breaker with its defaults. Default: none, see
     /// `endpoints`.
@@ -60,7 +61,7 @@ pub(crate) struct RawUpstream {
     pub(crate) outliers: Option<RawOutliers>,
     /// Requests that may be under way at once; further ones are answered 503. 0: any number. Default: 0. Range: 0 to
     /// 1000000.
-    #[schemars(range(min = REQUESTS_MAX.min, max = REQUESTS_MAX.max))]
+    #[cfg_attr(test, schemars(range(min = REQUESTS_MAX.min, max = REQUESTS_MAX.max)))]
     pub(crate) requests_max: u64,
 }
 
@@ -87,9 +88,9 @@ impl Default for RawUpstream {
 }
 
 /// What servers speak.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawProtocol {
     /// HTTP/1.1.
     Http1,
@@ -98,9 +99,9 @@ pub(crate) enum RawProtocol {
 }
 
 /// TLS towards servers. Paths are relative to the folder of this file.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawUpstreamTls {
     /// A file with the certificates of those who vouch for the servers, in PEM. Default: empty, whom the system
     /// trusts.
@@ -114,9 +115,9 @@ pub(crate) struct RawUpstreamTls {
 }
 
 /// Which server is asked next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawBalance {
     /// Of two by chance, the one that is likely to answer first.
     Fastest,
@@ -129,9 +130,9 @@ pub(crate) enum RawBalance {
 }
 
 /// How servers are asked whether they are well.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
-#[schemars(inline)]
 pub(crate) struct RawHealthCheck {
     /// In what way. Default: `http`.
     pub(crate) by: RawHealthCheckKind,
@@ -155,9 +156,9 @@ impl Default for RawHealthCheck {
 }
 
 /// A way to ask.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
-#[schemars(inline)]
 pub(crate) enum RawHealthCheckKind {
     /// `GET`, which is answered with 2xx or 3xx.
     Http,

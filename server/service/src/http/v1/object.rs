@@ -1,10 +1,12 @@
 //! Strict JSON objects: serde's derived types would also accept an array, and its maps a duplicate
 //! key.
 
+#[cfg(feature = "schema")]
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+#[cfg(feature = "schema")]
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 use tollgate_proto::json;
@@ -19,6 +21,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     }
 }
 
+#[cfg(feature = "schema")]
 impl<T: JsonSchema> JsonSchema for Object<T> {
     fn inline_schema() -> bool {
         T::inline_schema()
@@ -68,6 +71,7 @@ impl<'de> Visitor<'de> for ValuesVisitor {
     }
 }
 
+#[cfg(feature = "schema")]
 impl JsonSchema for Values {
     fn inline_schema() -> bool {
         true

@@ -1,13 +1,13 @@
 //! JSON counterparts of the response messages, with durations in seconds.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 use tollgate_proto::v1::{self, check_result::Outcome};
 
 use super::seconds;
 
 /// May it pass?
-#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum Verdict {
     /// It may.
@@ -17,8 +17,8 @@ enum Verdict {
 }
 
 /// The answer to a check.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "CheckResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CheckResponse"))]
 pub struct Check<'a> {
     /// May it pass?
     verdict: Verdict,
@@ -35,7 +35,8 @@ pub struct Check<'a> {
 }
 
 /// What one descriptor was told.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct LimitStatus<'a> {
     /// May it pass?
     verdict: Verdict,
@@ -52,7 +53,8 @@ struct LimitStatus<'a> {
 }
 
 /// The numbers of a limit.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct CountedLimit<'a> {
     /// Its name; empty where it has none.
     name: &'a str,
@@ -67,15 +69,17 @@ struct CountedLimit<'a> {
 }
 
 /// The answers to several checks.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "CheckBatchResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "CheckBatchResponse"))]
 pub struct Batch<'a> {
     /// One for each check, in its order.
     results: Vec<CheckResult<'a>>,
 }
 
 /// The answer to one check among several.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum CheckResult<'a> {
     /// It was decided.
@@ -85,7 +89,8 @@ enum CheckResult<'a> {
 }
 
 /// Why one check among several has no answer.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct CheckError<'a> {
     /// The word for it, as an error alone would have.
     error: String,
@@ -99,8 +104,8 @@ struct CheckError<'a> {
 }
 
 /// The answer to a reservation.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "ReserveResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ReserveResponse"))]
 pub struct Reserve<'a> {
     /// The decision. A denied reservation holds nothing.
     decision: Option<Check<'a>>,
@@ -113,8 +118,8 @@ pub struct Reserve<'a> {
 }
 
 /// The answer to a commit.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "CommitResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CommitResponse"))]
 pub struct Commit<'a> {
     /// What was spent.
     charged: u64,
@@ -125,16 +130,16 @@ pub struct Commit<'a> {
 }
 
 /// The answer to a cancellation.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "CancelResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CancelResponse"))]
 pub struct Cancel<'a> {
     /// As of a check, after the cancellation.
     statuses: Vec<LimitStatus<'a>>,
 }
 
 /// The answer to a reset.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "ResetResponse")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ResetResponse"))]
 pub struct Reset {
     /// Counters that were forgotten.
     pub(super) counters: u32,
