@@ -90,15 +90,17 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
 }
 
-/// Serves until `shutdown`, then drains in-flight calls; streams end at once.
-pub(crate) async fn serve(
+/// Serves until `shutdown`, then drains in-flight calls; streams end at once. Boxed and never
+/// inlined, so that this crate compiles it.
+#[inline(never)]
+pub(crate) fn serve(
     handler: Arc<dyn PeerHandler>,
     secret: ClusterSecret,
     refusals: Arc<RefusalStats>,
     executor: BlockingExecutor,
     incoming: Incoming,
     shutdown: CancellationToken,
-) {
+) -> BoxFuture<'static, ()> {
     let incoming = bounded(incoming, Arc::clone(&refusals));
     let auth = AuthInterceptor::new(secret, Arc::clone(&refusals));
     let service =
@@ -114,9 +116,11 @@ pub(crate) async fn serve(
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS_MAX))
         .serve_with_incoming_shutdown(service, incoming, shutdown.cancelled_owned());
-    if let Err(error) = served.await {
-        tracing::error!(event = "peer_listener_ended", %error);
-    }
+    Box::pin(async move {
+        if let Err(error) = served.await {
+            tracing::error!(event = "peer_listener_ended", %error);
+        }
+    })
 }
 
 /// Why a message is not for this node.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
+use openraft::errors::Fatal;
 use openraft::{Config, Raft};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -15,16 +16,18 @@ use tollgate_proto::peer as message;
 
 use super::inner::NodeInner;
 use super::reconcile::reconcile_loop;
-use crate::durable::{self, Durability, GroupStorage, Maintenance, OpenError, SnapshotThresholds};
+use crate::durable::{
+    self, Durability, DurableLog, GroupStorage, Maintenance, OpenError, SnapshotThresholds,
+};
 use crate::group::{Group, GroupId};
 use crate::log::Retention;
-use crate::machine::{ClusterMembership, run_compaction};
+use crate::machine::{ClusterMembership, StateMachine, run_compaction};
 use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
 use crate::network::{Forwarder, NetworkFactory};
 use crate::runtime::with_seed;
 use crate::snapshot::GroupRef;
 use crate::task::spawn_until;
-use crate::types::{LogId, Member, NodeId};
+use crate::types::{LogId, Member, NodeId, TypeConfig};
 
 /// Longest wait for the groups' tasks to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -238,9 +241,9 @@ async fn start_group(
 ) -> Result<(Arc<Group>, Arc<Maintenance>), String> {
     let GroupStorage { log, store, memory, machine, maintenance } = opened;
     let (id, group) = (factory.from, factory.group);
-    let raft = Raft::new(id, config, factory, log, store);
+    let raft = new_raft(id, config, factory, log, store);
     let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
-    let raft = with_seed(seed, Box::pin(raft)).await;
+    let raft = with_seed(seed, raft).await;
     let raft = raft.map_err(|fatal| format!("group {group} does not start: {fatal}"))?;
     let compaction = run_compaction(raft.clone(), memory.clone(), Retention::default());
     spawn_until(&node.tasks, shutdown.clone(), Box::pin(compaction));
@@ -254,4 +257,16 @@ async fn start_group(
     }
     let lease = node.options.timers.election_max;
     Ok((Arc::new(Group::new(group, raft, machine, memory, lease)), maintenance))
+}
+
+/// Boxed and never inlined, so that this crate compiles openraft's tasks.
+#[inline(never)]
+fn new_raft(
+    id: NodeId,
+    config: Arc<Config>,
+    factory: NetworkFactory,
+    log: DurableLog,
+    store: StateMachine,
+) -> BoxFuture<'static, Result<Raft<TypeConfig, StateMachine>, Fatal<TypeConfig>>> {
+    Box::pin(Raft::new(id, config, factory, log, store))
 }

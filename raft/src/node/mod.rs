@@ -95,6 +95,9 @@ impl Cluster {
     /// # Errors
     ///
     /// If the options are invalid.
+    // Inlined, so that the caller, which is built for size, compiles the node's lifecycle. Decisions
+    // run only through `serve` and `new_raft`, which this crate boxes.
+    #[inline]
     pub fn start(options: NodeOptions, parts: NodeParts) -> Result<Self, StartError> {
         let config = options.validate()?;
         let NodeParts { clock, dial, incoming, random, seed, executor, boot, watcher } = parts;

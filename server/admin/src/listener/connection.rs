@@ -35,6 +35,11 @@ const STREAMS_MAX: u32 = 32;
 /// in flight, as in a drain.
 const AGE: ConnectionAge = ConnectionAge { max: None, grace: Some(Duration::from_secs(10)) };
 
+/// A connection of any kind, so that hyper is compiled once for all of them.
+trait Io: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Io for T {}
+
 /// Serves operators.
 #[derive(Clone)]
 pub struct AdminConnections {
@@ -66,7 +71,7 @@ impl Serve for AdminConnections {
                 let certificate = this.acceptor.peer_certificate(&io, access.now());
                 let auth =
                     ConnectionAuth::new(access, PeerIdentity::Names(io.peer_sans()), certificate);
-                this.serve_authorized(io, peer, auth, handle).await;
+                this.serve_authorized(Box::new(io), peer, auth, handle).await;
             }
         }
     }
@@ -82,13 +87,13 @@ impl AdminConnections {
         identity: PeerIdentity,
     ) -> impl Future<Output = ()> + 'static {
         let auth = ConnectionAuth::new(Arc::clone(&self.handler.access), identity, None);
-        self.serve_authorized(stream, peer, auth, Connection::default())
+        self.serve_authorized(Box::new(stream), peer, auth, Connection::default())
     }
 
     /// Serves a connection until it closes or loses its certificate or role.
     fn serve_authorized(
         &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+        stream: Box<dyn Io>,
         peer: Peer,
         auth: ConnectionAuth,
         handle: Connection,
