@@ -8,7 +8,8 @@ pub struct NameSet {
     filter: [u64; FILTER_WORDS],
 }
 
-/// 256 bits, of which the few dozen spellings of the reserved headers set a tenth.
+/// The size of the Bloom filter: large enough to stay sparse with every spelling of the reserved
+/// headers.
 const FILTER_WORDS: usize = 4;
 
 impl NameSet {

@@ -256,14 +256,14 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
 fn is_text(value: &[u8]) -> bool {
     // No short circuit, so that a block takes a few vector instructions.
     let is_allowed = |byte: &u8| (*byte == b'\t') | (*byte >= b' ') & (*byte != 0x7f);
-    let is_text = |block: &[u8; 16]| block.iter().fold(true, |all, byte| all & is_allowed(byte));
+    let is_clean = |block: &[u8; 16]| block.iter().fold(true, |all, byte| all & is_allowed(byte));
     match value.last_chunk() {
         // The last block overlaps the one before it.
-        Some(last) => value.as_chunks().0.iter().all(is_text) && is_text(last),
+        Some(last) => value.as_chunks().0.iter().all(is_clean) && is_clean(last),
         None => {
             let mut padded = [b' '; 16];
             padded[..value.len()].copy_from_slice(value);
-            is_text(&padded)
+            is_clean(&padded)
         }
     }
 }

@@ -2,7 +2,8 @@
 //! positions.
 //!
 //! Each method is compiled once for every type that it reads, so it handles only the kinds of node
-//! that such a type accepts and leaves the others to `mismatch`.
+//! that such a type accepts and leaves the others to `mismatch`. For the same reason they use
+//! `match` where `map_err` would compile a closure for every type.
 
 use std::convert::Infallible;
 use std::{fmt, slice};
