@@ -96,3 +96,19 @@ fn recovered_endpoint_regains_its_share() {
     assert_eq!(requests(1_001), 0);
     assert!(requests(1_031) > 100);
 }
+
+#[test]
+fn round_robin_rotates_for_each_service() {
+    let services = ["shop", "news"].map(|name| {
+        let mut service = Service::new(name, ["a:1".into(), "b:1".into()]);
+        service.balance = crate::Balance::RoundRobin;
+        service
+    });
+    let pick = |service: &Service| {
+        let ctx = PickContext { now: at(1), random: 0, key: 0, tried: &[] };
+        service.choose(&ctx).unwrap().0.addr.address.to_string()
+    };
+    for expected in ["a:1", "b:1", "a:1"] {
+        assert_eq!(services.each_ref().map(pick), [expected; 2]);
+    }
+}

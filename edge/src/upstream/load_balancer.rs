@@ -1,6 +1,7 @@
 //! Picks one of a service's endpoints, by its load balancing policy and the endpoints' health.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use http::HeaderName;
 use tollgate_core::time::Monotonic;
@@ -30,6 +31,7 @@ pub(super) struct PickContext<'a> {
     pub(super) now: Monotonic,
     /// A fresh random number.
     pub(super) random: u64,
+    /// The request's hash, for consistent hashing.
     pub(super) key: u64,
     /// Endpoints already tried.
     pub(super) tried: &'a [Arc<Endpoint>],
@@ -133,7 +135,7 @@ impl Service {
             Balance::LeastRequests => {
                 two().map(|(a, b)| if b.in_flight() < a.in_flight() { b } else { a })
             }
-            Balance::RoundRobin => from(ctx.key).find(eligible),
+            Balance::RoundRobin => from(members.rotation.fetch_add(1, Relaxed)).find(eligible),
             Balance::Hash(_) => {
                 let mut all = maglev::lookup(&members.maglev, ctx.key);
                 all.find_map(|index| endpoints.get(index).filter(eligible))

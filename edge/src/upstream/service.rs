@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicUsize};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -115,6 +115,9 @@ pub(super) struct EndpointSet {
     pub(super) endpoints: Box<[Arc<Endpoint>]>,
     /// The Maglev lookup table.
     pub(super) maglev: Box<[u16]>,
+    /// Picks by round robin. A counter that services share would skip endpoints when their requests
+    /// alternate.
+    pub(super) rotation: AtomicU64,
 }
 
 impl Service {
@@ -262,6 +265,10 @@ impl EndpointSet {
         let names: Vec<_> = addrs.iter().map(|addr| &*addr.address).collect();
         let is_hashed = matches!(balance, Balance::Hash(_));
         let table = if is_hashed { maglev::build_table(&names) } else { Box::default() };
-        Self { endpoints: addrs.iter().map(endpoint).collect(), maglev: table }
+        Self {
+            rotation: AtomicU64::new(0),
+            endpoints: addrs.iter().map(endpoint).collect(),
+            maglev: table,
+        }
     }
 }
