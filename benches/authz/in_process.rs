@@ -18,9 +18,12 @@ use tollgate_core::time::Clock as _;
 use tollgate_proto::authorization::{CheckRequest, CheckResponse};
 use tollgate_registry::{KeySpec, Registry};
 use tollgate_runtime::clock::SystemClock;
+use tollgate_service::CallInfo;
 use tollgate_service::authorize::{AuthzService, SharedAuthState, authorization};
 use tollgate_service::decide::{ActiveConfig, Decider};
 use tollgate_service::grpc::ExtAuthz;
+use tollgate_telemetry::activity::{Api, EventQueue};
+use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
 use tollgate_tests::issuer::Issuer;
 
 use super::cases::{self, Case};
@@ -70,7 +73,11 @@ impl AuthzFixture {
         let created = registry.create_key(&issuing, options, clock.wall()).now_or_never();
         let key = created.context("memory waits")??.text;
         let decider = Arc::new(Decider::new(empty, secret, bounds, clock));
-        let service = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), "ext_authz"));
+        // As in a node whose traces are on, and which samples none of these calls.
+        let sampler = TraceSampler { is_parent_based: true, ratio: 0.0 };
+        decider.tracer().enable(TraceOptions { sampler, queue_max: 1, batch_max: 1 });
+        decider.activity().enable(EventQueue::new(Arc::clone(decider.clock())));
+        let service = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
         let sources = SharedAuthState::new(registry, runtime);
         let fixture = Self { service, decider, secret, config, sources, key };
         fixture.reload()?;
@@ -93,7 +100,7 @@ impl AuthzFixture {
 
     /// The response if it is ready at once, as it is when the keys are loaded.
     pub(crate) fn check(&self, message: &CheckRequest) -> Option<CheckResponse> {
-        self.service.answer(message, None).now_or_never()
+        self.service.answer(message, CallInfo::default()).now_or_never()
     }
 }
 

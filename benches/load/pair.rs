@@ -20,9 +20,8 @@ use crate::machine::Machine;
 use crate::measurement::Sample;
 use crate::node;
 use crate::process::ServerProcess;
-use report::Row;
 
-pub use report::Report;
+pub use report::{Report, Row};
 
 /// Under callgrind, on a busy machine.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
@@ -116,7 +115,7 @@ pub async fn measure<L: Load>(
             rows.extend(read(load, pair, rounds).await?);
         }
     }
-    Ok(Report::new(machine, pair, rows))
+    Ok(Report::new(machine, [this, against].map(|path| path.display().to_string()), rows))
 }
 
 async fn read<L: Load>(load: &L, pair: Pair<'_>, rounds: u32) -> anyhow::Result<Vec<Row>> {

@@ -7,6 +7,13 @@ mod cases;
 #[path = "in_process.rs"]
 mod in_process;
 
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use tollgate_core::trace::TraceContext;
+use tollgate_service::CallInfo;
+use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
+
 /// Entries, descriptors, items, operations, outcomes, statuses, statuses on the wire.
 const BASE: u64 = 7;
 
@@ -24,7 +31,7 @@ const CASES: [(&str, u64); 7] = [
 
 #[test]
 fn decision_allocations_match_the_baseline() {
-    let service = in_process::service().unwrap();
+    let service = in_process::service(in_process::decider().unwrap());
     for (case, expected) in CASES {
         let (messages, _) = cases::requests(case).unwrap();
         let message = &messages[0];
@@ -32,5 +39,24 @@ fn decision_allocations_match_the_baseline() {
         let counted = allocation_counter::measure(|| drop(in_process::call(&service, message)));
         assert_eq!(counted.count_total, expected, "{case}");
         assert_eq!(counted.count_current, 0, "{case} keeps nothing");
+    }
+}
+
+#[test]
+fn unsampled_decision_allocates_nothing_more() {
+    let decider = in_process::decider().unwrap();
+    let sampler = TraceSampler { is_parent_based: true, ratio: 0.0 };
+    decider.tracer().enable(TraceOptions { sampler, queue_max: 8, batch_max: 8 });
+    let service = in_process::service(Arc::clone(&decider));
+    let message = &cases::requests("one-key-ok").unwrap().0[0];
+    in_process::call(&service, message).unwrap();
+    for is_sampled in [None, Some(false), Some(true)] {
+        let parent =
+            is_sampled.map(|is_sampled| TraceContext { trace_id: 1, span_id: 1, is_sampled });
+        let answer =
+            || drop(service.answer(message, CallInfo { deadline: None, parent }).now_or_never());
+        let is_more = allocation_counter::measure(answer).count_total > BASE;
+        let has_span = !decider.tracer().take_batch().is_empty();
+        assert_eq!([is_more, has_span], [is_sampled == Some(true); 2], "{parent:?}");
     }
 }

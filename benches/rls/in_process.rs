@@ -17,9 +17,11 @@ use tollgate_core::store;
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::clock::SystemClock;
+use tollgate_service::CallInfo;
 use tollgate_service::decide::{ActiveConfig, Decider};
 use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
+use tollgate_telemetry::activity::{Api, EventQueue};
 
 use super::cases::{LIMITS, requests};
 
@@ -51,7 +53,7 @@ pub(crate) struct InProcess {
 
 /// Measures one case.
 pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
-    let service = service()?;
+    let service = service(decider()?);
     let (messages, expected) = requests(case).with_context(|| format!("no case {case}"))?;
     for message in &messages {
         let response = call(&service, message)?;
@@ -75,11 +77,16 @@ pub(crate) fn call(
     message: &RateLimitRequest,
 ) -> Result<RateLimitResponse, CallError> {
     let waits = || Err(CallError::Malformed("a lone node waits".to_owned()));
-    service.answer(message, None).now_or_never().unwrap_or_else(waits)
+    service.answer(message, CallInfo::default()).now_or_never().unwrap_or_else(waits)
 }
 
-/// The service as a node would build it from the cases' limits.
-pub(crate) fn service() -> anyhow::Result<RateLimit> {
+/// The service as a node would build it.
+pub(crate) fn service(decider: Arc<Decider>) -> RateLimit {
+    RateLimit::new(decider, BOUNDS, Api::Rls)
+}
+
+/// A node's decider with the cases' limits.
+pub(crate) fn decider() -> anyhow::Result<Arc<Decider>> {
     let files = tempfile::tempdir().context("a temporary directory")?;
     std::fs::write(files.path().join("bench.yaml"), LIMITS)?;
     let text = format!("ratelimit_files: [{:?}]", files.path());
@@ -88,5 +95,6 @@ pub(crate) fn service() -> anyhow::Result<RateLimit> {
     let active = ActiveConfig::new(config.domains()?, ResponseOptions::default(), &secret);
     let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let decider = Decider::new(active, secret, bounds, Arc::new(SystemClock::start()));
-    Ok(RateLimit::new(Arc::new(decider), BOUNDS, "grpc"))
+    decider.activity().enable(EventQueue::new(Arc::clone(decider.clock())));
+    Ok(Arc::new(decider))
 }

@@ -6,6 +6,7 @@
 
 mod balance;
 mod cases;
+mod dashboards;
 mod in_process;
 mod memory;
 mod paired;
@@ -37,6 +38,10 @@ pub(crate) struct Arguments {
     extent: settings::Options,
     #[command(flatten)]
     pair: pair::Options,
+    /// Measure only what this many open dashboards cost, at 1,000 decisions a second: beside the same
+    /// binary without any, or beside `--against`.
+    #[arg(long, value_name = "NUMBER", conflicts_with = "instructions")]
+    dashboards: Option<usize>,
     /// Print one JSON object; the table goes to standard error.
     #[arg(long)]
     json: bool,
@@ -58,6 +63,9 @@ pub(crate) struct Arguments {
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let time_max = Duration::from_secs(arguments.timeout.get());
+    if let Some(count) = arguments.dashboards {
+        return run::run(dashboards::measure(arguments, count), time_max, arguments.json).await;
+    }
     if arguments.pair.against.is_some() {
         return run::run(paired::measure(arguments), time_max, arguments.json).await;
     }

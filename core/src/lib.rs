@@ -28,4 +28,5 @@ pub mod reservation;
 pub mod route;
 pub mod store;
 pub mod time;
+pub mod trace;
 pub mod traffic;

@@ -5,6 +5,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrayvec::ArrayString;
+
 use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
 use crate::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, NamedLimitRef, Quota, RuleMatch};
@@ -76,6 +78,14 @@ impl<'a> Label<'a> {
         text.into_boxed_str()
     }
 
+    /// The same text as [`Self::to_text`], without an allocation.
+    pub fn to_inline(&self) -> ArrayString<LABEL_BYTES_MAX> {
+        match self.named {
+            None => inline_label(self.domain, self.entries.iter().copied()),
+            Some(named) => inline_label(NAMED_DOMAIN, named.entries(self.entries)),
+        }
+    }
+
     /// Parses a complete label into domain and entries.
     pub fn parse(text: &'a str) -> Option<(&'a str, Vec<Entry<'a>>)> {
         if text.ends_with(TRUNCATED) {
@@ -137,6 +147,33 @@ fn push_entries<'e>(text: &mut String, entries: impl Iterator<Item = Entry<'e>>)
         count += 1;
     }
     count
+}
+
+fn inline_label<'e>(
+    domain: &'e str,
+    entries: impl Iterator<Item = Entry<'e>>,
+) -> ArrayString<LABEL_BYTES_MAX> {
+    let mut text = ArrayString::new();
+    let mut is_complete = true;
+    let parts = entries.flat_map(|entry| [(Some(ENTRY), entry.key), (Some(VALUE), entry.value)]);
+    for (separator, part) in [(None, domain)].into_iter().chain(parts) {
+        // The last byte is kept for the mark.
+        let room = (LABEL_BYTES_MAX - 1 - text.len()).checked_sub(usize::from(separator.is_some()));
+        let Some(room) = room else {
+            is_complete = false;
+            break;
+        };
+        separator.into_iter().for_each(|separator| text.push(separator));
+        text.push_str(&part[..part.floor_char_boundary(room)]);
+        is_complete &= part.len() <= room && !part.contains([ENTRY, VALUE, TRUNCATED]);
+        if part.len() > room {
+            break;
+        }
+    }
+    if !is_complete {
+        text.push(TRUNCATED);
+    }
+    text
 }
 
 /// What one descriptor matched.

@@ -231,3 +231,17 @@ fn inline_request_without_limit_is_denied() {
     let decision = crate::decision::Decision::new(&plan, &[], Default::default());
     assert_eq!(decision.overall, crate::decision::Code::OverLimit);
 }
+
+proptest::proptest! {
+    #[test]
+    fn inline_label_equals_allocated_label(
+        domain in "[aä\u{1e}]{0,140}",
+        pairs in proptest::collection::vec(("[k€]{0,30}", "[vvvvvvvv€\u{1f}]{0,40}"), 0..6),
+    ) {
+        let entries: Vec<_> = pairs.iter().map(|(key, value)| Entry { key, value }).collect();
+        for domain in [&*domain, "plain"] {
+            let label = Label { domain, entries: &entries, named: None };
+            proptest::prop_assert_eq!(&*label.to_inline(), &*label.to_text());
+        }
+    }
+}

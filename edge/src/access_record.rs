@@ -6,17 +6,23 @@ use std::time::Duration;
 
 use http::header::{HOST, USER_AGENT};
 use http::request::Parts;
-use http::{HeaderValue, Method, Response, StatusCode, Uri, Version};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, Version};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::traffic::State;
 
 use crate::client::Downstream;
 use crate::framing::RefusedHead;
+use crate::request_trace::RequestTrace;
 use crate::traffic_split::VersionSample;
 use crate::upstream::{AttemptLog, UpstreamError, is_grpc_server_error};
 
 /// Observes every request once its response is sent or its client disconnects.
 pub trait RequestObserver {
+    /// Starts the trace of a request with these headers, if it is sampled.
+    fn start_trace(&self, _headers: &HeaderMap) -> Option<Arc<RequestTrace>> {
+        None
+    }
+
     /// Called when a request finishes.
     fn on_complete(&self, record: &AccessRecord);
 }
@@ -82,13 +88,16 @@ pub struct AccessRecord {
     pub breaker: Option<State>,
     /// The results of its legs, in completion order.
     pub legs: Vec<LegRecord>,
+    /// Its trace, if it is sampled.
+    pub trace: Option<Arc<RequestTrace>>,
+    /// When it arrived, on the clock of its attempts.
+    pub started: Monotonic,
     /// Whether an endpoint may have processed it.
     pub(crate) reached_upstream: bool,
     /// Whether the upstream aborted its response.
     pub(crate) is_truncated: bool,
     /// The version of a rollout that got it.
     pub(crate) sample: Option<Box<VersionSample>>,
-    pub(crate) started: Monotonic,
 }
 
 impl AccessRecord {
@@ -104,7 +113,7 @@ impl AccessRecord {
 
     /// Records the upstream attempts.
     pub(crate) fn log_attempts(&mut self, log_attempts: AttemptLog) {
-        let AttemptLog { endpoint, count, cause, is_probe, reached_upstream } = log_attempts;
+        let AttemptLog { endpoint, count, cause, is_probe, reached_upstream, .. } = log_attempts;
         (self.endpoint, self.attempts, self.cause) = (endpoint, count, cause);
         self.reached_upstream = reached_upstream;
         if is_probe {
@@ -168,6 +177,7 @@ impl AccessRecord {
             is_complete: false,
             breaker: None,
             legs: Vec::new(),
+            trace: None,
             reached_upstream: false,
             is_truncated: false,
             sample: None,

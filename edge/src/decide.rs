@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use tollgate_core::name_set::NameSet;
 
 use crate::RouteTable;
+use crate::request_trace::RequestTrace;
 
 /// Decides about requests. A clone is another handle to the same.
 pub trait Decide: 'static {
@@ -53,6 +54,8 @@ pub struct DecisionRequest<'a> {
     pub principal: Option<&'a str>,
     /// Identity attributes that the route needs, such as `identity.user` and `claims.org.id`.
     pub identity: &'a [Arc<str>],
+    /// Its trace, if it is sampled. `headers` then name the edge's span as the parent.
+    pub trace: Option<&'a RequestTrace>,
 }
 
 /// The decision on a request.

@@ -96,7 +96,7 @@ impl<D: Decide> Edge<D> {
         upload: &Upload,
         record: &mut AccessRecord,
     ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let mut guard = AttemptGuard { record, attempts: AttemptLog::default() };
+        let mut guard = AttemptGuard::new(record);
         let mut response = self.upstreams.send(call, head, upload, &mut guard.attempts).await?;
         hop_by_hop::strip_response(response.headers_mut());
         Ok(ResponseBody::relayed(response))
@@ -127,8 +127,14 @@ impl<D: Decide> Edge<D> {
 
 /// Records the attempts on drop, even if the client disconnects first.
 pub(crate) struct AttemptGuard<'a> {
-    pub(crate) record: &'a mut AccessRecord,
+    record: &'a mut AccessRecord,
     pub(crate) attempts: AttemptLog,
+}
+
+impl<'a> AttemptGuard<'a> {
+    pub(crate) fn new(record: &'a mut AccessRecord) -> Self {
+        Self { attempts: AttemptLog::new(record.trace.clone()), record }
+    }
 }
 
 impl Drop for AttemptGuard<'_> {

@@ -131,6 +131,8 @@ impl<D: Decide> Edge<D> {
         let mut guard = RecordGuard { record, upload: None, has_response: false, observer, clock };
         let (record, upload) = (&mut *guard.record, &mut guard.upload);
         record.refused_head = refused_head.cloned().map(Box::new);
+        record.trace = self.observer.start_trace(&head.headers);
+        record.trace.iter().for_each(|trace| trace.inject(&mut head.headers));
         let is_grpc = is_grpc(&head.headers);
         let refused = match &active {
             Some(active) => active.refused(),

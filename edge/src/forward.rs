@@ -69,7 +69,7 @@ impl<D: Decide> Edge<D> {
             let upgrade =
                 PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active };
             let (record, empty) = (exchange.record, Upload::empty());
-            let mut guard = AttemptGuard { record: &mut *record, attempts: AttemptLog::default() };
+            let mut guard = AttemptGuard::new(&mut *record);
             let handshake =
                 self.upgrade(dispatch.call(service), &head, upgrade, &mut guard.attempts);
             // Rare and large: boxed to keep the common future small.

@@ -36,6 +36,7 @@ mod protocol;
 mod proxies;
 mod redirect;
 mod request_context;
+mod request_trace;
 mod response;
 mod rewrite;
 mod route_action;
@@ -63,6 +64,7 @@ pub use self::leg_template::{LegTarget, LegTargetError};
 pub use self::protocol::Protocol;
 pub use self::proxies::{ClientFrom, TrustedProxies};
 pub use self::redirect::{DirectResponse, Redirect};
+pub use self::request_trace::{AttemptSpan, CollectedSpans, RequestTrace};
 pub use self::rewrite::{Rewrite, RewriteError};
 pub use self::route_table::{
     Action, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,

@@ -12,6 +12,7 @@ use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::grpc::is_grpc;
 use crate::preflight;
 use crate::request_context::NO_ROUTE;
+use crate::request_trace::RequestTrace;
 use crate::response::ResponseBody;
 use crate::route_table::Action;
 use crate::routing::RoutedRequest;
@@ -75,7 +76,12 @@ impl<D: Decide> Edge<D> {
         {
             return Err(BODY_TOO_LONG);
         }
-        let allowed = match self.decide(ctx, &parts.headers, exchange.snapshot).await {
+        let trace = exchange.record.trace.as_deref();
+        let verdict = self.decide(ctx, &parts.headers, exchange.snapshot, trace).await;
+        if let Some(trace) = trace {
+            trace.set_allowed(matches!(verdict, Verdict::Allowed(_)));
+        }
+        let allowed = match verdict {
             Verdict::Allowed(allowed) => allowed,
             Verdict::Denied { response, reason } => {
                 exchange.record.reason = reason;
@@ -111,6 +117,7 @@ impl<D: Decide> Edge<D> {
         ctx: &RoutedRequest<'_>,
         headers: &HeaderMap,
         snapshot: &D::Snapshot,
+        trace: Option<&RequestTrace>,
     ) -> Verdict {
         let path = &*ctx.path.path;
         let target = match ctx.path.query {
@@ -129,6 +136,7 @@ impl<D: Decide> Edge<D> {
             client: ctx.client,
             principal: ctx.downstream.principal.as_deref(),
             identity: &ctx.route.identity,
+            trace,
         };
         self.decide.decide(snapshot, &request).await
     }

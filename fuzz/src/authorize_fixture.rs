@@ -14,6 +14,7 @@ use tollgate_registry::Registry;
 use tollgate_service::authorize::{Authorization, AuthzService};
 use tollgate_service::decide::{ActiveConfig, Decider};
 use tollgate_service::grpc::ExtAuthz;
+use tollgate_telemetry::activity::Api;
 
 const ROUTES: &str = include_str!("../rules/authorization.yaml");
 
@@ -40,7 +41,7 @@ pub(crate) static EXT_AUTHZ: LazyLock<ExtAuthz> = LazyLock::new(|| {
     let active = active.with_authorization(Arc::new(authorization));
     let clock = Arc::new(ManualClock::starting_at(NOW));
     let decider = Arc::new(Decider::new(active, secret, LEDGER, clock));
-    ExtAuthz::new(AuthzService::new(decider, "fuzz"))
+    ExtAuthz::new(AuthzService::new(decider, Api::ExtAuthz))
 });
 
 #[expect(clippy::expect_used, reason = "constant text; the first input of any corpus proves it")]

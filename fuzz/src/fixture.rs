@@ -9,9 +9,11 @@ use tollgate_core::store;
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_proto::ratelimit::Bounds;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
+use tollgate_service::CallInfo;
 use tollgate_service::decide::{ActiveConfig, Decider};
 use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
+use tollgate_telemetry::activity::Api;
 
 use crate::native_fixture::poll_once;
 
@@ -55,7 +57,7 @@ impl Fixture {
         let active = ActiveConfig::new(domains.clone(), options, &secret);
         let clock = Arc::new(ManualClock::starting_at(setup.at));
         let decider = Arc::new(Decider::new(active, secret, LEDGER, clock));
-        Self { rate_limit: RateLimit::new(Arc::clone(&decider), bounds(), "fuzz"), decider }
+        Self { rate_limit: RateLimit::new(Arc::clone(&decider), bounds(), Api::Rls), decider }
     }
 
     /// One with every feature.
@@ -65,7 +67,7 @@ impl Fixture {
     }
 
     pub(crate) fn call(&self, request: &RateLimitRequest) -> Result<RateLimitResponse, CallError> {
-        let response = poll_once(self.rate_limit.answer(request, None));
+        let response = poll_once(self.rate_limit.answer(request, CallInfo::default()));
         assert!(response.is_some(), "a lone node waits");
         response.unwrap_or(Err(CallError::Malformed(String::new())))
     }

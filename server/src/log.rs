@@ -3,9 +3,13 @@
 //! Every line has a field `event` with a fixed name; programs match on that, people read the rest.
 //! `RUST_LOG` overrides the configured level, for one module too.
 
+use std::sync::Arc;
+
 use tollgate_config::{LogFormat, LogLevel, Telemetry};
 use tollgate_listen::secret_permissions;
 use tollgate_registry::audit;
+use tollgate_runtime::clock::SystemClock;
+use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::subscriber;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -16,8 +20,9 @@ use crate::log_targets;
 /// error for messages that arrive during shutdown, as in every restart.
 const OPENRAFT_DIRECTIVES: [&str; 2] = ["openraft=off", "openraft::core::raft_core=error"];
 
-/// Starts logging. A second call in one process changes nothing.
-pub(crate) fn init(telemetry: &Telemetry) {
+/// Starts logging, and returns the copy of the log that operators can read. A second call in one
+/// process changes nothing.
+pub(crate) fn init(telemetry: &Telemetry) -> EventQueue {
     let level = match telemetry.log_level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -27,11 +32,13 @@ pub(crate) fn init(telemetry: &Telemetry) {
     };
     let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok();
     let filter = filter(level, directives.and_then(|text| log_targets::parse(&text)));
+    let events = EventQueue::new(Arc::new(SystemClock::start()));
     match telemetry.log_format {
-        LogFormat::Json => subscriber::install_json(filter),
-        LogFormat::Text => subscriber::install_text(filter),
+        LogFormat::Json => subscriber::install_json(filter, events.clone()),
+        LogFormat::Text => subscriber::install_text(filter, events.clone()),
     }
     secret_permissions::flush_pending();
+    events
 }
 
 /// The log filter: from the environment, else from `level`. Audit events always pass.

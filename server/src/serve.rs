@@ -51,10 +51,10 @@ fn run_demo(addresses: &AddressArgs) -> CliResult {
             Err(message) => return Err(CliError::new(Cause::Usage, message, "tollgate --help")),
         }
     }
-    log::init(&config.telemetry);
+    let events = log::init(&config.telemetry);
     let loaded = LoadedConfig::embedded(config);
     let loaded = loaded.map_err(|report| CliError::new(Cause::Other, report, next::STATUS))?;
-    exit_status(node::run(loaded, Greeting::Banner(demo)), next::STATUS)
+    exit_status(node::run(loaded, Greeting::Banner(demo), events), next::STATUS)
 }
 
 /// What to try where a node does not know which member it is.
@@ -67,9 +67,9 @@ fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> Cl
         Ok(loaded) => LoadedConfig { recover_from, ..loaded },
         Err(error) => return Err(CliError::new(Cause::Usage, error.to_string(), SERVE_NEXT)),
     };
-    log::init(&loaded.config.telemetry);
+    let events = log::init(&loaded.config.telemetry);
     warn_of_overridden();
-    exit_status(node::run(loaded, Greeting::Quiet), check_command)
+    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
 }
 
 fn edge(file: &Path, takes_over: bool) -> CliResult {
@@ -77,8 +77,8 @@ fn edge(file: &Path, takes_over: bool) -> CliResult {
     let loaded = loaded.as_edge(takes_over).map_err(|error| {
         CliError::new(Cause::Configuration, error.to_string(), "tollgate edge --help")
     })?;
-    log::init(&loaded.config.telemetry);
-    exit_status(node::run(loaded, Greeting::Quiet), check_command)
+    let events = log::init(&loaded.config.telemetry);
+    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
 }
 
 /// Loads a file; also returns the command that checks it.
@@ -145,7 +145,7 @@ fn serve_without_file(is_reference: bool) -> CliResult {
             return Err(CliError::new(Cause::Configuration, message, next::CHECK_ENVIRONMENT));
         }
     };
-    log::init(&config.telemetry);
+    let events = log::init(&config.telemetry);
     if let Some(why) = skip_reason {
         let then = "the variables decide; `--config` reads the file";
         tracing::warn!(event = "file_not_read", file = DEFAULT_CONFIG, why, "{then}");
@@ -155,7 +155,7 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         Some(settings) => LoadedConfig::xds(config, settings, health),
         None => LoadedConfig::environment(config, health),
     };
-    exit_status(node::run(loaded, Greeting::Quiet), next::CHECK_ENVIRONMENT)
+    exit_status(node::run(loaded, Greeting::Quiet, events), next::CHECK_ENVIRONMENT)
 }
 
 /// Warns of variables that do nothing here.

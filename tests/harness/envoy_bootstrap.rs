@@ -19,6 +19,9 @@ pub(crate) const LISTENER: &str = "edge";
 pub(crate) const TOLLGATE_CLUSTER: &str = "tollgate";
 const UPSTREAM_CLUSTER: &str = "upstream";
 
+/// The cluster of the OTLP receiver.
+const COLLECTOR_CLUSTER: &str = "collector";
+
 /// Everything a test may vary.
 #[derive(Debug, Clone)]
 pub struct Bootstrap {
@@ -50,6 +53,8 @@ pub struct Bootstrap {
     pub shared_domains: Vec<String>,
     /// What is limited, first match first; anything else goes to the upstream unlimited.
     pub routes: Vec<Route>,
+    /// An OTLP receiver; with one, Envoy traces every request.
+    pub collector: Option<SocketAddr>,
 }
 
 /// How Envoy speaks TLS to the rate-limit service; it never names the server (SNI).
@@ -81,6 +86,7 @@ impl Bootstrap {
             first_filters: Vec::new(),
             shared_domains: Vec::new(),
             routes: Vec::new(),
+            collector: None,
         }
     }
 
@@ -154,11 +160,15 @@ impl Bootstrap {
         json!({
             "node": {"id": "tollgate-tests", "cluster": "tollgate-tests"},
             "admin": {"address": socket(SocketAddr::from(([127, 0, 0, 1], 0)))},
+            "layered_runtime": {"layers": [
+                {"name": "flush", "static_layer": {"tracing.opentelemetry.min_flush_spans": 1}},
+            ]},
             "static_resources": {
                 "listeners": [self.listener()],
                 "clusters": [
                     self.tollgate_cluster(),
                     self.http_cluster(),
+                    self.collector_cluster(),
                     cluster(
                         UPSTREAM_CLUSTER,
                         &[socket(self.upstream)],
@@ -202,6 +212,22 @@ impl Bootstrap {
         cluster(HTTP_CLUSTER, &[socket(address)], &protocol)
     }
 
+    /// Unused unless there is a collector.
+    fn collector_cluster(&self) -> Value {
+        let address = socket(self.collector.unwrap_or(self.decide));
+        cluster(COLLECTOR_CLUSTER, &[address], &json!({"http2_protocol_options": {}}))
+    }
+
+    fn tracing(&self) -> Option<Value> {
+        let config = json!({
+            "@type": "type.googleapis.com/envoy.config.trace.v3.OpenTelemetryConfig",
+            "service_name": "envoy",
+            "grpc_service": {"envoy_grpc": {"cluster_name": COLLECTOR_CLUSTER}},
+        });
+        let provider = json!({"name": "envoy.tracers.opentelemetry", "typed_config": config});
+        self.collector.map(|_| json!({"provider": provider}))
+    }
+
     fn listener(&self) -> Value {
         json!({
             "name": LISTENER,
@@ -213,6 +239,7 @@ impl Bootstrap {
                         http_connection_manager.v3.HttpConnectionManager",
                     "stat_prefix": LISTENER,
                     "access_log": self.access_logs(),
+                    "tracing": self.tracing(),
                     // The client's address, which `remote_address` sends, is the connection's.
                     "use_remote_address": true,
                     "route_config": {"virtual_hosts": [{

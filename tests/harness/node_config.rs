@@ -21,6 +21,8 @@ pub(crate) struct NodeConfig {
     pub(crate) edge: Option<String>,
     /// The most files that the process may open, if that is bounded.
     pub(crate) open_files: Option<usize>,
+    /// Its environment.
+    pub(crate) variables: Vec<(String, String)>,
     /// Keys of `telemetry` that a test adds, each after a comma.
     pub(crate) telemetry: String,
     /// Sections that a test adds, as they stand in the file.
@@ -38,6 +40,7 @@ impl Default for NodeConfig {
             admin: String::new(),
             edge: None,
             open_files: None,
+            variables: Vec::new(),
             telemetry: String::new(),
             sections: String::new(),
         }

@@ -295,7 +295,8 @@ fn units_pass_systemd_analyze() -> anyhow::Result<()> {
 fn operations_guide_uses_documented_metrics() -> anyhow::Result<()> {
     let words = |text: &'static str| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let documented: Vec<_> = words(include_str!("../../docs/metrics.md")).collect();
-    let guide = words(include_str!("../../docs/operations.md"));
+    let pages = [include_str!("../../docs/operations.md"), include_str!("../../docs/alerts.md")];
+    let guide = pages.into_iter().flat_map(words);
     let named: Vec<_> = guide.filter(|word| word.starts_with("tollgate_")).collect();
     ensure!(named.len() > 10, "{named:?}");
     for name in named {

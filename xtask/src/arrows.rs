@@ -36,6 +36,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("api", Only(&["auth", "core", "runtime"])),
     ("telemetry", Only(&["auth", "core", "edge", "proto"])),
     ("listen", Only(&["auth", "core", "runtime", "telemetry", "testing"])),
+    ("otlp", Only(&["core", "listen", "telemetry"])),
     ("config", Only(&[
         "api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
@@ -64,8 +65,8 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "telemetry",
     ])),
     ("server", Only(&[
-        "admin", "api", "cli", "cluster", "config", "core", "edge", "listen", "proxy", "registry",
-        "reload", "runtime", "service", "telemetry", "testing",
+        "admin", "api", "cli", "cluster", "config", "core", "edge", "listen", "otlp", "proxy",
+        "registry", "reload", "runtime", "service", "telemetry", "testing",
     ])),
     ("tests", Any),
     ("benches", Any),

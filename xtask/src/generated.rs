@@ -1,13 +1,22 @@
 //! `cargo xtask codegen`: writes the generated files that are committed.
 //!
-//! Each has a test that compares it with its source, and that writes it when told to.
+//! Each has a test that compares it with its source; most of those write it when told to.
 
 use anyhow::Result;
 
+use crate::grafana;
 use crate::process::{self, cargo};
+use crate::workspace::Workspace;
 
 /// Makes the tests write instead of compare.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
+
+/// Writes all of them.
+pub(crate) fn all(workspace: &Workspace) -> Result<()> {
+    grafana::write(&workspace.root)?;
+    code()?;
+    documents()
+}
 
 /// Writes the Rust code of our `.proto` files.
 pub(crate) fn code() -> Result<()> {

@@ -12,8 +12,9 @@ Every day
                      always ends with a table of minutes and the list of what was skipped and why.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
-  codegen            writes proto/src/generated from proto/tollgate (needs no protoc), and the
-                     JSON Schema and OpenAPI document in docs/. A test fails where one is stale.
+  codegen            writes proto/src/generated from proto/tollgate (needs no protoc), the JSON
+                     Schema and OpenAPI document in docs/, and the dashboards in deploy/grafana.
+                     A test fails where one is stale.
   test [ARGS]        installs what the tests need into target/, builds the binaries, runs
                      cargo test --workspace. ARGS go to cargo test as they are:
                        cargo xtask test denies_the_hit -- --nocapture

@@ -12,6 +12,7 @@ mod failures;
 mod fix;
 mod fuzz;
 mod generated;
+mod grafana;
 mod help;
 mod install;
 mod notices;
@@ -23,6 +24,7 @@ mod skips;
 mod soak;
 mod stopwatch;
 mod test;
+mod test_tools;
 mod tidy;
 mod workspace;
 
@@ -63,8 +65,8 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
     let workspace = Workspace::read()?;
     match verb {
         "ci" => ci::run(&workspace)?,
-        "fix" => fix::run()?,
-        "codegen" => generated::code().and_then(|()| generated::documents())?,
+        "fix" => fix::run(&workspace)?,
+        "codegen" => generated::all(&workspace)?,
         // `--no-build` is from when tidy built the server; scripts may still pass it.
         "tidy" if rest.iter().all(|flag| flag == "--no-build") => tidy::run(&workspace)?,
         "tidy" => return Ok(usage("`tidy` takes no argument")),

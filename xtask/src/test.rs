@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
-use crate::{failures, setup, skips};
+use crate::{failures, setup, skips, test_tools};
 
 /// Runs the tests and then says what they skipped.
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
@@ -36,7 +36,8 @@ pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
     tests
         .env("TOLLGATE_ENVOY", envoy)
         .env("TOLLGATE_BIN", binary(workspace, "debug", "tollgate"))
-        .env("TOLLGATE_SKIP_LOG", skips::log(workspace));
+        .env("TOLLGATE_SKIP_LOG", skips::log(workspace))
+        .envs(test_tools::variables(workspace));
     if let Some(python) = setup::python(workspace) {
         tests.env("TOLLGATE_PYTHON", python);
     }

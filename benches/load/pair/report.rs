@@ -4,7 +4,6 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::Pair;
 use super::difference::Difference;
 use crate::machine::Machine;
 use crate::spread::Spread;
@@ -20,7 +19,7 @@ pub struct Report {
 
 /// One figure under one load.
 #[derive(Debug, Serialize)]
-pub(crate) struct Row {
+pub struct Row {
     load: String,
     figure: &'static str,
     /// The median over the rounds, as the next one.
@@ -30,16 +29,16 @@ pub(crate) struct Row {
 }
 
 impl Report {
-    pub(crate) fn new(machine: Machine, pair: Pair<'_>, rows: Vec<Row>) -> Self {
-        let Pair { this, against } = pair;
-        let [this, against] = [this, against].map(|path| path.display().to_string());
+    /// The rows of two servers, which `names` describes: this one, and the other.
+    pub fn new(machine: Machine, names: [String; 2], rows: Vec<Row>) -> Self {
+        let [this, against] = names;
         Self { machine, this, against, rows }
     }
 }
 
 impl Row {
     /// Of the figures of each round: this build's, and the other's.
-    pub(crate) fn from_rounds(load: &str, figure: &'static str, rounds: &[[f64; 2]]) -> Self {
+    pub fn from_rounds(load: &str, figure: &'static str, rounds: &[[f64; 2]]) -> Self {
         let median =
             |side: usize| Spread::from_values(rounds.iter().map(|round| round[side])).median;
         Self {

@@ -124,7 +124,7 @@ impl<D: Decide> Edge<D> {
             edge: self,
             state,
             leg,
-            attempts: AttemptLog::default(),
+            attempts: AttemptLog::new(state.trace.clone()),
             status: None,
             reason: "cancelled",
             breaker: None,

@@ -18,6 +18,7 @@ mod tests;
 
 use std::cell::{OnceCell, RefCell};
 use std::future::Future;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -39,6 +40,7 @@ use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
 use crate::failure::EdgeError;
 use crate::header_value::value;
 use crate::request_context::{RequestContext, method_not_allowed};
+use crate::request_trace::RequestTrace;
 use crate::response::ResponseBody;
 use crate::route_table::{Composition, Leg, RouteTable};
 use crate::routing::RoutedRequest;
@@ -65,6 +67,7 @@ struct ComposeState<'a> {
     /// The merged cache headers.
     caching: RefCell<CacheHeaders>,
     log: &'a RefCell<Vec<LegRecord>>,
+    trace: Option<Arc<RequestTrace>>,
 }
 
 /// A finished leg.
@@ -120,17 +123,12 @@ impl<D: Decide> Edge<D> {
         };
         let RequestParts { mut headers, hop_options, .. } = request;
         let trailers = hop_options.trailers;
-        self.set_upstream_headers(
-            &mut headers,
-            ctx,
-            &exchange.conn.forwarded,
-            &first.forward,
-            &allowed,
-        );
+        let (client, forward) = (ctx.client, &first.forward);
+        self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         prepare_headers(&mut headers, body.is_some());
         let table: &RouteTable = exchange.snapshot;
+        let trace = exchange.record.trace.clone();
         let log = LegLog { record: exchange.record, legs: RefCell::default() };
-        let (client, forward) = (ctx.client, &first.forward);
         let state = ComposeState {
             ctx,
             compose,
@@ -144,6 +142,7 @@ impl<D: Decide> Edge<D> {
             parts: compose.legs.iter().map(|_| OnceCell::new()).collect(),
             caching: RefCell::default(),
             log: &log.legs,
+            trace,
         };
         let send = |at| self.run_leg(&state, at);
         let refusal = run_legs(&compose.legs, &state.parts, send).await;

@@ -1,19 +1,17 @@
 //! Trace context (W3C, level 2): which trace a request belongs to.
 //!
-//! The edge exports no spans. It propagates the caller's context unchanged and starts none, since
-//! upstreams would take its flags as a sampling decision.
+//! For a request that it does not sample, the edge propagates the caller's context unchanged and
+//! starts none, since upstreams would take its flags as a sampling decision.
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use tollgate_core::trace::{TRACEPARENT, TraceContext};
 
 use super::request_id::{IdGenerator, hex};
 use crate::header_value::value;
 
-const PARENT: HeaderName = HeaderName::from_static("traceparent");
-const STATE: HeaderName = HeaderName::from_static("tracestate");
+pub(crate) const PARENT: HeaderName = HeaderName::from_static(TRACEPARENT);
+pub(crate) const STATE: HeaderName = HeaderName::from_static("tracestate");
 const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
-
-/// `00-TRACE-PARENT-FLAGS`.
-const PARENT_BYTES: usize = 55;
 
 /// Digits of a trace's id.
 const ID_BYTES: usize = 32;
@@ -22,7 +20,7 @@ const ID_BYTES: usize = 32;
 pub(crate) fn propagate(headers: &mut HeaderMap, request: &HeaderValue, ids: &IdGenerator) {
     let mut all = headers.get_all(PARENT).iter();
     let id = match (all.next(), all.next()) {
-        (Some(one), None) => one.to_str().ok().and_then(parse),
+        (Some(one), None) => TraceContext::parse(one.as_bytes()).map(|parent| hex(parent.trace_id)),
         _ => None,
     };
     let id = id.unwrap_or_else(|| {
@@ -47,22 +45,4 @@ fn from_request_id(name: &HeaderValue) -> Option<[u8; ID_BYTES]> {
 
 const fn is_digit(byte: &u8) -> bool {
     matches!(byte, b'0'..=b'9' | b'a'..=b'f')
-}
-
-/// The id of a trace. A later version begins like this one, and goes on behind a `-`.
-fn parse(text: &str) -> Option<[u8; ID_BYTES]> {
-    let (prefix, rest) = text.split_at_checked(PARENT_BYTES)?;
-    let mut parts = prefix.split('-');
-    let (version, trace, parent, flags) =
-        (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    let is_hex = |text: &str, length| text.len() == length && text.as_bytes().iter().all(is_digit);
-    let is_nonzero = |text: &str| text.bytes().any(|byte| byte != b'0');
-    let is_valid =
-        is_hex(version, 2) && is_hex(trace, 32) && is_hex(parent, 16) && is_hex(flags, 2);
-    let is_complete =
-        if version == "00" { rest.is_empty() } else { matches!(rest.as_bytes(), [] | [b'-', ..]) };
-    if !is_valid || !is_complete || version == "ff" || !is_nonzero(trace) || !is_nonzero(parent) {
-        return None;
-    }
-    trace.as_bytes().try_into().ok()
 }

@@ -10,7 +10,8 @@ use http_body_util::{BodyExt as _, Limited};
 use tokio::time::timeout;
 use tollgate_core::time::Clock;
 
-use super::retry::{AttemptLog, Call};
+use super::attempt_log::AttemptLog;
+use super::retry::Call;
 use super::{RequestHead, Service, Upload, UpstreamError, Upstreams};
 use crate::grpc::grpc_status;
 

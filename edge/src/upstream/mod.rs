@@ -5,6 +5,7 @@
 //! is detected at checkout.
 
 mod attempt_error;
+mod attempt_log;
 mod breaker_permit;
 mod circuit_breaker;
 mod classify;
@@ -43,6 +44,7 @@ use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 
 use self::attempt_error::AttemptError;
+pub(crate) use self::attempt_log::AttemptLog;
 pub(crate) use self::breaker_permit::BreakerPermit;
 pub(crate) use self::classify::{is_grpc_server_error, outcome};
 use self::endpoint::Endpoint;
@@ -54,7 +56,7 @@ pub use self::load_balancer::Balance;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::UpstreamBody;
-pub(crate) use self::retry::{AttemptLog, Call};
+pub(crate) use self::retry::Call;
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
@@ -64,7 +66,7 @@ use crate::protocol::Protocol;
 /// Connections of one core to all upstreams.
 pub(crate) struct Upstreams {
     pools: Rc<Pools>,
-    /// Counts requests, for balancing.
+    /// The state of `next_random`.
     counter: Cell<u64>,
     clock: Arc<dyn Clock>,
 }

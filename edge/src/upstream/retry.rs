@@ -13,6 +13,7 @@ use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{Outcome, Permit};
 
 use super::attempt_error::{AttemptError, Delivery};
+use super::attempt_log::AttemptLog;
 use super::classify::{is_unavailable, outcome};
 use super::endpoint::{Endpoint, InFlightGuard};
 use super::load_balancer::{Balance, PickContext, PickError};
@@ -44,19 +45,6 @@ pub(crate) struct Call<'a> {
     pub(crate) deadline: Option<Duration>,
     /// Whether the client takes trailers.
     pub(crate) trailers: bool,
-}
-
-/// The last endpoint tried and the number of attempts.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct AttemptLog {
-    pub(crate) endpoint: Option<Arc<str>>,
-    pub(crate) count: u32,
-    /// The cause of the last failure.
-    pub(crate) cause: Option<Box<str>>,
-    /// Whether an attempt was a breaker probe.
-    pub(crate) is_probe: bool,
-    /// Whether an endpoint may have processed the request.
-    pub(crate) reached_upstream: bool,
 }
 
 /// The retry state of one request.
@@ -131,7 +119,8 @@ impl Upstreams {
             let (endpoint, pass) = self.choose(&call, head, &state.failures, attempts, started)?;
             let clock = self.pools.clock().clone();
             let mut guard = InFlightGuard::new(&endpoint, pass, slot.take(), clock);
-            let request = head.request(upload.body(), &call);
+            let mut request = head.request(upload.body(), &call);
+            attempts.start_span(service, &mut request, started);
             let (result, was_reused) = {
                 let no_timeout = state.deadlines.is_unbounded();
                 // A probe needs a new connection; one from before the failure proves nothing.
@@ -150,6 +139,7 @@ impl Upstreams {
                 waited.unwrap_or_else(|failed| (Err(AttemptError::timeout(failed)), false))
             };
             let now = self.clock.monotonic();
+            attempts.end_span(result.as_ref().map(Response::status), now);
             let attempt = AttemptContext { service, endpoint, turn: &mut guard, upload, now };
             let next = match result {
                 Ok(response) => {
@@ -278,8 +268,6 @@ impl Upstreams {
         attempts: &mut AttemptLog,
         now: Monotonic,
     ) -> Result<(Arc<Endpoint>, Permit), UpstreamError> {
-        let counter = self.counter.get();
-        self.counter.set(counter.wrapping_add(1));
         let key = match &call.service.balance {
             Balance::Hash(Some(name)) => {
                 maglev::hash(head.headers.get(name).map_or(b"", |value| value.as_bytes()))
@@ -287,9 +275,9 @@ impl Upstreams {
             Balance::Hash(None) => {
                 maglev::hash(call.client.map(|ip| ip.to_string()).unwrap_or_default().as_bytes())
             }
-            _ => counter,
+            _ => 0,
         };
-        let ctx = PickContext { now, random: self.random(), key, tried: &failures.endpoints };
+        let ctx = PickContext { now, random: self.next_random(), key, tried: &failures.endpoints };
         let (endpoint, pass) = call.service.choose(&ctx).map_err(|error| match error {
             PickError::Open(open) if attempts.count == 0 => UpstreamError::Open(open.retry_after),
             _ => failures.last,

@@ -39,6 +39,13 @@ pub(crate) enum UpgradeResponse {
 }
 
 impl UpgradeResponse {
+    fn status(&self) -> http::StatusCode {
+        match self {
+            Self::Accepted(response, _) => response.status(),
+            Self::Declined(response) => response.status(),
+        }
+    }
+
     /// The outcome for the endpoint.
     pub(super) fn outcome(&self) -> Outcome {
         match self {
@@ -80,7 +87,8 @@ impl Upstreams {
         loop {
             let (endpoint, pass) = self.choose(&call, head, &failures, attempts, now)?;
             let mut guard = InFlightGuard::new(&endpoint, pass, None, self.pools.clock().clone());
-            let request = head.request(Upload::empty().body(), &call);
+            let mut request = head.request(Upload::empty().body(), &call);
+            attempts.start_span(service, &mut request, now);
             let left = call.response_timeout.map(|max| max.saturating_sub(now.since(started)));
             let attempt = Box::pin(self.request_upgrade(service, &endpoint, request));
             let result = match left {
@@ -91,6 +99,7 @@ impl Upstreams {
                 None => attempt.await,
             };
             now = self.clock.monotonic();
+            attempts.end_span(result.as_ref().map(UpgradeResponse::status), now);
             let error = match result {
                 Ok(result) => {
                     guard.report(result.outcome(), None, false, now);

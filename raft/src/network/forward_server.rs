@@ -9,8 +9,8 @@ use tollgate_proto::peer as message;
 use tollgate_proto::peer::forward_response::Outcome;
 use tonic::Streaming;
 
+use super::handler::PeerHandler;
 use super::refusals::RefusalStats;
-use super::server::PeerHandler;
 use crate::group::{Committed, ProposeError};
 use crate::types::NodeId;
 

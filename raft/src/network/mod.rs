@@ -11,6 +11,7 @@ mod client;
 pub(crate) mod convert;
 mod forward_client;
 mod forward_server;
+mod handler;
 mod interceptor;
 mod peer;
 mod refusals;
@@ -22,13 +23,14 @@ mod wire_tests;
 
 pub(crate) use client::NetworkFactory;
 pub use forward_client::Forwarder;
-pub(crate) use peer::PeerPool;
+pub(crate) use handler::PeerHandler;
 pub use peer::{Contacts, DIAL_TIMEOUT, MESSAGE_BYTES_MAX};
+pub(crate) use peer::{Peer, PeerPool};
 pub(crate) use refusals::NOT_A_MEMBER;
 pub use refusals::Refusal;
 pub(crate) use secret::SecretInterceptor;
 pub use secret::{ClusterSecret, SECRET_BYTES_MAX, SECRET_BYTES_MIN};
-pub(crate) use server::{PeerHandler, misrouted, serve};
+pub(crate) use server::{misrouted, serve};
 pub use transport::{
     AUTH_TIMEOUT, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, TcpDial, incoming, incoming_with,
 };

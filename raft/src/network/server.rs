@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::alias::SnapshotOf;
@@ -19,6 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::convert;
 use super::forward_server;
+use super::handler::PeerHandler;
 use super::interceptor::AuthInterceptor;
 use super::peer::{
     CONNECTION_WINDOW, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW,
@@ -27,7 +27,7 @@ use super::refusals::{NOT_A_MEMBER, RefusalStats};
 use super::secret::ClusterSecret;
 use super::transport::{Incoming, bounded};
 use crate::codec::{self, MalformedError};
-use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::group::Group;
 use crate::meta::ClusterId;
 use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
 use crate::types::{NodeId, TypeConfig};
@@ -48,47 +48,6 @@ const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time for one snapshot to come.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// The node behind the peer service.
-pub(crate) trait PeerHandler: Send + Sync + 'static {
-    /// The group that a message is for, if it is for this node at all.
-    fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status>;
-
-    /// Whether a message that is for no single group is for this node.
-    fn check_route(&self, route: &message::Route) -> Result<(), Status>;
-
-    /// Whether this incarnation may take part in a group, or in any, as far as this node knows.
-    fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool;
-
-    /// Describes this node to a peer.
-    fn hello(&self, request: message::HelloRequest) -> message::HelloResponse;
-
-    /// Becomes a member of a new cluster, or says why not.
-    fn bootstrap(
-        &self,
-        request: message::BootstrapRequest,
-    ) -> BoxFuture<'static, message::BootstrapResponse>;
-
-    /// Admits a member's new incarnation in place of the old one, if this node leads group 0.
-    fn join(
-        &self,
-        request: message::JoinRequest,
-    ) -> BoxFuture<'static, Result<message::JoinResponse, Status>>;
-
-    /// Makes an operator's change, if this node leads the affected group.
-    fn change(
-        &self,
-        request: message::ChangeRequest,
-    ) -> BoxFuture<'static, Result<message::ChangeResponse, Status>>;
-
-    /// Puts the batch of another node into the log of a group that this one leads.
-    fn forwarded(
-        &self,
-        from: NodeId,
-        group: u32,
-        batch: Bytes,
-    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
-}
 
 /// Serves until `shutdown`, then drains in-flight calls; streams end at once. Boxed and never
 /// inlined, so that this crate compiles it.
@@ -173,6 +132,13 @@ impl PeerService {
             return Ok(());
         }
         Err(self.refuse_non_member(from))
+    }
+
+    /// Requires a message for this node from a member.
+    fn require_member(&self, route: &message::Route) -> Result<(), Status> {
+        self.handler.check_route(route)?;
+        let is_member = self.handler.is_member(None, route.from);
+        if is_member { Ok(()) } else { Err(self.refuse_non_member(route.from)) }
     }
 
     fn refuse_non_member(&self, from: NodeId) -> Status {
@@ -275,10 +241,7 @@ impl peer_server::Peer for PeerService {
     ) -> Result<Response<Self::ForwardStream>, Status> {
         let mut requests = request.into_inner();
         let route = Self::first(&mut requests).await?.route.ok_or(MalformedError("no route"))?;
-        self.handler.check_route(&route)?;
-        if !self.handler.is_member(None, route.from) {
-            return Err(self.refuse_non_member(route.from));
-        }
+        self.require_member(&route)?;
         let (handler, refusals) = (Arc::clone(&self.handler), Arc::clone(&self.refusals));
         let responses = forward_server::response_stream(handler, refusals, route.from, requests);
         Ok(self.until_shutdown(responses.map(Ok)))
@@ -317,6 +280,17 @@ impl peer_server::Peer for PeerService {
         let changed =
             changed.await.map_err(|_| Status::deadline_exceeded("not changed in time"))?;
         changed.map(Response::new)
+    }
+
+    async fn inspect(
+        &self,
+        request: Request<message::InspectRequest>,
+    ) -> Result<Response<message::InspectResponse>, Status> {
+        let message::InspectRequest { route, query } = request.into_inner();
+        self.require_member(&route.ok_or(MalformedError("no route"))?)?;
+        let answer = tokio::time::timeout(CALL_TIMEOUT, self.handler.inspect(query)).await;
+        let activity = answer.map_err(|_| Status::deadline_exceeded("it is busy"))??;
+        Ok(Response::new(message::InspectResponse { activity }))
     }
 }
 

@@ -66,6 +66,10 @@ impl PeerHandler for FakeHandler {
         Box::pin(async { Err(misrouted("nobody")) })
     }
 
+    fn inspect(&self, query: String) -> BoxFuture<'static, Result<Bytes, Status>> {
+        Box::pin(async { Ok(query.into()) })
+    }
+
     fn forwarded(
         &self,
         from: u64,
@@ -148,6 +152,23 @@ async fn wrong_secret_or_cluster_is_refused() {
     let refused = peers.at(&address).snapshot.clone().snapshot(snapshot).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
     assert_eq!(peers.dial_stats.dialed.load(Ordering::Relaxed), 3);
+}
+
+#[tokio::test]
+async fn only_members_may_inspect_activity() {
+    let (address, _refusals, _shutdown) = start_server().await;
+    let peer = peers(1).at(&address);
+    for (from, to, expected) in [
+        (1, 2, Ok(Bytes::from_static(b"show=limits"))),
+        (3, 2, Err(Code::PermissionDenied)),
+        (1, 4, Err(Code::FailedPrecondition)),
+    ] {
+        let route = Some(message::Route { from, to, ..message::Route::default() });
+        let request = message::InspectRequest { route, query: "show=limits".to_owned() };
+        let answer = peer.snapshot.clone().inspect(request).await;
+        let answer = answer.map(|answer| answer.into_inner().activity);
+        assert_eq!(answer.map_err(|status| status.code()), expected);
+    }
 }
 
 fn forwarder(address: &str, other: u64) -> Forwarder {

@@ -19,6 +19,7 @@ use super::conflicts::IdentityConflicts;
 use super::data_dir::DataDir;
 use super::groups::RunningGroups;
 use super::inherited::Inheritance;
+use super::inspect::{self, InspectHandler};
 use super::options::{NodeOptions, Random, StartError};
 use super::{ForwardHandler, Phase, record_writes};
 use crate::bootstrap::{InheritedPosition, LocalNode, rank};
@@ -55,6 +56,7 @@ pub(super) struct NodeInner {
     /// It was a member, and is none any more.
     pub(super) removed: AtomicBool,
     pub(super) forward_handler: OnceLock<Arc<dyn ForwardHandler>>,
+    pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,
     pub(super) state: Mutex<NodeState>,
     /// Held while the node takes up or abandons a membership.
@@ -370,6 +372,10 @@ impl PeerHandler for NodeHandler {
     ) -> BoxFuture<'static, Result<message::ChangeResponse, Status>> {
         let node = Arc::clone(&self.0);
         Box::pin(async move { admin::handle_change(&node, request).await })
+    }
+
+    fn inspect(&self, query: String) -> BoxFuture<'static, Result<Bytes, Status>> {
+        inspect::handle(&self.0, query)
     }
 
     fn forwarded(

@@ -19,6 +19,7 @@ mod groups;
 mod inherited;
 mod init_groups;
 mod inner;
+mod inspect;
 mod log_positions;
 mod options;
 mod permissions;
@@ -56,6 +57,7 @@ use self::inherited::Inheritance;
 #[cfg(test)]
 use self::inner::InitialState;
 use self::inner::{NodeHandler, NodeInner, NodeState, new_id};
+pub use self::inspect::{InspectHandler, Inspection};
 pub use self::options::{NodeOptions, NodeParts, Random, StartError, Timers, system_random};
 pub use self::record_writes::{WriteError, parse_write_reply};
 use crate::durable::Durability;
@@ -127,6 +129,7 @@ impl Cluster {
             conflicts: IdentityConflicts::default(),
             removed: AtomicBool::new(false),
             forward_handler: OnceLock::new(),
+            inspect_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
             state: Mutex::new(NodeState { id, running: None, inheritance: Inheritance::default() }),
             membership_lock: tokio::sync::Mutex::default(),
@@ -192,6 +195,18 @@ impl Cluster {
     /// Sets, once, the handler for forwarded batches. Until then they fail with "not leader".
     pub fn set_forward_handler(&self, forwarded: Arc<dyn ForwardHandler>) {
         let _ = self.inner.forward_handler.set(forwarded);
+    }
+
+    /// Sets, once, the handler for other members' inspections. Until then they fail.
+    pub fn set_inspect_handler(&self, handler: Arc<dyn InspectHandler>) {
+        let _ = self.inner.inspect_handler.set(handler);
+    }
+
+    /// Sends `query` to every other member's [`InspectHandler`]. May be called on any runtime.
+    pub async fn inspect_peers(&self, query: String) -> Vec<Inspection> {
+        let inner = Arc::clone(&self.inner);
+        let answers = async move { inspect::inspect_peers(&inner, &query).await };
+        self.inner.tasks.spawn_on(answers, &self.inner.runtime).await.unwrap_or_default()
     }
 
     /// Sets, once, the callback for each incarnation that this node admits as group 0's leader. It

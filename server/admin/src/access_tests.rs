@@ -60,6 +60,8 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::Activity, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    (AdminOp::CreateDashboardLink, [401, 401, 401, 401, 403, 403, 403, 403, 200]),
 ];
 
 fn run(test: impl Future<Output = ()>) {
@@ -107,11 +109,12 @@ fn is_write(endpoint: &Endpoint) -> bool {
 }
 
 /// All that a write may change.
-fn state(fixture: &Fixture) -> (usize, usize, Vec<String>, usize, u64) {
+fn state(fixture: &Fixture) -> (usize, usize, Vec<String>, usize, u64, usize) {
     let tokens = fixture.access.tokens().iter().map(|record| record.id.to_string()).collect();
     let changes = fixture.cluster.changes.lock().len();
     let totals = fixture.decider.totals();
-    (totals.keys, totals.reservations, tokens, changes, fixture.registry.revision())
+    let (revision, links) = (fixture.registry.revision(), fixture.access.link_count());
+    (totals.keys, totals.reservations, tokens, changes, revision, links)
 }
 
 #[test]
@@ -199,7 +202,7 @@ fn dry_run_changes_nothing() {
             let (path, body) = fixture.target(endpoint);
             let before = state(&fixture);
             let path = format!("{path}?dry_run=true");
-            let response = fixture.call(6, endpoint.method, &path, &body).await;
+            let response = fixture.call(8, endpoint.method, &path, &body).await;
             assert_eq!(response.head.status, StatusCode::OK, "{response:?}");
             let parsed: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
             assert_eq!(parsed["dry_run"], true, "{parsed}");
@@ -209,7 +212,7 @@ fn dry_run_changes_nothing() {
                 let (path, body) = fixture.target(endpoint);
                 let before = state(&fixture);
                 let response =
-                    fixture.call(6, endpoint.method, &format!("{path}?{invalid}"), &body).await;
+                    fixture.call(8, endpoint.method, &format!("{path}?{invalid}"), &body).await;
                 assert_eq!(response.head.status, StatusCode::BAD_REQUEST, "{invalid}");
                 assert_eq!(state(&fixture), before, "{endpoint:?}?{invalid}");
             }
@@ -221,8 +224,10 @@ fn dry_run_changes_nothing() {
 fn only_writes_emit_one_audit_event() {
     let fixture = Fixture::new();
     let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
-    let caller = Caller { actor, ..Caller::owner(0) };
+    let by_token = Caller { actor, ..Caller::owner(0) };
     for endpoint in ENDPOINTS {
+        let needs_socket = endpoint.op == AdminOp::CreateDashboardLink;
+        let caller = if needs_socket { Caller::owner(0) } else { by_token.clone() };
         for (query, is_dry) in [("", false), ("dry_run=true", true)] {
             if is_dry && !is_write(endpoint) {
                 continue;
@@ -240,7 +245,7 @@ fn only_writes_emit_one_audit_event() {
                 "{endpoint:?} {lines:?}"
             );
             for event in events {
-                assert_eq!(event["who"], "token:0123456789:ops");
+                assert_eq!(event["who"], caller.actor.to_string());
                 for field in ["action", "resource", "label", "before", "after"] {
                     let text = event[field].as_str().unwrap_or_default();
                     assert!(!text.is_empty(), "{endpoint:?}: no {field} in {event}");

@@ -21,6 +21,7 @@ use tollgate_service::edge_control::AttachedEdges;
 use tollgate_service::http::FullResponse;
 use tollgate_service::respond;
 
+use super::activity::Feed;
 use super::cluster::ClusterAdmin;
 use super::counters::{self, ROWS_MAX, Search, SortBy};
 use super::endpoints::{AdminOp, EndpointMatch};
@@ -39,6 +40,8 @@ pub(super) const TOP_ROWS_DEFAULT: usize = 20;
 
 /// The API's dependencies.
 pub struct ApiParts {
+    /// The node's name for operators: the member's, or else its host's.
+    pub name: String,
     /// The source of limits and counters.
     pub decider: Arc<Decider>,
     /// The most that a request to explain may hold.
@@ -61,6 +64,10 @@ pub struct ApiParts {
 
 /// The admin API.
 pub struct Api {
+    pub(super) name: String,
+    /// Differs on each start.
+    pub(super) instance: u64,
+    pub(super) feed: Feed,
     pub(super) decider: Arc<Decider>,
     pub(super) bounds: ratelimit::Bounds,
     pub(super) ledger: tollgate_config::Ledger,
@@ -77,31 +84,22 @@ pub struct Api {
 impl Api {
     /// An API whose node starts now.
     pub fn new(parts: ApiParts) -> Self {
-        let ApiParts {
-            decider,
-            bounds,
-            ledger,
-            state,
-            config,
-            access,
-            registry,
-            cluster,
-            attached,
-        } = parts;
-        let started = decider.clock().monotonic();
-        let listeners = ListenerRegistry::default();
         Self {
-            decider,
-            bounds,
-            ledger,
-            state,
-            config,
-            access,
-            registry,
-            cluster,
-            attached,
-            listeners,
-            started,
+            name: parts.name,
+            // Without randomness a reader misses a restarted node's first decisions.
+            instance: getrandom::u64().unwrap_or_default(),
+            feed: Feed::default(),
+            started: parts.decider.clock().monotonic(),
+            decider: parts.decider,
+            bounds: parts.bounds,
+            ledger: parts.ledger,
+            state: parts.state,
+            config: parts.config,
+            access: parts.access,
+            registry: parts.registry,
+            cluster: parts.cluster,
+            attached: parts.attached,
+            listeners: ListenerRegistry::default(),
         }
     }
 
@@ -149,6 +147,7 @@ impl Api {
             AdminOp::Explain => self.explain(query, body).await,
             AdminOp::ExplainRequest => self.explain_request(query, body).await,
             AdminOp::Status => self.status(query),
+            AdminOp::Activity => self.activity(query).await.map(|activity| json(&activity)),
             AdminOp::Cluster => hashes(query).and_then(|hashes| Ok(json(&self.cluster(hashes)?))),
             AdminOp::ChangeCluster => match dry_run(query) {
                 Ok(dry) => {
@@ -160,9 +159,7 @@ impl Api {
             AdminOp::ListTokens => no_params(query, || Ok(json(&tokens::list(&self.access)))),
             _ => self.handle_records(matched, query, body, actor).await,
         };
-        result.unwrap_or_else(|ApiError { status, reason, message }| {
-            respond::error(status, reason, &message)
-        })
+        result.unwrap_or_else(|error| error.to_response())
     }
 
     /// Handles calls about tokens, reservations, API keys, revocations and usage.
@@ -180,6 +177,9 @@ impl Api {
             }
             AdminOp::RevokeToken => {
                 json(&tokens::revoke(&self.access, actor, id, dry_run(query)?).await?)
+            }
+            AdminOp::CreateDashboardLink => {
+                json_no_store(&self.create_dashboard_link(actor, body, dry_run(query)?)?)
             }
             AdminOp::ListReservations => json(&self.reservations(query)?),
             AdminOp::Release => {

@@ -1,11 +1,13 @@
 //! Admin endpoints for cluster status and changes.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use tollgate_api::view::{ClusterChanged, ClusterView};
-use tollgate_raft::node::{ChangeError, ClusterChange};
+use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::http::v1::Object;
@@ -29,7 +31,16 @@ pub trait ClusterAdmin: Send + Sync {
 
     /// Writes a backup of all counters to a directory.
     fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Sends a query about their activity to all other members.
+    fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>>;
+
+    /// Has `answer` answer their queries, on a thread where it delays nothing.
+    fn serve_inspections(&self, answer: InspectFn);
 }
+
+/// Answers another member's query with JSON, or says why not.
+pub type InspectFn = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 
 /// The body of `POST /v1/cluster`: one of these.
 #[derive(Clone, Debug, Deserialize)]

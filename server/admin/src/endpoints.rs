@@ -37,6 +37,8 @@ pub(crate) enum AdminOp {
     Usage,
     ListRollouts,
     ChangeRollout,
+    Activity,
+    CreateDashboardLink,
 }
 
 /// A method on a path.
@@ -134,6 +136,8 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/v1/usage", Role::Viewer, AdminOp::Usage),
     endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),
     endpoint("POST", "/v1/rollouts/NAME", Role::Operator, AdminOp::ChangeRollout),
+    endpoint("GET", "/v1/activity", Role::Viewer, AdminOp::Activity),
+    endpoint("POST", "/v1/dashboard/links", Role::Admin, AdminOp::CreateDashboardLink),
 ];
 
 /// A matched endpoint and its path parameter.

@@ -4,11 +4,12 @@ use http::StatusCode;
 use tollgate_service::decide::DecideError;
 use tollgate_service::error::CallError;
 use tollgate_service::native::NativeError;
+use tollgate_service::respond::{self, FullResponse};
 use tonic::Code;
 
 /// An error response of the admin API.
 #[derive(Debug)]
-pub(super) struct ApiError {
+pub(crate) struct ApiError {
     pub(super) status: StatusCode,
     pub(super) reason: &'static str,
     pub(super) message: String,
@@ -33,6 +34,10 @@ impl ApiError {
 
     pub(super) fn forbidden(message: String) -> Self {
         Self { status: StatusCode::FORBIDDEN, reason: "permission_denied", message }
+    }
+
+    pub(super) fn to_response(&self) -> FullResponse {
+        respond::error(self.status, self.reason, &self.message)
     }
 
     /// Prefixes the message with the offending field.

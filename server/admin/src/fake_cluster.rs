@@ -6,15 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_api::view::{ClusterView, GatewayView};
-use tollgate_raft::node::{ChangeError, ClusterChange};
+use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 
-use super::cluster::ClusterAdmin;
+use super::cluster::{ClusterAdmin, InspectFn};
 
 /// A fake cluster that applies every change, and confirms it unless set to time out.
 #[derive(Default)]
 pub(super) struct FakeCluster {
     pub(super) changes: Mutex<Vec<ClusterChange>>,
     pub(super) times_out: AtomicBool,
+    /// The other members, and how each answers.
+    pub(super) peers: Mutex<Vec<(&'static str, InspectFn)>>,
+    /// How this member answers.
+    pub(super) own: Mutex<Option<InspectFn>>,
 }
 
 impl ClusterAdmin for FakeCluster {
@@ -50,5 +54,18 @@ impl ClusterAdmin for FakeCluster {
 
     fn backup(&self, _: PathBuf) -> BoxFuture<'static, Result<(), String>> {
         Box::pin(async { Ok(()) })
+    }
+
+    fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>> {
+        let peers = self.peers.lock();
+        let answers = peers.iter().map(|(name, answer)| Inspection {
+            member: (*name).to_owned(),
+            result: answer(&query),
+        });
+        Box::pin(std::future::ready(answers.collect()))
+    }
+
+    fn serve_inspections(&self, answer: InspectFn) {
+        *self.own.lock() = Some(answer);
     }
 }

@@ -32,8 +32,9 @@ use tollgate_reload::ConfigStatus;
 use tollgate_runtime::drain::Drain;
 use tollgate_runtime::stream::Peer;
 use tollgate_service::authorize::Authorization;
-use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
+use tollgate_service::decide::{ActiveConfig, CallOptions, CallSource, Decider};
 use tollgate_service::http::Http1Bounds;
+use tollgate_telemetry::activity::EventQueue;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::endpoints::{AdminOp, Endpoint};
@@ -62,6 +63,10 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) fn new() -> Self {
+        Self::named("a")
+    }
+
+    pub(super) fn named(name: &str) -> Self {
         let wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
         let clock = Arc::new(ManualClock::starting_at(wall));
         let bounds = Bounds { keys_max: 1_000, bytes_max: 1 << 24 };
@@ -84,6 +89,7 @@ impl Fixture {
         let cluster = Arc::new(FakeCluster::default());
         let registry = Registry::in_memory(Arc::clone(&clock) as _);
         let api = Arc::new(Api::new(ApiParts {
+            name: name.to_owned(),
             cluster: Some(Arc::clone(&cluster) as _),
             decider: Arc::clone(&decider),
             bounds: tollgate_config::Config::empty().bounds.request_bounds(),
@@ -94,9 +100,16 @@ impl Fixture {
             registry: Arc::clone(&registry),
             attached: Arc::default(),
         }));
+        decider.activity().enable(EventQueue::new(Arc::clone(&clock) as _));
+        api.serve_peers();
         let metrics = PrometheusBuilder::new().build_recorder().handle();
         let serve = AdminConnections {
-            handler: Admin { api: Arc::clone(&api), metrics, access: Arc::clone(&access) },
+            handler: Admin {
+                api: Arc::clone(&api),
+                metrics,
+                access: Arc::clone(&access),
+                hosts: Arc::new(["ops.example.com".to_owned()]),
+            },
             http1: Http1Bounds::default(),
             budget: MemoryBudget::new(1 << 20),
             acceptor: TlsAcceptor::plaintext(),
@@ -137,6 +150,7 @@ impl Fixture {
                 (path(&self.rollout()), body.to_owned())
             }
             AdminOp::ChangeCluster => (path(""), r#"{"add": "d"}"#.to_owned()),
+            AdminOp::CreateDashboardLink => (path(""), "{}".to_owned()),
             AdminOp::Explain => (path(""), EXPLAIN.to_owned()),
             AdminOp::ExplainRequest => (path(""), r#"{"url": "http://a/"}"#.to_owned()),
             _ => (path(""), String::new()),
@@ -200,6 +214,18 @@ impl Fixture {
         });
         let search = super::counters::Search { limit: 1, ..Default::default() };
         super::counters::find(&self.decider, &self.registry, &search).counters[0].key.clone()
+    }
+
+    /// Has the decider answer so many calls of Envoy for a user.
+    pub(super) fn decide(&self, user: &str, calls: usize) {
+        let source = Some(CallSource { api: tollgate_telemetry::activity::Api::Rls, parent: None });
+        let (active, options) =
+            (self.decider.active(), CallOptions { source, ..Default::default() });
+        for _ in 0..calls {
+            with_request(user, |request| {
+                self.decider.check(&active, request, options.clone()).block_on().map(drop).unwrap();
+            });
+        }
     }
 
     /// The peer identity and header of a column's caller.

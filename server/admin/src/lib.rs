@@ -4,10 +4,12 @@
 //! the response types are in `tollgate-api`. `socket_server` serves the owner-only Unix socket,
 //! which needs no credentials. [`crate::listener::Admin`] also serves TCP.
 
+mod activity;
 mod api;
 mod cluster;
 mod counter_row;
 mod counters;
+mod dashboard_links;
 mod endpoints;
 mod error;
 mod explain;
@@ -32,8 +34,8 @@ mod tokens;
 mod usage;
 
 pub use api::{Api, ApiParts};
-pub use cluster::ClusterAdmin;
-pub(crate) use endpoints::{Endpoint, EndpointMatch, MatchError, find, find_rpc};
+pub use cluster::{ClusterAdmin, InspectFn};
+pub(crate) use endpoints::{AdminOp, Endpoint, EndpointMatch, MatchError, find, find_rpc};
 pub(crate) use grpc::GrpcService;
 pub use socket_server::{
     CONNECTIONS_MAX as SOCKET_CONNECTIONS_MAX, SocketConnections, SocketServer,
@@ -44,6 +46,8 @@ pub use status::ListenerInfo;
 mod access_tests;
 #[cfg(test)]
 mod audit_tests;
+#[cfg(test)]
+mod dashboard_tests;
 #[cfg(test)]
 mod fake_cluster;
 #[cfg(test)]

@@ -45,6 +45,12 @@ impl ListenerRegistry {
         all.iter_mut().filter(|one| one.name == name).for_each(|one| one.connections = connections);
     }
 
+    /// A listener's address, and whether it speaks TLS.
+    pub(super) fn address_of(&self, name: &str) -> Option<(String, bool)> {
+        let all = self.0.lock();
+        all.iter().find(|one| one.name == name).map(|one| (one.address.clone(), one.tls.is_some()))
+    }
+
     fn views(&self, now: Wall) -> Vec<ListenerView> {
         let view = |listener: &ListenerInfo| ListenerView {
             name: listener.name.to_owned(),

@@ -10,6 +10,7 @@ mod cluster;
 mod completion;
 mod confirm;
 mod counters;
+mod dashboard;
 mod duration;
 pub mod env_flags;
 pub mod environment;
@@ -27,6 +28,8 @@ pub mod output;
 mod reservations;
 mod revocations;
 mod status;
+mod tail;
+mod top;
 mod usage;
 mod version;
 
@@ -59,7 +62,8 @@ Examples:
   tollgate keys create --client acme      make an API key for a customer
   tollgate usage --client acme            what has it spent, and what is left?
   tollgate canary start orders-2          give a new version its first requests
-  tollgate counters find --over           who is being denied right now?
+  tollgate dashboard                      see it run, in a browser
+  tollgate top                            who is being denied right now?
   tollgate explain --domain d --entry user=alice    would this pass, and why?";
 
 const SERVE_HELP: &str = "\
@@ -159,6 +163,12 @@ enum Command {
     /// Print the OpenAPI document of what a node serves over HTTP
     #[command(after_help = OPENAPI_HELP)]
     Openapi,
+    /// Print a link that opens the dashboard once
+    Dashboard(dashboard::DashboardArgs),
+    /// Show the traffic of all nodes, their busiest keys, and who is limited now
+    Top(top::TopArgs),
+    /// Follow the decisions or events of all nodes as they happen
+    Tail(tail::TailArgs),
     /// Show the limits of the node on this machine
     Limits(limits::LimitsArgs),
     /// Find, show and reset live counters of the node on this machine
@@ -251,6 +261,9 @@ pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> 
         Some(Command::Check { files, output, .. }) => check::run(&files, output),
         Some(Command::Schema) => print_document(SCHEMA),
         Some(Command::Openapi) => print_document(openapi::COMMITTED),
+        Some(Command::Dashboard(dashboard)) => dashboard.run(),
+        Some(Command::Top(top)) => top.run(),
+        Some(Command::Tail(tail)) => tail.run(),
         Some(Command::Limits(limits)) => limits.run(),
         Some(Command::Counters(counters)) => counters.run(),
         Some(Command::Keys(keys)) => keys.run(),

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use futures_util::future::BoxFuture;
-use tollgate_admin::ClusterAdmin;
+use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_api::view::ClusterView;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, ChargeOp, Command, HashSlot};
@@ -16,15 +16,16 @@ use tollgate_core::replica::{self, Replica};
 use tollgate_core::store::Slot;
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
-use tollgate_raft::group::{Group, GroupId};
+use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{LEVEL_OF_COLD_STARTS, LEVEL_OF_NOTED_REQUESTS};
-use tollgate_raft::node::{ChangeError, Cluster, ClusterChange};
+use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::decide::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
 use tollgate_telemetry::statistics::Totals;
 
 use super::diagnostics::quorum_loss;
+use super::inspect::Inspector;
 use super::{telemetry, view};
 
 /// The cluster's counters, accessed through this node.
@@ -38,6 +39,8 @@ pub struct ReplicatedLedger {
     level: AtomicU32,
     /// Seconds for which this node has reached no majority of the members.
     no_quorum_secs: AtomicU32,
+    /// The groups that this node led a second ago, one bit each.
+    led: AtomicU64,
 }
 
 /// Seconds without a majority before it is logged, so that one late reply does not count.
@@ -49,8 +52,8 @@ impl ReplicatedLedger {
         let spec = cluster.spec()?;
         let groups = (1..=spec.groups()).map(|id| cluster.group(id)).collect::<Option<_>>()?;
         let level = AtomicU32::new(spec.level());
-        let no_quorum_secs = AtomicU32::new(0);
-        Some(Self { cluster, gateway, secret: spec.key_secret(), groups, level, no_quorum_secs })
+        let (secret, no_quorum_secs, led) = (spec.key_secret(), 0.into(), 0.into());
+        Some(Self { cluster, gateway, secret, groups, level, no_quorum_secs, led })
     }
 
     /// Refreshes the cluster's metrics and feature level. Called once a second.
@@ -60,14 +63,26 @@ impl ReplicatedLedger {
             self.level.store(spec.level(), Ordering::Relaxed);
         }
         if !self.is_removed() {
-            self.log_quorum_change();
+            let status = self.status();
+            self.log_quorum_change(&status);
+            self.log_new_leadership(&status);
+        }
+    }
+
+    /// Logs each group that this node has begun to lead, so that each change is in one log.
+    fn log_new_leadership(&self, status: &ClusterStatus) {
+        let bit = |group: &GroupStatus| 1_u64.rotate_left(group.id);
+        let led = || status.groups.iter().filter(|group| group.state == "leader");
+        let before = self.led.swap(led().fold(0, |all, group| all | bit(group)), Ordering::Relaxed);
+        for group in led().filter(|group| before & bit(group) == 0) {
+            tracing::info!(event = "leader_elected", group = group.id, term = group.term);
         }
     }
 
     /// Logs that the majority is lost, and that it is back, once each.
-    fn log_quorum_change(&self) {
+    fn log_quorum_change(&self, status: &ClusterStatus) {
         let before = self.no_quorum_secs.load(Ordering::Relaxed);
-        let Some(problem) = quorum_loss(&self.status()) else {
+        let Some(problem) = quorum_loss(status) else {
             if before >= NO_QUORUM_LOG_SECS {
                 tracing::info!(event = "cluster_majority_back");
             }
@@ -146,6 +161,15 @@ impl ClusterAdmin for ReplicatedLedger {
     fn backup(&self, dir: PathBuf) -> BoxFuture<'static, Result<(), String>> {
         let cluster = self.cluster.clone();
         Box::pin(async move { cluster.backup(dir).await })
+    }
+
+    fn inspect_peers(&self, query: String) -> BoxFuture<'static, Vec<Inspection>> {
+        let cluster = self.cluster.clone();
+        Box::pin(async move { cluster.inspect_peers(query).await })
+    }
+
+    fn serve_inspections(&self, answer: InspectFn) {
+        self.cluster.set_inspect_handler(Arc::new(Inspector::new(answer)));
     }
 }
 

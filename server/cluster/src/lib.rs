@@ -6,6 +6,7 @@
 
 mod diagnostics;
 mod dialer;
+mod inspect;
 mod lazy_accept;
 mod ledger;
 mod peers;

@@ -19,6 +19,7 @@ const SNAPSHOTS: &str = "tollgate_raft_snapshots_installed_total";
 const KEYS: &str = "tollgate_raft_keys";
 const BYTES: &str = "tollgate_raft_bytes";
 const SESSIONS: &str = "tollgate_raft_sessions";
+const MEMBERS: &str = "tollgate_cluster_members";
 const WAITING: &str = "tollgate_cluster_waiting_calls";
 const CALLS: &str = "tollgate_cluster_calls_total";
 const BATCHES: &str = "tollgate_cluster_batches_total";
@@ -51,6 +52,7 @@ pub(super) fn describe() {
     describe_gauge!(KEYS, "Keys of the group on this node.");
     describe_gauge!(BYTES, "Bytes that the group's keys account for.");
     describe_gauge!(SESSIONS, "Nodes whose last answers the group remembers.");
+    describe_gauge!(MEMBERS, "Members, by whether they answer this node.");
     describe_gauge!(WAITING, "Calls that wait on this node for a batch of the group.");
     describe_counter!(CALLS, "Calls that were put into batches; one over several groups in each.");
     describe_counter!(BATCHES, "Batches that this node made.");
@@ -71,6 +73,10 @@ pub(super) fn describe() {
 pub(super) fn refresh(ledger: &ReplicatedLedger) {
     let status = ledger.status();
     record_refusals(&status);
+    let answers = |id| id == status.id || status.contacts.incarnations.contains(&id);
+    let up = status.members.iter().filter(|member| answers(member.id)).count();
+    gauge!(MEMBERS, "state" => "up").set(up as f64);
+    gauge!(MEMBERS, "state" => "down").set((status.members.len() - up) as f64);
     for status in &status.groups {
         record_group(ledger, status);
     }

@@ -53,6 +53,7 @@ fn an_empty_file_is_every_default() {
         passes_reserved_headers: false,
         admin: "127.0.0.1:6070".parse().unwrap(),
         admin_allow_from: Vec::new(),
+        admin_hosts: Vec::new(),
         admin_tls: None,
         admin_roles: Vec::new(),
         edge: None,

@@ -19,6 +19,11 @@ limits:
     limit: 5
     window: 60s
     algorithm: sliding_window
+  search: # What the demo's own clients spend.
+    by: [client]
+    limit: 60
+    window: 60s
+    algorithm: sliding_window
 tiers:
   pro: {plan: 50/60s}
 providers:

@@ -152,6 +152,8 @@ pub struct Listeners {
     pub admin: SocketAddr,
     /// The admin listener's allowlist.
     pub admin_allow_from: Vec<IpNet>,
+    /// Host names under which it serves the dashboard.
+    pub admin_hosts: Vec<String>,
     /// TLS of the operators' listener.
     pub admin_tls: Option<Tls>,
     /// Roles that certificates give there.

@@ -26,6 +26,7 @@ use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::{Peer, Stream};
 use tollgate_service::authorize::AuthzService;
 use tollgate_service::decide::Decider;
+use tollgate_telemetry::activity::Api;
 
 use self::access_log::AccessLog;
 use self::decider::EdgeDecider;
@@ -75,7 +76,7 @@ impl EdgeServer {
         decided_by: DecidedBy,
         draining: &DrainSignal,
     ) -> anyhow::Result<Self> {
-        let authorize = AuthzService::new(Arc::clone(decider), "edge").with_full_delay();
+        let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let (clock, name) = (Arc::clone(decider.clock()), host_name());
         let decide = move || match decided_by {
@@ -96,10 +97,8 @@ impl EdgeServer {
             // A different secret for each core.
             let secret = (u128::from_ne_bytes(secret) ^ core as u128).to_ne_bytes();
             let clock = Arc::clone(decider.clock());
-            let observer = RequestRecorder::new(
-                decider.statistics(),
-                lines.as_ref().map(|it| it.core_buffer()),
-            );
+            let observer =
+                RequestRecorder::new(&decider, lines.as_ref().map(|it| it.core_buffer()));
             let edge = Rc::new(Edge::new(decide(), secret, clock, Rc::new(observer)));
             let serve = |address: &ListenerState| {
                 BoxServe::new(EdgeHandler {

@@ -43,8 +43,14 @@ impl Decide for LocalDecider {
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
         let auth = auth_request(request);
-        let on_result = |result: AuthzResult<'_>| verdict(request, &auth, &result);
-        let evaluation = self.0.check_with(&snapshot.0, &auth, on_result);
+        let on_result = |result: AuthzResult<'_>| {
+            if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
+                tightest.limit_name(&snapshot.0).into_iter().for_each(|name| trace.set_limit(name));
+            }
+            verdict(request, &auth, &result)
+        };
+        let parent = request.trace.map(|trace| trace.context);
+        let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
             let response = denial_response(request, &Denial::new(DenialKind::Internal, "panic"));
             Verdict::Denied { response, reason: "panic" }
@@ -150,6 +156,8 @@ mod tests {
     use tollgate_core::time::{ManualClock, Wall};
     use tollgate_service::authorize::{SharedAuthState, testing};
 
+    use tollgate_telemetry::activity::Api;
+
     use super::*;
 
     /// Otherwise it would go to one configuration's upstream under the other's rule.
@@ -157,7 +165,7 @@ mod tests {
     fn request_keeps_its_snapshot_across_reload() {
         let decider = testing::decider(Arc::new(ManualClock::starting_at(Wall::default())));
         let (sources, headers) = (SharedAuthState::none(), HeaderMap::new());
-        let edge = LocalDecider(AuthzService::new(Arc::clone(&decider), "edge"));
+        let edge = LocalDecider(AuthzService::new(Arc::clone(&decider), Api::Edge));
         let actions = |snapshot: &Snapshot| {
             let routes = snapshot.routes.iter().map(|(_, route)| route.action.describe());
             routes.collect::<Vec<_>>()
@@ -187,6 +195,7 @@ mod tests {
                 client: None,
                 principal: None,
                 identity: &[],
+                trace: None,
             };
             let verdict = edge.decide(&snapshot, &request).now_or_never().unwrap();
             assert_eq!(matches!(verdict, Verdict::Allowed(_)), is_allowed, "{verdict:?}");

@@ -1,17 +1,19 @@
-//! Records metrics and an access log entry for each finished request.
+//! Records metrics, spans and an access log entry for each finished request.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use ::metrics::Counter;
-use http::{HeaderValue, Version};
+use http::{HeaderMap, HeaderValue, Version};
 use serde::Serialize;
 use tollgate_core::traffic::State;
-use tollgate_edge::{AccessRecord, RequestObserver};
+use tollgate_edge::{AccessRecord, RequestObserver, RequestTrace};
+use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
-use tollgate_telemetry::statistics::{LatencyRecorder, Statistics};
+use tollgate_telemetry::statistics::LatencyRecorder;
 use tollgate_telemetry::time_format::rfc3339;
+use tollgate_telemetry::trace::{OpenSpan, Tracer, edge_spans};
 
 use super::access_log::CoreBuffer;
 use super::leg_metrics::{self, LegLogEntry, LegMetrics};
@@ -25,6 +27,7 @@ pub(super) struct RequestRecorder {
     /// Counters by route and status: looked up once.
     requests: RefCell<HashMap<(Arc<str>, u16), Counter>>,
     legs: LegMetrics,
+    tracer: Arc<Tracer>,
     log: Option<CoreBuffer>,
 }
 
@@ -80,13 +83,19 @@ struct LogEntry<'a> {
 }
 
 impl RequestRecorder {
-    pub(super) fn new(statistics: &Arc<Statistics>, log: Option<CoreBuffer>) -> Self {
+    pub(super) fn new(decider: &Decider, log: Option<CoreBuffer>) -> Self {
+        let (statistics, tracer) = (decider.statistics(), Arc::clone(decider.tracer()));
         let (times, legs) = (statistics.edge.recorder(), LegMetrics::new(Arc::clone(statistics)));
-        Self { times, requests: RefCell::default(), legs, log }
+        Self { times, requests: RefCell::default(), legs, tracer, log }
     }
 }
 
 impl RequestObserver for RequestRecorder {
+    fn start_trace(&self, headers: &HeaderMap) -> Option<Arc<RequestTrace>> {
+        let OpenSpan { context, parent_id } = self.tracer.start(self.tracer.parent(headers))?;
+        Some(Arc::new(RequestTrace::new(context, parent_id)))
+    }
+
     fn on_complete(&self, record: &AccessRecord) {
         self.times.record(record.time_to_headers);
         let route = record.route.clone().unwrap_or_default();
@@ -104,6 +113,9 @@ impl RequestObserver for RequestRecorder {
             metrics::count_retries(record.service.as_deref().unwrap_or(""), record.attempts - 1);
         }
         self.legs.count(record);
+        if let Some(trace) = &record.trace {
+            edge_spans(record, trace).into_iter().for_each(|span| self.tracer.finish(span));
+        }
         if let Some(log) = &self.log {
             log.add(&log_entry(record));
         }

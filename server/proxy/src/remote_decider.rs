@@ -209,6 +209,7 @@ mod tests {
             client: None,
             principal: None,
             identity: &[],
+            trace: None,
         };
         match unavailable(&request, "undecided") {
             Verdict::Denied { response, .. } => response,

@@ -51,11 +51,13 @@ pub enum Action {
     TokensRestored,
     /// A rollout's traffic share changed, or it was paused or ended.
     RolloutChanged,
+    /// A link to the dashboard was made.
+    DashboardLinkCreated,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::CounterReset,
         Self::Refund,
         Self::ReservationReleased,
@@ -71,6 +73,7 @@ impl Action {
         Self::TokensRevoked,
         Self::TokensRestored,
         Self::RolloutChanged,
+        Self::DashboardLinkCreated,
     ];
 
     /// Its name in logs and metrics.
@@ -91,6 +94,7 @@ impl Action {
             Self::TokensRevoked => "tokens_revoked",
             Self::TokensRestored => "tokens_restored",
             Self::RolloutChanged => "rollout_changed",
+            Self::DashboardLinkCreated => "dashboard_link_created",
         }
     }
 }

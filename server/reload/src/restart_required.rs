@@ -26,6 +26,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "listeners.decide.allow_from": listeners.decide_allow_from,
         "listeners.http.allow_from": listeners.http_allow_from,
         "listeners.admin.allow_from": listeners.admin_allow_from,
+        "listeners.admin.hosts": listeners.admin_hosts,
         "listeners.edge.allow_from": listeners.edge_listener.allow_from,
         "listeners.edge.address": listeners.edge,
         "listeners.edge.tls": listeners.edge_listener.tls,

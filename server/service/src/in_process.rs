@@ -41,7 +41,8 @@ async fn run<T>(call: impl Future<Output = Result<T, NativeError>>) -> Result<T,
 }
 
 /// No credentials and no deadline: only the caller's own timeout applies.
-const CALL: CallContext<'_> = CallContext { authorization: None, deadline: None, origin: None };
+const CALL: CallContext<'_> =
+    CallContext { authorization: None, deadline: None, origin: None, parent: None };
 
 impl Decide for InProcess {
     async fn check(&self, check: &Check) -> Result<Decision, Error> {

@@ -7,6 +7,7 @@ use tollgate_auth::{AuthRequest, Headers};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::time::{Clock as _, ManualClock, Wall};
 use tollgate_registry::{KeySpec, Registry};
+use tollgate_telemetry::activity::Api;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
@@ -62,7 +63,7 @@ impl Fixture {
             decider.secret(),
         );
         decider.replace(active.with_authorization(Arc::new(authorization)));
-        Self { clock, authorize: AuthzService::new(decider, "tested"), key }
+        Self { clock, authorize: AuthzService::new(decider, Api::ExtAuthz), key }
     }
 
     /// The status for a key from an address, and whether `Retry-After` is there.
@@ -71,7 +72,7 @@ impl Fixture {
         let source = source.parse().ok();
         let request =
             AuthRequest { host: "a", target: "/", headers, source, ..AuthRequest::default() };
-        let checked = self.authorize.check(&request, None, |result| {
+        let checked = self.authorize.check(&request, crate::CallInfo::default(), |result| {
             let status = result.verdict.outcome.err().map_or(200, |denied| denied.kind.status());
             (status, result.headers.iter().any(|(name, _)| *name == "Retry-After"))
         });

@@ -3,6 +3,7 @@
 mod attached_edges;
 mod auth_config;
 pub mod authorize;
+mod call_info;
 pub mod decide;
 pub mod edge_control;
 pub mod error;
@@ -15,3 +16,7 @@ pub mod native;
 mod origin;
 pub mod respond;
 pub mod rollouts;
+mod upstream_status;
+
+pub use call_info::CallInfo;
+pub use upstream_status::upstream_status;

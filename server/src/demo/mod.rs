@@ -1,9 +1,10 @@
 //! The demo that runs when a node starts without a configuration: an echo upstream, a JWT issuer,
-//! two API keys, and a shop in two versions, the second of which can be broken. Nothing outlives
-//! the process.
+//! API keys, a shop in two versions, the second of which can be broken, and some clients. Nothing
+//! outlives the process.
 
 mod issuer;
 mod shop;
+mod traffic;
 mod upstream;
 
 use std::net::{SocketAddr, TcpListener};
@@ -29,6 +30,15 @@ pub(crate) struct Demo {
 pub(crate) struct DemoKeys {
     pub(crate) free: String,
     pub(crate) pro: String,
+    /// That of the demo's own clients.
+    pub(crate) partner: String,
+}
+
+impl DemoKeys {
+    /// Runs the demo's own clients against these listeners. Never ends.
+    pub(crate) async fn send_traffic(self, edge: SocketAddr, http: SocketAddr) {
+        traffic::run(traffic::Targets { edge, http, key: self.partner }).await;
+    }
 }
 
 impl Demo {
@@ -68,7 +78,11 @@ impl Demo {
                 KeySpec { client: client.into(), tier: tier.map(Into::into), ..KeySpec::default() };
             registry.create_key(issuing, spec, now).await.map(|issued| issued.text)
         };
-        Ok(DemoKeys { free: key("alice", None).await?, pro: key("acme", Some("pro")).await? })
+        Ok(DemoKeys {
+            free: key("alice", None).await?,
+            pro: key("acme", Some("pro")).await?,
+            partner: key("partner", Some("pro")).await?,
+        })
     }
 
     /// Serves the demo upstreams; returns only on error.

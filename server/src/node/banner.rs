@@ -6,7 +6,7 @@ use super::sockets::Addresses;
 use crate::demo::DemoKeys;
 
 /// What listens where, requests worth trying, and what comes next.
-pub(super) fn text(addresses: &Addresses, keys: &DemoKeys) -> String {
+pub(super) fn text(addresses: &Addresses, keys: &DemoKeys, link: &str) -> String {
     let Addresses { decide, http, admin, edge, has_admin_socket } = addresses;
     let decide = decide.as_deref().unwrap_or("");
     let (http, http_host) =
@@ -14,7 +14,7 @@ pub(super) fn text(addresses: &Addresses, keys: &DemoKeys) -> String {
     let admin_host = reachable(*admin);
     let edge = edge.first().map(|edge| (edge, reachable(*edge)));
     let (edge_at, edge) = edge.map_or_else(Default::default, |(at, host)| (at.to_string(), host));
-    let DemoKeys { free, pro } = keys;
+    let DemoKeys { free, pro, .. } = keys;
     let hint = if *has_admin_socket { CLI_HINT } else { NO_SOCKET_HINT };
     // Its commands would reach another node.
     let rollout = if *has_admin_socket { ROLLOUT.replace("$(EDGE)", &edge) } else { String::new() };
@@ -25,7 +25,11 @@ tollgate {version} is ready
   edge    {edge_at:<15}  HTTP for clients: routes, identity, limits, proxy
   decide  {decide:<15}  gRPC: rate limits for Envoy, ext_authz, tollgate.v1
   http    {http:<15}  /v1/check, /json, /healthcheck, forward-auth
-  admin   {admin:<15}  /livez, /readyz, /metrics
+  admin   {admin:<15}  /dashboard/, /livez, /readyz, /metrics
+
+See who is limited, and why. The link opens once, and some clients start then:
+
+  {link}
 
 Try the edge, with a small service behind it that says what it was asked.
 Without a key, with one that has 5 requests in any minute (the 6th gets 429),
@@ -80,7 +84,7 @@ answer from two services goes on, and says which part is missing.
 
 /// How to go on where the command line reaches this node.
 const CLI_HINT: &str = "\
-`tollgate status`, `usage`, `limits`, `counters` and `explain` look into this
+`tollgate dashboard`, `top`, `tail`, `status` and `explain` look into this
 node.";
 
 /// The hint without an admin socket; usually another node of this user has it.
@@ -101,10 +105,12 @@ fn reachable(address: SocketAddr) -> String {
 mod tests {
     use super::*;
 
+    const LINK: &str = "http://127.0.0.1:65535/dashboard/#link=0123456789abcdef0123456789abcdef";
+
     /// Keys as long as real ones.
     fn keys() -> DemoKeys {
         let key = format!("tg_{}_{}", "a".repeat(10), "b".repeat(49));
-        DemoKeys { free: key.clone(), pro: key }
+        DemoKeys { free: key.clone(), pro: key.clone(), partner: key }
     }
 
     #[test]
@@ -118,7 +124,7 @@ mod tests {
             has_admin_socket: true,
         };
         for has_admin_socket in [true, false] {
-            let text = text(&Addresses { has_admin_socket, ..addresses.clone() }, &keys());
+            let text = text(&Addresses { has_admin_socket, ..addresses.clone() }, &keys(), LINK);
             let wide: Vec<_> = text.lines().filter(|line| line.chars().count() > 80).collect();
             assert_eq!(wide, [""; 0]);
             assert_eq!(text.contains("look into this\nnode."), has_admin_socket, "{text}");
@@ -134,7 +140,7 @@ mod tests {
             edge: vec!["[::]:8000".parse().unwrap()],
             has_admin_socket: true,
         };
-        let text = text(&addresses, &keys());
+        let text = text(&addresses, &keys(), LINK);
         let curls: Vec<_> = text.lines().filter(|line| line.starts_with("  curl ")).collect();
         assert_eq!(curls.len(), 12);
         assert!(curls[0].ends_with("http://localhost:8000/api/v2/users/7/orders"));

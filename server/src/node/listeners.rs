@@ -43,6 +43,8 @@ const EXTRA_RUNTIMES: usize = 5;
 
 /// The listeners' dependencies.
 pub(super) struct ListenerDeps {
+    /// What operators call this process.
+    pub(super) name: String,
     pub(super) decider: Arc<Decider>,
     pub(super) health: Health,
     pub(super) metrics: PrometheusHandle,
@@ -75,6 +77,7 @@ pub(super) struct Listeners {
     pub(super) callers: CallerCores,
     pub(super) operators: AdminCores,
     pub(super) acceptors: Acceptors,
+    pub(super) api: Arc<Api>,
     /// What keeps certificates in step with their files.
     pub(super) renewals: Vec<CertReloader>,
 }
@@ -100,7 +103,7 @@ impl Listeners {
         addresses: &Addresses,
         socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
-        let (shares, budget) = (parts.shares, parts.budget);
+        let (shares, budget, at) = (parts.shares, parts.budget, &config.listeners);
         let body_bytes_max = config.bounds.message_bytes_max;
         let (clock, mut renewals) = (Arc::clone(parts.decider.clock()), Vec::new());
         let mut acceptor = |name, tls: &Option<Tls>, protocol| -> anyhow::Result<TlsAcceptor> {
@@ -110,38 +113,28 @@ impl Listeners {
             renewals.push(renewal);
             Ok(acceptor)
         };
-        let at = &config.listeners;
         let decide_tls = acceptor("decide", &at.decide_tls, Protocol::H2)?;
         let edges =
             edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
         let edge = start_edge(config, &edges, &parts)?;
         let native = native(config, &parts.decider, &parts.access);
         let edges = edge_control_service(config, &parts);
-        let ListenerDeps { decider, health, metrics, state, status, access, .. } = parts;
+        let api = admin_api(config, &parts);
+        let ListenerDeps { decider, health, metrics, state, access, .. } = parts;
         let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
         let services = DecideServices { health, native: native.clone(), edges, budget };
         let decide = decide(config, &decider, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http_native = native.for_listener(at.http_access());
         let http = HttpServer {
-            handler: decide_http(config, &decider, http_native, state.clone()),
+            handler: decide_http(config, &decider, http_native, state),
             bounds: bounds.for_forward_auth(),
             budget,
             acceptor: acceptor("http", &at.http_tls, Protocol::Http1)?,
             draining: callers,
         };
-        let api = Arc::new(Api::new(tollgate_admin::ApiParts {
-            cluster: parts.cluster,
-            registry: parts.registry,
-            bounds: config.bounds.request_bounds(),
-            ledger: config.ledger,
-            decider,
-            state,
-            config: status,
-            access: Arc::clone(&access),
-            attached: parts.attached,
-        }));
-        let handler = Admin { api: Arc::clone(&api), metrics, access };
+        let handler =
+            Admin { api: Arc::clone(&api), metrics, access, hosts: at.admin_hosts.clone().into() };
         let acceptor = acceptor("admin", &at.admin_tls, Protocol::Either)?;
         let admin =
             AdminConnections { handler, http1: bounds, budget, acceptor, draining: operators };
@@ -158,9 +151,15 @@ impl Listeners {
         let admin = Cores::start(admin_options(shares), move |_| admin.clone().boxed())?;
         let operators = AdminCores { admin, socket: socket.transpose()? };
         let page = page.map(|(_, acceptor)| acceptor);
-        let acceptors =
-            Acceptors::new(&callers, &operators, page, api, native, AllowLists::new(config));
-        Ok(Self { callers, operators, acceptors, renewals })
+        let acceptors = Acceptors::new(
+            &callers,
+            &operators,
+            page,
+            Arc::clone(&api),
+            native,
+            AllowLists::new(config),
+        );
+        Ok(Self { callers, operators, acceptors, api, renewals })
     }
 }
 
@@ -180,6 +179,24 @@ impl AdminCores {
             served.join();
         }
     }
+}
+
+/// The admin API, which also answers the other members' dashboards.
+fn admin_api(config: &Config, parts: &ListenerDeps) -> Arc<Api> {
+    let api = Arc::new(Api::new(tollgate_admin::ApiParts {
+        name: parts.name.clone(),
+        cluster: parts.cluster.clone(),
+        registry: Arc::clone(&parts.registry),
+        bounds: config.bounds.request_bounds(),
+        ledger: config.ledger,
+        decider: Arc::clone(&parts.decider),
+        state: parts.state.clone(),
+        config: parts.status.clone(),
+        access: Arc::clone(&parts.access),
+        attached: Arc::clone(&parts.attached),
+    }));
+    api.serve_peers();
+    api
 }
 
 /// Registers the listeners with the admin API and the metrics.

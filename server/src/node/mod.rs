@@ -35,6 +35,7 @@ use tollgate_reload::{LoadedConfig, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::{SharedAuthState, authorization};
 use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
 
 use self::access::open_access;
@@ -64,11 +65,12 @@ pub(crate) enum Greeting {
 ///
 /// # Errors
 /// If an address cannot be bound or the operating system refuses a thread or a handler.
-pub(crate) fn run(loaded: LoadedConfig, greeting: Greeting) -> anyhow::Result<()> {
-    start(loaded, greeting, EarlyExit::start()?)
-}
-
-fn start(loaded: LoadedConfig, greeting: Greeting, early_exit: EarlyExit) -> anyhow::Result<()> {
+pub(crate) fn run(
+    loaded: LoadedConfig,
+    greeting: Greeting,
+    events: EventQueue,
+) -> anyhow::Result<()> {
+    let early_exit = EarlyExit::start()?;
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
     let config = local_config(&file, member, role);
@@ -76,10 +78,7 @@ fn start(loaded: LoadedConfig, greeting: Greeting, early_exit: EarlyExit) -> any
     let metrics = metrics::install();
     let clock = Arc::new(SystemClock::start());
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
-    let mut inherited = match role {
-        Role::Edge { takes_over: true } => InheritedSockets::request().context("taking over")?,
-        _ => None,
-    };
+    let mut inherited = inherit_sockets(role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
     let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
     let registry = Arc::new(Registry::new(Arc::clone(&any_clock), persists_records(&config)));
@@ -98,14 +97,13 @@ fn start(loaded: LoadedConfig, greeting: Greeting, early_exit: EarlyExit) -> any
         .transpose()?;
     let secret = joined.as_ref().map_or_else(fresh_secret, |joined| Ok(joined.key_secret()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let sources = SharedAuthState::new(Arc::clone(&registry), runtime.handle().clone());
-    let sources = if role == Role::Node { sources } else { sources.without_fetching() };
-    let sources = Arc::new(sources);
+    let sources = auth_sources(&registry, &runtime, role);
     let domains = origin.is_loaded().then_some(domains);
     let active = initial_config(domains, &config, &sources, &secret);
     let decider = Arc::new(decider(&config, active, secret, joined.as_ref(), &clock));
+    let name = node_name(&config, member);
+    let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
-    let shares = shares(&config, role);
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let page = telemetry::bind(&config)?;
     let reload = {
@@ -113,9 +111,10 @@ fn start(loaded: LoadedConfig, greeting: Greeting, early_exit: EarlyExit) -> any
         Reload::prepare(origin, &file, &decider, &access, Arc::clone(&sources), clock)?
     };
     let start = Startup {
+        name,
         greeting,
         health,
-        shares,
+        shares: shares(&config, role),
         budget,
         page,
         access,
@@ -132,8 +131,17 @@ fn start(loaded: LoadedConfig, greeting: Greeting, early_exit: EarlyExit) -> any
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     // All calls have been answered.
     joined.into_iter().for_each(ClusterHandle::shutdown);
+    otlp.into_iter().for_each(tollgate_otlp::Exporter::shutdown);
     single_node.into_iter().for_each(SingleNode::shutdown);
     result
+}
+
+/// The sockets of the edge that this process replaces, if it does.
+fn inherit_sockets(role: Role) -> anyhow::Result<Option<InheritedSockets>> {
+    match role {
+        Role::Edge { takes_over: true } => InheritedSockets::request().context("taking over"),
+        _ => Ok(None),
+    }
 }
 
 /// Binds the listeners of this role, beside the admin ones that are bound already.
@@ -149,6 +157,16 @@ fn bind_sockets(
         Role::Node => Sockets::for_node(config, admin, admin_socket),
         Role::Edge { .. } => runtime.block_on(Sockets::for_edge(config, admin, inherited)),
     }
+}
+
+/// What authorization reads beside the configuration. A standalone edge fetches no keys.
+fn auth_sources(
+    registry: &Arc<Registry>,
+    runtime: &tokio::runtime::Runtime,
+    role: Role,
+) -> Arc<SharedAuthState> {
+    let sources = SharedAuthState::new(Arc::clone(registry), runtime.handle().clone());
+    Arc::new(if role == Role::Node { sources } else { sources.without_fetching() })
 }
 
 /// The initial configuration; unloaded if there are no domains.
@@ -197,6 +215,12 @@ fn local_config(file: &Config, member: Option<&str>, role: Role) -> Config {
         }
         None => file.clone(),
     }
+}
+
+/// What operators call this process: as a member by its name, else by its host's.
+fn node_name(config: &Config, member: Option<&str>) -> String {
+    let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
+    own.map_or_else(|| tollgate_proxy::host_name().to_string(), |(name, _)| name.to_owned())
 }
 
 /// A random key secret for a single node.

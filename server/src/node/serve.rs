@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
+use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
 use tollgate_listen::budget::MemoryBudget;
@@ -32,10 +33,12 @@ use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
 use super::{Greeting, banner};
-use crate::demo::Demo;
+use crate::demo::{Demo, DemoKeys};
 
 /// Everything prepared at startup.
 pub(super) struct Startup {
+    /// What operators call this process.
+    pub(super) name: String,
     pub(super) greeting: Greeting,
     pub(super) health: HealthPolicy,
     pub(super) shares: FdShares,
@@ -77,6 +80,7 @@ pub(super) async fn serve(
     let telemetry =
         start_telemetry(config, start.page, budget, &decider, &metrics, &reload, &shutdown)?;
     let parts = ListenerDeps {
+        name: start.name,
         decider: Arc::clone(&decider),
         health: health.clone(),
         metrics,
@@ -95,10 +99,10 @@ pub(super) async fn serve(
         decided_by: if start.role == Role::Node { DecidedBy::Local } else { DecidedBy::Nodes },
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
-    let Listeners { callers, operators, acceptors, renewals } = listeners;
+    let Listeners { callers, operators, acceptors, api, renewals } = listeners;
     start.sources.first_fetch().await;
     announce(&state, &addresses);
-    let demo = print_banner(start.greeting, &addresses, &start.registry, &decider).await?;
+    let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
     start.inherited.map(InheritedSockets::notify_ready).transpose().context("taking over")?;
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
@@ -115,7 +119,7 @@ pub(super) async fn serve(
         result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
         () = ticker.run() => {}
         () = reload.run() => {}
-        served = serve_demo(demo) => served?,
+        served = serve_demo(demo, &addresses, &api) => served?,
         () = start.rollouts.run(&decider, &start.registry, &attached) => {}
         () = maintain_upstreams(&decider) => {}
         result = tls::renew(renewals) => result?,
@@ -207,19 +211,37 @@ async fn print_banner(
     addresses: &Addresses,
     registry: &Registry,
     decider: &Decider,
-) -> anyhow::Result<Option<Demo>> {
+    api: &Api,
+) -> anyhow::Result<Option<(Demo, DemoKeys)>> {
     let Greeting::Banner(demo) = greeting else { return Ok(None) };
     let active = decider.active();
     let keys =
         Demo::create_keys(registry, &active.authorization.issuing, decider.clock().wall()).await?;
+    // Whoever started the demo owns its admin socket, and is to try every button.
+    let owner = rustix::process::getuid().as_raw();
+    let link = api.dashboard_url(owner, tollgate_api::role::Role::Operator)?;
     // Whoever closed standard output does not want the banner.
-    let _ = std::io::stdout().write_all(banner::text(addresses, &keys).as_bytes());
-    Ok(Some(demo))
+    let _ = std::io::stdout().write_all(banner::text(addresses, &keys, &link).as_bytes());
+    Ok(Some((demo, keys)))
 }
 
-async fn serve_demo(demo: Option<Demo>) -> anyhow::Result<()> {
-    match demo {
-        Some(demo) => demo.serve().await,
-        None => std::future::pending().await,
+/// Serves the demo's upstreams. Its clients start once somebody watches, so that until then the node
+/// counts only what its user sends.
+async fn serve_demo(
+    demo: Option<(Demo, DemoKeys)>,
+    addresses: &Addresses,
+    api: &Api,
+) -> anyhow::Result<()> {
+    let Some((demo, keys)) = demo else { return std::future::pending().await };
+    let clients = async {
+        api.first_reader().await;
+        match addresses.edge.first().zip(addresses.http) {
+            Some((edge, http)) => keys.send_traffic(*edge, http).await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        served = demo.serve() => served,
+        () = clients => Ok(()),
     }
 }

@@ -17,8 +17,9 @@ use tollgate_service::grpc::{
 };
 use tollgate_service::http::{DecideHttp, NativeHttp};
 use tollgate_service::native::{self, NativeApi};
+use tollgate_telemetry::activity::Api;
 
-fn rate_limit(config: &Config, decider: &Arc<Decider>, api: &'static str) -> RateLimit {
+fn rate_limit(config: &Config, decider: &Arc<Decider>, api: Api) -> RateLimit {
     RateLimit::new(Arc::clone(decider), config.bounds.request_bounds(), api)
 }
 
@@ -41,9 +42,9 @@ pub(super) fn decide_http(
     state: HealthState,
 ) -> DecideHttp {
     let (statistics, clock) = (decider.statistics(), decider.clock());
-    let authorize = AuthzService::new(Arc::clone(decider), "forward_auth");
+    let authorize = AuthzService::new(Arc::clone(decider), Api::ForwardAuth);
     DecideHttp {
-        rate_limit: rate_limit(config, decider, "json"),
+        rate_limit: rate_limit(config, decider, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
         state,
@@ -69,8 +70,8 @@ pub(super) fn decide(
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
-    let (rate_limit, health) = (rate_limit(config, decider, "rls"), health.service());
-    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(decider), "ext_authz"));
+    let (rate_limit, health) = (rate_limit(config, decider, Api::Rls), health.service());
+    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(decider), Api::ExtAuthz));
     let services = Services { rate_limit, authorization, native, edges, health };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
     move |_| {

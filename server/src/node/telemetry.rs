@@ -1,4 +1,4 @@
-//! Runs the statsd exporter and the listener for the reference's Prometheus metrics.
+//! Runs the exporters for statsd and OTLP, and the listener for the reference's Prometheus metrics.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tollgate_admin::listener::RatelimitPage;
 use tollgate_config::Config;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::TlsAcceptor;
-use tollgate_reload::ConfigStatus;
+use tollgate_reload::{ConfigStatus, Role};
 use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options};
 use tollgate_runtime::drain::DrainSignal;
@@ -19,6 +19,8 @@ use tollgate_runtime::listen;
 use tollgate_runtime::stream::Listener;
 use tollgate_service::decide::Decider;
 use tollgate_service::http::{Http1Bounds, HttpServer};
+use tollgate_telemetry::activity::EventQueue;
+use tollgate_telemetry::metrics::set_ledger_info;
 use tollgate_telemetry::statistics::statsd::Exporter;
 
 /// Connections of scrapers.
@@ -35,6 +37,31 @@ pub(super) fn bind(config: &Config) -> anyhow::Result<Option<TcpListener>> {
     let Some(page) = &config.telemetry.ratelimit_prometheus else { return Ok(None) };
     let listener = listen::tcp(page.address);
     listener.map(Some).context("telemetry.ratelimit_prometheus.address")
+}
+
+/// Starts to record recent activity, and to export over OTLP if the variables ask for it.
+pub(super) fn start_recording(
+    config: &Config,
+    role: Role,
+    name: &str,
+    decider: &Arc<Decider>,
+    metrics: &PrometheusHandle,
+    events: EventQueue,
+) -> anyhow::Result<Option<tollgate_otlp::Exporter>> {
+    decider.activity().enable(events);
+    if role == Role::Node {
+        let tollgate_config::Ledger { keys_max, bytes_max, .. } = config.ledger;
+        set_ledger_info(decider.ledger().is_replicated(), keys_max, bytes_max);
+    }
+    let (measured, metrics) = (Arc::clone(decider), metrics.clone());
+    let sources = tollgate_otlp::Sources {
+        tracer: Arc::clone(decider.tracer()),
+        render_metrics: Box::new(move || measured.render_metrics(&metrics)),
+        clock: Arc::clone(decider.clock()),
+        instance: name.to_owned(),
+    };
+    let settings = tollgate_otlp::Settings::from_env(&|name| std::env::var(name).ok());
+    tollgate_otlp::Exporter::start(settings, sources).context("the OTLP exporter")
 }
 
 /// Telemetry's dependencies.

@@ -1,8 +1,12 @@
-//! Metrics and statistics, exported to Prometheus and statsd.
+//! What a node says about itself: metrics for Prometheus and statsd, samples of recent activity,
+//! spans, and the log's output.
 
+pub mod activity;
 pub mod catch_panic;
 mod ledger;
 pub mod metrics;
+mod sampler;
 pub mod statistics;
 pub mod subscriber;
 pub mod time_format;
+pub mod trace;

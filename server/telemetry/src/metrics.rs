@@ -4,12 +4,14 @@
 mod authorization;
 mod connections;
 mod edge;
+mod node;
 mod process;
 pub mod ratelimit;
 mod traffic;
 
 use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::PrometheusBuilder;
+pub use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_proto::rls::RateLimitResponse;
@@ -20,7 +22,8 @@ pub use self::connections::{refused_peers, set_connections, set_connections_max}
 pub use self::edge::{
     count_lost_lines, count_retries, count_undecided, edge_leg_requests, edge_requests,
 };
-pub use self::process::process;
+pub use self::node::{count_exports, set_dropped, set_ledger_info, set_time};
+pub(crate) use self::process::process;
 pub use self::traffic::{
     EndpointGauges, RolloutGauges, count_verdict, rollout_requests, set_attached,
 };
@@ -336,6 +339,7 @@ fn describe() {
     authorization::describe();
     connections::describe();
     edge::describe();
+    node::describe();
     traffic::describe();
     describe_counter!(DECISIONS, "Requests decided, by API and verdict.");
     describe_counter!(ERRORS, "Requests that got no decision, by API and reason.");

@@ -15,6 +15,13 @@ pub fn rfc3339(wall: Wall) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
+/// The same to the millisecond: `2026-11-24T11:13:05.042Z`.
+pub fn rfc3339_millis(wall: Wall) -> String {
+    let mut text = rfc3339(wall);
+    text.pop();
+    text + &format!(".{:03}Z", wall.as_nanos() / 1_000_000 % 1_000)
+}
+
 /// Seconds with three decimals, rounded up: a nonzero duration never reads as zero.
 pub fn seconds(duration: Duration) -> f64 {
     let millis = duration.as_nanos().div_ceil(1_000_000);

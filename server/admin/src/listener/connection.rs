@@ -100,12 +100,13 @@ impl AdminConnections {
     ) -> impl Future<Output = ()> + 'static {
         let (handler, auth) = (self.handler.clone(), Arc::new(auth));
         let watched = Arc::clone(&auth);
-        let limits = BodyLimits { bounds: self.http1, budget: self.budget };
+        let (bounds, budget, draining) = (self.http1, self.budget, self.draining.clone());
+        let limits = Arc::new(BodyLimits { bounds, budget, draining });
         let service = service_fn(move |request: Request<Incoming>| {
-            let (handler, auth) = (handler.clone(), Arc::clone(&auth));
+            let (handler, auth, limits) = (handler.clone(), Arc::clone(&auth), Arc::clone(&limits));
             let in_use = handle.start_request();
             let response = async move {
-                let response = handler.call(request, &auth, limits).await;
+                let response = handler.call(request, &auth, &limits).await;
                 drop(in_use);
                 response
             };

@@ -36,13 +36,17 @@ impl ConnectionAuth {
 
     /// Authenticates a call with these headers; the caller must have some role.
     pub(super) fn caller(&self, headers: &HeaderMap) -> Result<Caller, AccessError> {
-        let identity =
-            if self.is_certificate_valid() { &self.identity } else { &PeerIdentity::Expired };
-        let caller = self.access.authenticate_admin(headers, identity)?;
+        let caller = self.access.authenticate_admin(headers, self.identity())?;
         caller.require_role(Role::Viewer).inspect_err(|reason| {
             self.access.log_forbidden(Some(&caller.actor), self.listener(), reason);
         })?;
         Ok(caller)
+    }
+
+    /// Like [`Self::caller`], where having no role is no failure to count or log.
+    pub(super) fn identify(&self, headers: &HeaderMap) -> Option<Caller> {
+        let caller = self.access.identify_admin(headers, self.identity());
+        caller.ok().filter(|caller| caller.role.is_some())
     }
 
     /// Like [`Self::caller`], but requires `role`.
@@ -77,6 +81,10 @@ impl ConnectionAuth {
             had_role = has_role;
             tokio::time::sleep(RECHECK_INTERVAL).await;
         }
+    }
+
+    fn identity(&self) -> &PeerIdentity {
+        if self.is_certificate_valid() { &self.identity } else { &PeerIdentity::Expired }
     }
 
     fn is_certificate_valid(&self) -> bool {

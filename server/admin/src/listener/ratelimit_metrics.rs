@@ -10,7 +10,6 @@ use tollgate_service::decide::Decider;
 use tollgate_service::http::connection::{Body, Handler};
 use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic;
-use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::TimeUnit;
 
 /// Answers scrapers.
@@ -44,8 +43,7 @@ impl RatelimitPage {
     fn page(&self) -> String {
         let loads = self.status.snapshot().loads();
         let mut page = self.decider.statistics().ratelimit_metrics(loads, self.unit);
-        page.push_str(&metrics::process());
-        page.push_str(&self.decider.statistics().render(&self.metrics, &self.decider.totals()));
+        page.push_str(&self.decider.render_metrics(&self.metrics));
         page
     }
 }

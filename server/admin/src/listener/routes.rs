@@ -1,10 +1,11 @@
-//! The admin listeners. Probes, metrics and limits are public; everything under `/v1/` and every
+//! The admin listeners. Probes, metrics, limits and the dashboard's files are public;
+//! everything under `/v1/` and every
 //! gRPC method needs a role.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
@@ -12,16 +13,20 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_api::openapi;
 use tollgate_listen::budget::{MemoryBudget, MeteredBody};
 use tollgate_listen::call_peer;
-use tollgate_registry::access::{AccessControl, AccessError, Actor, AuthnError, Caller};
+use tollgate_registry::access::{AccessControl, Actor, Caller, SESSION_HEADER};
+use tollgate_runtime::drain::DrainSignal;
 use tollgate_service::http::connection::{Body, BodyError, Http1Bounds};
 use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 
+use super::browser::{self, BrowserError};
 use super::connection_auth::ConnectionAuth;
+use super::dashboard;
+use super::refusal::refuse;
 use crate::listener::grpc;
-use crate::{Api, Endpoint, EndpointMatch, MatchError};
+use crate::{AdminOp, Api, Endpoint, EndpointMatch, MatchError, activity};
 
-const PATHS: &str = "/livez, /readyz, /metrics, /stats, /rlconfig and /openapi.yaml, and with credentials what is below /v1/";
+const PATHS: &str = "/dashboard/, /livez, /readyz, /metrics, /stats, /rlconfig and /openapi.yaml, and with credentials what is below /v1/";
 
 /// Answers operators and their probes.
 #[derive(Clone)]
@@ -32,13 +37,35 @@ pub struct Admin {
     pub metrics: PrometheusHandle,
     /// Access control.
     pub access: Arc<AccessControl>,
+    /// Host names under which the dashboard is served.
+    pub hosts: Arc<[String]>,
 }
 
-/// Limits on request bodies.
-#[derive(Clone, Copy, Debug)]
+/// Any response, also a stream.
+type AdminResponse = Response<tonic::body::Body>;
+
+/// Limits on the bodies of requests and of streamed responses.
+#[derive(Debug)]
 pub(super) struct BodyLimits {
     pub(super) bounds: Http1Bounds,
     pub(super) budget: MemoryBudget,
+    pub(super) draining: DrainSignal,
+}
+
+impl BodyLimits {
+    /// Reads the body of a method that has one.
+    async fn read(&self, head: &Parts, incoming: Incoming) -> Result<Bytes, Box<FullResponse>> {
+        if !matches!(head.method, Method::POST | Method::PATCH) {
+            return Ok(Bytes::new());
+        }
+        Body::new(incoming, self.budget, self.bounds).read().await.map_err(|error| {
+            let (status, reason) = match error {
+                BodyError::OverBudget(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_room"),
+                _ => (StatusCode::BAD_REQUEST, "bad_request"),
+            };
+            Box::new(respond::error(status, reason, &error.to_string()))
+        })
+    }
 }
 
 impl Admin {
@@ -47,8 +74,8 @@ impl Admin {
         &self,
         request: Request<Incoming>,
         auth: &Arc<ConnectionAuth>,
-        limits: BodyLimits,
-    ) -> Response<tonic::body::Body> {
+        limits: &BodyLimits,
+    ) -> AdminResponse {
         if is_grpc(&request) {
             let request = request.map(|body| MeteredBody::grpc(body, limits.budget));
             let caller = match auth.caller(request.headers()) {
@@ -59,42 +86,103 @@ impl Admin {
             let response = grpc::call(&self.api, request, caller, auth).await;
             return self.log_denied(response, &who, verb, auth);
         }
-        let response = if request.headers().len() > limits.bounds.headers_max {
+        let (head, incoming) = request.into_parts();
+        let path = head.uri.path();
+        let response = if head.headers.len() > limits.bounds.headers_max {
             let message = format!("more than {} header fields", limits.bounds.headers_max);
             respond::error(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "bad_request", &message)
+        } else if path == "/v1" || path.starts_with("/v1/") {
+            return self.authenticate(head, incoming, auth, limits).await;
+        } else if path.starts_with(dashboard::ROOT) {
+            self.handle_dashboard(&head, incoming, auth, limits).await
         } else {
-            self.handle(request, auth, limits).await
+            self.handle_public(&head)
         };
         response.map(tonic::body::Body::new)
     }
 
-    async fn handle(
+    /// Reveals nothing about a path below `/v1/`, and reads no body, before authentication.
+    async fn authenticate(
         &self,
-        request: Request<Incoming>,
-        auth: &ConnectionAuth,
-        limits: BodyLimits,
-    ) -> FullResponse {
-        let path = request.uri().path();
-        if path == "/v1" || path.starts_with("/v1/") {
-            // Reveal nothing about a path, and read no body, before authentication.
-            return match auth.caller(request.headers()) {
-                Ok(caller) => {
-                    let (method, path) = (request.method().as_str(), request.uri().path());
-                    let verb = crate::find(method, path).ok().map(|route| route.endpoint);
-                    let response = self.handle_api(request, &caller, auth, limits).await;
-                    self.log_denied(response, &caller.actor, verb, auth)
-                }
-                Err(refused) => refuse(&refused),
-            };
+        head: Parts,
+        incoming: Incoming,
+        auth: &Arc<ConnectionAuth>,
+        limits: &BodyLimits,
+    ) -> AdminResponse {
+        let refusal = match (auth.caller(&head.headers), self.check_browser(&head)) {
+            (Err(refused), _) => refuse(&refused),
+            (Ok(caller), Err(error)) => self.refuse_browser(error, Some(&caller.actor), auth),
+            (Ok(caller), Ok(())) => {
+                let verb = crate::find(head.method.as_str(), head.uri.path());
+                let verb = verb.ok().map(|route| route.endpoint);
+                let response = self.handle_api(head, incoming, &caller, auth, limits).await;
+                let response =
+                    response.unwrap_or_else(|error| (*error).map(tonic::body::Body::new));
+                return self.log_denied(response, &caller.actor, verb, auth);
+            }
+        };
+        refusal.map(tonic::body::Body::new)
+    }
+
+    /// Checks a call whose credentials a browser may have added by itself.
+    fn check_browser(&self, head: &Parts) -> Result<(), BrowserError> {
+        if head.headers.contains_key(AUTHORIZATION) {
+            return Ok(());
         }
+        if head.headers.contains_key(SESSION_HEADER) {
+            browser::check_host(head, &self.hosts)?;
+        }
+        browser::check_origin(head)
+    }
+
+    fn refuse_browser(
+        &self,
+        error: BrowserError,
+        who: Option<&Actor>,
+        auth: &ConnectionAuth,
+    ) -> FullResponse {
+        self.access.log_forbidden(who, auth.listener(), &error);
+        respond::error(StatusCode::FORBIDDEN, "permission_denied", &error.to_string())
+    }
+
+    async fn handle_dashboard(
+        &self,
+        head: &Parts,
+        incoming: Incoming,
+        auth: &ConnectionAuth,
+        limits: &BodyLimits,
+    ) -> FullResponse {
+        if let Err(error) = browser::check_host(head, &self.hosts).and(browser::check_origin(head))
+        {
+            return self.refuse_browser(error, None, auth);
+        }
+        match head.method {
+            _ if head.uri.path() != dashboard::SESSION => dashboard::file(head),
+            Method::GET => dashboard::session(auth.identify(&head.headers).as_ref()),
+            Method::POST => match limits.read(head, incoming).await {
+                Ok(body) => dashboard::sign_in(&self.access, head, &body),
+                Err(refusal) => *refusal,
+            },
+            Method::DELETE => dashboard::sign_out(&self.access, head),
+            _ => respond::method_not_allowed("GET, POST, DELETE"),
+        }
+    }
+
+    fn handle_public(&self, head: &Parts) -> FullResponse {
+        let path = head.uri.path();
         let is_public = matches!(
             path,
             "/" | "/livez" | "/readyz" | "/metrics" | "/stats" | "/rlconfig" | openapi::PATH
         );
-        if is_public && !matches!(*request.method(), Method::GET | Method::HEAD) {
+        if is_public && !matches!(head.method, Method::GET | Method::HEAD) {
             return respond::method_not_allowed("GET, HEAD");
         }
+        let kinds = head.headers.get(ACCEPT).map(HeaderValue::as_bytes);
         match path {
+            "/dashboard" => dashboard::redirect(),
+            "/" if kinds.is_some_and(|kinds| kinds.starts_with(b"text/html")) => {
+                dashboard::redirect()
+            }
             "/" => respond::text(StatusCode::OK, format!("{PATHS}\n")),
             // Alive as long as it can say so; never a matter of quorum or configuration.
             "/livez" => respond::text(StatusCode::OK, "OK\n"),
@@ -127,43 +215,32 @@ impl Admin {
 
     async fn handle_api(
         &self,
-        request: Request<Incoming>,
+        head: Parts,
+        incoming: Incoming,
         caller: &Caller,
-        auth: &ConnectionAuth,
-        limits: BodyLimits,
-    ) -> FullResponse {
-        let (head, incoming) = request.into_parts();
-        let route = match crate::find(head.method.as_str(), head.uri.path()) {
-            Ok(route) => route,
-            Err(MatchError::Method(methods)) => return respond::method_not_allowed(&methods),
-            Err(MatchError::Path(paths)) => {
-                let message = format!("no {}; there are {paths}", head.uri.path());
-                return respond::error(StatusCode::NOT_FOUND, "not_found", &message);
-            }
-        };
-        if let Err(forbidden) = caller.require_role(route.endpoint.role) {
-            return refuse(&forbidden.into());
+        auth: &Arc<ConnectionAuth>,
+        limits: &BodyLimits,
+    ) -> Result<AdminResponse, Box<FullResponse>> {
+        let route =
+            crate::find(head.method.as_str(), head.uri.path()).map_err(|error| match error {
+                MatchError::Method(methods) => respond::method_not_allowed(&methods),
+                MatchError::Path(paths) => {
+                    let message = format!("no {}; there are {paths}", head.uri.path());
+                    respond::error(StatusCode::NOT_FOUND, "not_found", &message)
+                }
+            })?;
+        let role = route.endpoint.role;
+        caller.require_role(role).map_err(|forbidden| refuse(&forbidden.into()))?;
+        if route.endpoint.op == AdminOp::Activity && activity::is_requested(&head.headers) {
+            let (auth, headers) = (Arc::clone(auth), head.headers.clone());
+            let is_authorized = Box::new(move || auth.identify(&headers).is_some());
+            let stream = self.api.stream_activity(&head, is_authorized, &limits.draining);
+            return stream.map_err(|error| error.to_response().into());
         }
-        // Bodies of other methods are not read.
-        let body = if matches!(head.method, Method::POST | Method::PATCH) {
-            Body::new(incoming, limits.budget, limits.bounds).read().await
-        } else {
-            Ok(Bytes::new())
-        };
-        match body {
-            // The caller may have lost its role while the body came.
-            Ok(body) => match auth.caller_as(route.endpoint.role, &head.headers) {
-                Ok(caller) => self.run(route, &head, body, caller).await,
-                Err(refused) => refuse(&refused),
-            },
-            Err(error @ BodyError::OverBudget(_)) => {
-                let message = error.to_string();
-                respond::error(StatusCode::SERVICE_UNAVAILABLE, "no_room", &message)
-            }
-            Err(error) => {
-                respond::error(StatusCode::BAD_REQUEST, "bad_request", &error.to_string())
-            }
-        }
+        let body = limits.read(&head, incoming).await?;
+        // The caller may have lost its role while the body came.
+        let caller = auth.caller_as(role, &head.headers).map_err(|refused| refuse(&refused))?;
+        Ok(self.run(route, &head, body, caller).await.map(tonic::body::Body::new))
     }
 
     async fn run(
@@ -207,36 +284,12 @@ impl Admin {
 
     fn render_metrics(&self) -> String {
         self.api.refresh_cluster_metrics();
-        let decider = self.api.decider();
-        decider.statistics().render(&self.metrics, &decider.totals())
-    }
-}
-
-/// Without credentials it is the same for every path and method, so that nothing can be learned.
-fn refuse(refusal: &AccessError) -> FullResponse {
-    let message = refusal.to_string();
-    match refusal {
-        // Other credentials would not help.
-        AccessError::Unauthenticated(AuthnError::Stale) => {
-            respond::error(StatusCode::SERVICE_UNAVAILABLE, "stale_tokens", &message)
-        }
-        AccessError::Unauthenticated(_) => {
-            let mut response =
-                respond::error(StatusCode::UNAUTHORIZED, "unauthenticated", &message);
-            response.headers_mut().insert(WWW_AUTHENTICATE, BEARER);
-            response
-        }
-        AccessError::Forbidden(_) => {
-            respond::error(StatusCode::FORBIDDEN, "permission_denied", &message)
-        }
+        self.api.decider().render_metrics(&self.metrics)
     }
 }
 
 /// [`tonic::Code::PermissionDenied`] on the wire.
 const PERMISSION_DENIED: &[u8] = b"7";
-
-/// The only supported authentication scheme (RFC 6750 §3).
-const BEARER: HeaderValue = HeaderValue::from_static("Bearer");
 
 /// Whether a call is of gRPC, which is HTTP/2 only.
 fn is_grpc<B>(request: &Request<B>) -> bool {

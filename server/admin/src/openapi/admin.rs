@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
 use tollgate_api::view;
 
-use super::explain;
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;
+use super::{activity, explain};
 use crate::cluster::ClusterRequest;
 use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::keys::request::{
@@ -28,8 +28,8 @@ pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
     ENDPOINTS.iter().map(|verb| OperationBuilder { verb, schemas }.build()).collect()
 }
 
-struct OperationBuilder<'a> {
-    verb: &'static Endpoint,
+pub(super) struct OperationBuilder<'a> {
+    pub(super) verb: &'static Endpoint,
     schemas: &'a mut Schemas,
 }
 
@@ -83,12 +83,13 @@ impl OperationBuilder<'_> {
             AdminOp::ListRevocations | AdminOp::Revoke | AdminOp::Unrevoke => revocations(self),
             AdminOp::Usage => usage(self),
             AdminOp::ListRollouts | AdminOp::ChangeRollout => rollouts(self),
+            AdminOp::Activity | AdminOp::CreateDashboardLink => activity::operation(self),
             _ => keys(self),
         }
     }
 
     /// With a body of this shape.
-    fn with_body<Body: JsonSchema, Reply: JsonSchema>(
+    pub(super) fn with_body<Body: JsonSchema, Reply: JsonSchema>(
         self,
         id: &'static str,
         about: &str,
@@ -99,7 +100,7 @@ impl OperationBuilder<'_> {
         operation
     }
 
-    fn returning<Reply: JsonSchema>(self, id: &'static str, about: &str) -> Operation {
+    pub(super) fn returning<Reply: JsonSchema>(self, id: &'static str, about: &str) -> Operation {
         let Self { verb, schemas } = self;
         let response = json_response("It was done.", &schemas.response::<Reply>());
         let operation = Operation {
@@ -321,7 +322,7 @@ impl Operation {
     }
 
     /// Adds a query parameter.
-    fn query(self, name: &str, about: &str, schema: &Value) -> Self {
+    pub(super) fn query(self, name: &str, about: &str, schema: &Value) -> Self {
         let mut operation = self.parameter("query", name, about, schema);
         if let Some(parameter) = operation.parameters.last_mut() {
             parameter["allowEmptyValue"] = true.into();
@@ -337,7 +338,7 @@ impl Operation {
     }
 
     /// Adds the dry run parameter.
-    fn dry_run(self) -> Self {
+    pub(super) fn dry_run(self) -> Self {
         let about = "Only say what would be changed. Default: false.";
         self.query("dry_run", about, &boolean())
     }

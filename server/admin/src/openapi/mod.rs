@@ -4,6 +4,7 @@
 //! `decisions`, `admin` and `plain` say what no type says: what an operation is called, which
 //! errors it has and who may call it. `/json` is envoyproxy/ratelimit's and stays out.
 
+mod activity;
 mod admin;
 mod decisions;
 mod explain;

@@ -2,6 +2,7 @@
 //!
 //! They are API: a field is added, never renamed. Nothing here decides or looks anything up.
 
+mod activity;
 mod authorization;
 mod cluster;
 mod keys;
@@ -11,6 +12,10 @@ mod traffic;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::activity::{
+    Activity, BreakerRow, DashboardLink, DecisionRow, EdgeRow, EdgeStatus, EndpointRow, EventRow,
+    KeyHits, LimitTraffic, NearCounter, NodeRow, RouteRow, TrafficRow,
+};
 pub use self::authorization::{
     ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView, MetCounter,
     ProviderSays,

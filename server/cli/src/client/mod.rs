@@ -25,7 +25,7 @@ use self::transport::{AdminRequest, TransportError};
 pub(super) use self::watch::Watch;
 use super::error::{CliError, next};
 use super::exit::Cause;
-use super::output::{JsonOutput, Output, Style, print_err, sanitize};
+use super::output::{JsonOutput, Output, Style, print_err, print_out, sanitize};
 
 /// The command to suggest for an unknown name, by request path.
 const LISTS: [(&str, &str); 7] = [
@@ -76,6 +76,30 @@ impl AdminClient {
         table: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), CliError> {
         self.output.print(response, names, table)
+    }
+
+    /// The same without breaking lines at the terminal's width.
+    pub(super) fn print_unwrapped<T: DeserializeOwned>(
+        &self,
+        response: &JsonOutput,
+        names: impl FnOnce(&T) -> Vec<String>,
+        text: impl FnOnce(&T, &Style) -> String,
+    ) -> Result<(), CliError> {
+        if !self.output.is_human() {
+            return self.print(response, names, text);
+        }
+        print_out(&(text(&response.read()?, &self.output.style()) + "\n"))
+    }
+
+    /// Prints one item of a stream: a line, or a YAML document.
+    pub(super) fn print_item<T: DeserializeOwned>(
+        &self,
+        item: &JsonOutput,
+        names: impl FnOnce(&T) -> Vec<String>,
+        line: impl FnOnce(&T, &Style) -> String,
+    ) -> Result<(), CliError> {
+        print_out(self.output.separator().trim_start())?;
+        self.print_unwrapped(item, names, line)
     }
 
     /// Opens a session for several requests.

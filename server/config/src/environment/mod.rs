@@ -32,7 +32,9 @@ pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
 
 /// The variables that are set to something and that a configuration in a file overrides.
 pub fn overridden(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
-    set_variables(env, |effect| !matches!(effect, Effect::Ignored(_)))
+    let mut names = set_variables(env, |effect| !matches!(effect, Effect::Ignored(_)));
+    names.retain(|name| variables::TRACING.iter().all(|variable| variable.name != *name));
+    names
 }
 
 /// Why a start without a configuration uses the variables although a file is present: one of them

@@ -39,7 +39,7 @@ impl Variable {
 
 /// Every variable, in the order of the documentation.
 pub fn variables() -> impl Iterator<Item = &'static Variable> {
-    [LISTENERS, CONFIGURATION, RESPONSES, XDS, STATISTICS, BACKENDS].into_iter().flatten()
+    [LISTENERS, CONFIGURATION, RESPONSES, XDS, STATISTICS, TRACING, BACKENDS].into_iter().flatten()
 }
 
 /// The one with this name, if there is one.
@@ -54,8 +54,6 @@ pub(super) const fn variable(
 ) -> Variable {
     Variable { name, default, effect }
 }
-
-const NO_TRACING: Effect = Ignored("tracing is not here yet");
 
 const LISTENERS: &[Variable] = &[
     variable(
@@ -342,15 +340,31 @@ const STATISTICS: &[Variable] = &[
         "false",
         Honoured("ratelimit_service_response_time_seconds is in milliseconds"),
     ),
-    variable("TRACING_ENABLED", "false", NO_TRACING),
-    variable("TRACING_SERVICE_NAME", "RateLimit", NO_TRACING),
-    variable("TRACING_SERVICE_NAMESPACE", "", NO_TRACING),
-    variable("TRACING_SERVICE_INSTANCE_ID", "", NO_TRACING),
-    variable("TRACING_EXPORTER_PROTOCOL", "http", NO_TRACING),
-    variable("TRACING_SAMPLING_RATE", "1", NO_TRACING),
-    variable("OTEL_EXPORTER_OTLP_ENDPOINT", "", NO_TRACING),
-    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", NO_TRACING),
-    variable("OTEL_EXPORTER_OTLP_CERTIFICATE", "", NO_TRACING),
-    variable("OTEL_EXPORTER_OTLP_HEADERS", "", NO_TRACING),
-    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", NO_TRACING),
+];
+
+/// These apply with a configuration file, too.
+pub(super) const TRACING: &[Variable] = &[
+    variable("TRACING_ENABLED", "false", Honoured("true exports spans; false exports none")),
+    variable(
+        "TRACING_SERVICE_NAME",
+        "RateLimit",
+        Honoured("service.name; tollgate if it is not set"),
+    ),
+    variable("TRACING_SERVICE_NAMESPACE", "", Honoured("service.namespace")),
+    variable("TRACING_SERVICE_INSTANCE_ID", "", Honoured("service.instance.id")),
+    variable("TRACING_EXPORTER_PROTOCOL", "http", Honoured("http or grpc")),
+    variable(
+        "TRACING_SAMPLING_RATE",
+        "1",
+        Honoured("the part of calls without a parent that gets a span"),
+    ),
+    variable(
+        "OTEL_EXPORTER_OTLP_ENDPOINT",
+        "",
+        Honoured("the collector; it also turns the export on"),
+    ),
+    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", Honoured("the same for spans alone")),
+    variable("OTEL_EXPORTER_OTLP_CERTIFICATE", "", Honoured("CAs that verify the collector")),
+    variable("OTEL_EXPORTER_OTLP_HEADERS", "", Honoured("headers of each export")),
+    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", Honoured("milliseconds that an export may take")),
 ];

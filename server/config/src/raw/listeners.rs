@@ -235,6 +235,9 @@ pub(crate) struct RawAdminListener {
     /// Addresses and networks whose connections are taken, as `10.0.0.0/8`; others are closed at once. Default:
     /// empty, everybody's. At most 1000.
     pub(crate) allow_from: Vec<String>,
+    /// Host names under which browsers may open the dashboard, without a port. IP addresses and
+    /// `localhost` always may. Default: none. At most 1000.
+    pub(crate) hosts: Vec<String>,
     /// TLS. Without it, tokens travel in the clear. Default: none.
     pub(crate) tls: RawTls,
     /// Roles that client certificates give. Goes with `tls.client_ca`. The greatest role of those
@@ -251,6 +254,7 @@ impl Default for RawAdminListener {
         Self {
             address: "127.0.0.1:6070".to_owned(),
             allow_from: Vec::new(),
+            hosts: Vec::new(),
             tls: RawTls::default(),
             roles: Vec::new(),
             tokens_file: String::new(),

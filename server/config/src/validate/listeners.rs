@@ -75,6 +75,7 @@ impl Validator<'_> {
             edge_connection: self.connection_config(&section.key("edge"), &raw.edge, base_dir),
             admin: admin.unwrap_or(unused),
             admin_allow_from: self.allow_from(&section.key("admin"), &raw.admin.allow_from),
+            admin_hosts: self.host_names(&section.key("admin").key("hosts"), &raw.admin.hosts),
             admin_tls: self.tls(&section.key("admin"), &raw.admin.tls, base_dir),
             admin_roles: self.roles(&section.key("admin"), &raw.admin),
             tokens_file: (!raw.admin.tokens_file.is_empty())
@@ -87,6 +88,24 @@ impl Validator<'_> {
         let section = listener.key("allow_from");
         let fits = self.check_len(&section, raw.len(), raw::ALLOW_FROM_MAX);
         if fits { self.networks(&section, raw) } else { Vec::new() }
+    }
+
+    /// DNS names, without ports or wildcards.
+    fn host_names(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<String> {
+        if !self.check_len(section, raw.len(), raw::ALLOW_FROM_MAX) {
+            return Vec::new();
+        }
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        for (index, name) in raw.iter().enumerate() {
+            if name.is_empty() || !name.bytes().all(is_allowed) {
+                let message = format!(
+                    "expected a host name without scheme or port, as `ops.example.com`, found \"{}\"",
+                    excerpt(name)
+                );
+                self.issues.push(self.document.issue(&section.index(index), message));
+            }
+        }
+        raw.to_vec()
     }
 
     /// Addresses and networks.

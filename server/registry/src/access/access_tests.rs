@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tollgate_core::time::{ManualClock, Wall};
 
+use tollgate_api::role::{PermissionSet, Role};
+
 use super::*;
 
 const LISTENER: ListenerPermissions =

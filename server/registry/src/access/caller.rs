@@ -40,6 +40,11 @@ pub enum Actor {
         /// The subject alternative name that a role is given to.
         san: Arc<str>,
     },
+    /// By a session of the dashboard, from a link that the admin socket has made.
+    Dashboard {
+        /// The socket's user.
+        uid: u32,
+    },
     /// As a cluster member acting on its own.
     Node {
         /// The member's name.
@@ -80,6 +85,7 @@ impl fmt::Display for Actor {
             Self::Socket { uid } => write!(f, "socket:{uid}"),
             Self::Token { id, name } => write!(f, "token:{id}:{name}"),
             Self::Certificate { san } => write!(f, "certificate:{san}"),
+            Self::Dashboard { uid } => write!(f, "dashboard:{uid}"),
             Self::Node { name } => write!(f, "node:{name}"),
         }
     }
@@ -119,6 +125,14 @@ pub enum AuthnError {
         "the certificate of this connection has expired, or its CA is no longer trusted; reconnect with a valid one"
     )]
     CertificateExpired,
+    /// No such link to the dashboard.
+    #[error(
+        "this link has been opened before, or has expired: `tollgate dashboard` prints another"
+    )]
+    LinkUsed,
+    /// No such session of the dashboard.
+    #[error("this session has ended: sign in again")]
+    SessionEnded,
 }
 
 impl AuthnError {
@@ -127,7 +141,7 @@ impl AuthnError {
         match self {
             Self::Missing | Self::MissingFor(_) => "missing",
             Self::Malformed => "malformed",
-            Self::Unknown => "unknown",
+            Self::Unknown | Self::LinkUsed | Self::SessionEnded => "unknown",
             Self::Expired => "expired",
             Self::Stale => "stale",
             Self::CertificateExpired => "certificate",

@@ -1,4 +1,5 @@
-//! Access control: bearer tokens, client certificates and the admin socket; roles and permissions.
+//! Access control: bearer tokens, client certificates, the admin socket and the dashboard's
+//! sessions; roles and permissions.
 //!
 //! It authenticates callers ([`AccessControl::authenticate`], `AccessControl::authenticate_admin`)
 //! and authorizes them ([`Caller::require`], [`Caller::require_role`]). Adapters use it only for
@@ -8,6 +9,8 @@ mod caller;
 mod cluster_tokens;
 mod denial_throttle;
 mod file_format;
+mod sessions;
+mod sign_in;
 mod token;
 mod token_set;
 mod token_store;
@@ -21,7 +24,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
-use tollgate_api::role::{ListenerPermissions, Permission, PermissionSet, Role};
+use tollgate_api::role::{ListenerPermissions, Permission};
 use tollgate_config::CertificateRole;
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};
@@ -34,6 +37,9 @@ use tollgate_telemetry::metrics;
 pub use self::caller::{AccessError, Actor, AuthnError, Caller, ForbiddenError};
 pub use self::cluster_tokens::ClusterTokens;
 use self::denial_throttle::{DenialCounts, DenialThrottle};
+use self::sessions::Sessions;
+pub use self::sessions::{LINK_TTL, SESSION_COOKIE, SESSION_HEADER, SESSION_TTL, SessionSecret};
+pub use self::sign_in::{SignIn, SignInError};
 pub use self::token::Token;
 use self::token_store::TokenStore;
 pub use self::token_store::{TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec};
@@ -77,6 +83,7 @@ pub struct AccessControl {
     roles: ArcSwap<Vec<CertificateRole>>,
     clock: Arc<dyn Clock>,
     denials: DenialThrottle,
+    sessions: Sessions,
 }
 
 impl AccessControl {
@@ -92,7 +99,13 @@ impl AccessControl {
     ) -> Result<Self, TokensFileError> {
         let tokens = TokenStore::open(tokens_file.map(TokensFile::new))?;
         let roles = ArcSwap::from_pointee(roles);
-        Ok(Self { tokens, roles, clock, denials: DenialThrottle::default() })
+        Ok(Self {
+            tokens,
+            roles,
+            clock,
+            denials: DenialThrottle::default(),
+            sessions: Sessions::default(),
+        })
     }
 
     /// Shares the tokens with the other members of a cluster.
@@ -128,7 +141,13 @@ impl AccessControl {
     /// No tokens, no roles and no persistence.
     pub fn empty(clock: Arc<dyn Clock>) -> Self {
         let (tokens, roles) = (TokenStore::in_memory(), ArcSwap::default());
-        Self { tokens, roles, clock, denials: DenialThrottle::default() }
+        Self {
+            tokens,
+            roles,
+            clock,
+            denials: DenialThrottle::default(),
+            sessions: Sessions::default(),
+        }
     }
 
     /// Replaces the certificate roles from the next request on, also for open connections.
@@ -197,7 +216,8 @@ impl AccessControl {
         }
     }
 
-    /// Authenticates a caller of the admin API by its token, else by its connection.
+    /// Authenticates a caller of the admin API by its token, else by its session, else by its
+    /// connection.
     ///
     /// # Errors
     /// [`AuthnError`], as for [`AccessControl::authenticate`]; also if no credential grants a role,
@@ -207,17 +227,29 @@ impl AccessControl {
         headers: &HeaderMap,
         peer: &PeerIdentity,
     ) -> Result<Caller, AuthnError> {
+        self.identify_admin(headers, peer).map_err(|error| self.refuse(error, peer.listener()))
+    }
+
+    /// The same without counting or logging a failure.
+    ///
+    /// # Errors
+    /// As of [`AccessControl::authenticate_admin`].
+    pub fn identify_admin(
+        &self,
+        headers: &HeaderMap,
+        peer: &PeerIdentity,
+    ) -> Result<Caller, AuthnError> {
         if matches!(peer, PeerIdentity::Expired) {
-            return Err(self.refuse(AuthnError::CertificateExpired, peer.listener()));
+            return Err(AuthnError::CertificateExpired);
         }
         let mut credentials = headers.get_all(AUTHORIZATION).iter();
-        let caller = match (credentials.next(), credentials.next()) {
+        match (credentials.next(), credentials.next()) {
             (Some(credential), None) => self.caller_from_token(credential),
+            (None, _) if headers.contains_key(SESSION_HEADER) => self.caller_from_session(headers),
             (None, _) => self.caller_from_peer(peer).ok_or(AuthnError::Missing),
             // Two headers are ambiguous.
             (Some(_), Some(_)) => Err(AuthnError::Malformed),
-        };
-        caller.map_err(|error| self.refuse(error, peer.listener()))
+        }
     }
 
     /// All tokens, the oldest first.
@@ -258,13 +290,7 @@ impl AccessControl {
 
     fn caller_from_token(&self, credential: &HeaderValue) -> Result<Caller, AuthnError> {
         let text = bearer(credential.as_bytes()).ok_or(AuthnError::Malformed)?;
-        let TokenRecord { id, name, role, permissions, .. } = self.tokens.find(text, self.now())?;
-        let of_role = role.map_or(PermissionSet::NONE, Role::permissions);
-        Ok(Caller {
-            actor: Actor::Token { id, name },
-            role,
-            permissions: permissions.union(of_role),
-        })
+        self.tokens.find(text, self.now()).map(Caller::from)
     }
 
     fn caller_from_peer(&self, peer: &PeerIdentity) -> Option<Caller> {
@@ -323,6 +349,13 @@ impl AccessControl {
             suppressed,
             "{message}"
         );
+    }
+}
+
+impl From<TokenRecord> for Caller {
+    fn from(TokenRecord { id, name, role, permissions, .. }: TokenRecord) -> Self {
+        let permissions = role.map_or(permissions, |role| permissions.union(role.permissions()));
+        Self { actor: Actor::Token { id, name }, role, permissions }
     }
 }
 

@@ -66,11 +66,19 @@ impl fmt::Debug for Token {
     }
 }
 
+impl PartialEq for Digest {
+    fn eq(&self, other: &Self) -> bool {
+        self.ct_eq(other)
+    }
+}
+
+impl Eq for Digest {}
+
 impl Digest {
     /// Matches no secret; compared against for unknown tokens, to take the same time.
     pub(super) const NONE: Self = Self([0; digest::SHA256_OUTPUT_LEN]);
 
-    fn from_secret(secret: &[u8]) -> Self {
+    pub(super) fn from_secret(secret: &[u8]) -> Self {
         let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
         bytes.copy_from_slice(digest::digest(&digest::SHA256, secret).as_ref());
         Self(bytes)

@@ -122,17 +122,27 @@ impl TokenStore {
     /// Verifies the token `text` at `now` (seconds since the UNIX epoch).
     pub(super) fn find(&self, text: &[u8], now: u64) -> Result<TokenRecord, AuthnError> {
         let token = Token::parse(text).ok_or(AuthnError::Malformed)?;
+        self.verify(token.id(), &token.digest(), now)
+    }
+
+    /// The same for a token's ID and the digest of its secret.
+    pub(super) fn verify(
+        &self,
+        id: &str,
+        digest: &Digest,
+        now: u64,
+    ) -> Result<TokenRecord, AuthnError> {
         let set = self.local.load();
-        let shared = self.shared.as_ref().and_then(|shared| shared.find(token.id()));
+        let shared = self.shared.as_ref().and_then(|shared| shared.find(id));
         let found = match &shared {
             // The records may not have it yet.
-            _ if set.revoked.contains_key(token.id()) => None,
+            _ if set.revoked.contains_key(id) => None,
             Some(TokenState::Revoked) => None,
             Some(TokenState::Active(record)) => Some(record),
-            None => set.tokens.get(token.id()),
+            None => set.tokens.get(id),
         };
         // Hash and compare for unknown IDs too, so timing reveals nothing.
-        let is_valid = token.digest().ct_eq(found.map_or(&Digest::NONE, |record| &record.digest));
+        let is_valid = digest.ct_eq(found.map_or(&Digest::NONE, |record| &record.digest));
         // Once this member has caught up, a token without a record cannot have been revoked
         // elsewhere.
         let is_in_doubt = |by: &ClusterTokens| {

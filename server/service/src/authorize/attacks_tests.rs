@@ -91,7 +91,8 @@ impl Fixture {
         let verdict =
             self.0.authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let status = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
-        let result = AuthzResult { verdict, headers: Vec::new(), id: DecisionId(1) };
+        let result =
+            AuthzResult { tightest: None, verdict, headers: Vec::new(), id: DecisionId(1) };
         let reply = response(&request, result);
         assert_eq!(reply.status.unwrap().code == 0, status == 200);
         status

@@ -20,7 +20,7 @@ use crate::origin::Origin;
 const CHARS_MAX: usize = 256;
 
 /// These end the path; what follows may be a secret (`;jsessionid=…`, `?key=…`, `#access_token=…`).
-const PATH_DELIMITERS: [char; 3] = [';', '?', '#'];
+pub(super) const PATH_DELIMITERS: [char; 3] = [';', '?', '#'];
 
 /// The most denials logged per second, so that they cannot flood the log.
 const DENIALS_PER_SECOND: u64 = 100;

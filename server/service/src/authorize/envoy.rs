@@ -71,7 +71,7 @@ fn context(attributes: &AttributeContext) -> Vec<(&str, &str)> {
 
 /// Encodes a verdict.
 pub(crate) fn response(request: &AuthRequest<'_>, result: AuthzResult<'_>) -> CheckResponse {
-    let AuthzResult { verdict, headers, id } = result;
+    let AuthzResult { verdict, headers, id, .. } = result;
     let mut response = match &verdict.outcome {
         Ok(allowed) => allow(request, allowed),
         Err(denial) => denied(request, denial),

@@ -38,7 +38,12 @@ fn authorizer() -> Authorizer {
 }
 
 fn authz_result(verdict: Verdict<'_>) -> AuthzResult<'_> {
-    AuthzResult { verdict, headers: vec![("RateLimit", "1".into())], id: DecisionId(1) }
+    AuthzResult {
+        tightest: None,
+        verdict,
+        headers: vec![("RateLimit", "1".into())],
+        id: DecisionId(1),
+    }
 }
 
 /// E1.

@@ -99,7 +99,7 @@ impl ProxyKind {
         request: &AuthRequest<'_>,
         result: &AuthzResult<'_>,
     ) -> FullResponse {
-        let AuthzResult { verdict, headers, id } = result;
+        let AuthzResult { verdict, headers, id, .. } = result;
         let mut response = match &verdict.outcome {
             Err(denied) => self.refuse(denied),
             Ok(allowed) => self.allow(request, allowed),

@@ -15,7 +15,7 @@ use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_proto::ratelimit::for_each_header;
 
-use crate::decide::{ActiveConfig, CallOptions, Decider};
+use crate::decide::{ActiveConfig, CallOptions, Decider, Tightest};
 
 /// Rate limit response headers.
 pub(crate) type Headers = Vec<(&'static str, String)>;
@@ -32,6 +32,22 @@ pub(super) struct LimitResult {
     pub(super) denied: Option<Denial>,
     /// How long until the exhausted limits reset.
     exhausted_for: Option<Duration>,
+    /// The counter that mattered most.
+    pub(super) tightest: Option<Tightest>,
+}
+
+/// A verdict, and what its limits add to it.
+pub(super) struct LimitedVerdict<'v> {
+    pub(super) verdict: Verdict<'v>,
+    pub(super) headers: Headers,
+    pub(super) tightest: Option<Tightest>,
+}
+
+impl<'v> LimitedVerdict<'v> {
+    /// A verdict that no limit has a part in.
+    pub(super) const fn unlimited(verdict: Verdict<'v>, headers: Headers) -> Self {
+        Self { verdict, headers, tightest: None }
+    }
 }
 
 /// Limits paired with one request's values for their keys.
@@ -120,10 +136,10 @@ impl RequestLimits<'_> {
     }
 
     /// The verdict after all limits of its route were charged, or none.
-    pub(super) async fn after_auth<'v>(&self, verdict: Verdict<'v>) -> (Verdict<'v>, Headers) {
+    pub(super) async fn after_auth<'v>(&self, verdict: Verdict<'v>) -> LimitedVerdict<'v> {
         let allowed = match &verdict.outcome {
             Ok(allowed) if !allowed.limits().is_empty() => allowed,
-            Ok(_) => return (verdict, Headers::new()),
+            Ok(_) => return LimitedVerdict::unlimited(verdict, Headers::new()),
             Err(denied) => {
                 let failed = &self.active.authorization.failed;
                 let is_failed =
@@ -131,7 +147,7 @@ impl RequestLimits<'_> {
                 if is_failed && !failed.is_empty() {
                     self.charge(failed, &Identity::default(), "", None).await;
                 }
-                return (verdict, Headers::new());
+                return LimitedVerdict::unlimited(verdict, Headers::new());
             }
         };
         let route = verdict.route.map_or("", |route| &**route);
@@ -143,12 +159,16 @@ impl RequestLimits<'_> {
                 Box::pin(self.charge_previous(previous, allowed.limits(), &identity, route)).await
             }
         };
-        match result.denied {
+        let LimitResult { headers, denied, tightest, .. } = result;
+        match denied {
             Some(denied) if denied.kind == DenialKind::Unavailable && allowed.fails_open() => {
-                (verdict, vec![(names::DEGRADED, "1".to_owned())])
+                LimitedVerdict::unlimited(verdict, vec![(names::DEGRADED, "1".to_owned())])
             }
-            Some(denied) => (Verdict { outcome: Err(denied), ..verdict }, result.headers),
-            None => (verdict, result.headers),
+            Some(denied) => {
+                let verdict = Verdict { outcome: Err(denied), ..verdict };
+                LimitedVerdict { verdict, headers, tightest }
+            }
+            None => LimitedVerdict { verdict, headers, tightest },
         }
     }
 
@@ -175,7 +195,8 @@ impl RequestLimits<'_> {
                 RequestLimits { decider, active: previous, previous: None, request, deadline };
             let result = limits.charge(&removed, identity, route, None).await;
             if current.is_empty() || result.denied.is_some() {
-                return result;
+                // Its limit's id means another limit in the active configuration.
+                return LimitResult { tightest: None, ..result };
             }
         }
         self.charge(&current, identity, route, None).await
@@ -193,7 +214,7 @@ impl RequestLimits<'_> {
         let entries = matched.entries();
         let descriptors = matched.descriptors(&entries, identity, charge);
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let options = CallOptions { deadline: self.deadline, idempotency_key: None };
+        let options = CallOptions { deadline: self.deadline, ..CallOptions::default() };
         match self.decider.check(self.active, &request, options).await {
             Ok(checked) => {
                 let is_over = checked.decision.overall == Code::OverLimit;
@@ -204,11 +225,12 @@ impl RequestLimits<'_> {
                     headers: headers(&checked.decision, checked.now),
                     denied,
                     exhausted_for,
+                    tightest: Tightest::find(&checked.plan, &checked.outcomes),
                 }
             }
             Err(error) => {
                 let denied = Some(Denial::new(DenialKind::Unavailable, error.reason()));
-                LimitResult { headers: Headers::new(), denied, exhausted_for: None }
+                LimitResult { headers: Headers::new(), denied, exhausted_for: None, tightest: None }
             }
         }
     }

@@ -10,6 +10,7 @@ mod decision_log;
 mod envoy;
 mod forward_auth;
 mod limits;
+mod observe;
 mod passthrough;
 #[cfg(test)]
 mod path_tests;
@@ -24,7 +25,10 @@ use std::sync::Arc;
 use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
 use tollgate_core::limit::headers::RETRY_AFTER;
 use tollgate_core::time::Monotonic;
+use tollgate_core::trace::TraceContext;
+use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
+use tollgate_telemetry::trace::Tracer;
 
 pub use self::build::authorization;
 use self::decision_log::DecisionLogger;
@@ -34,14 +38,15 @@ pub(crate) use self::envoy::{
 };
 pub(crate) use self::forward_auth::ProxyKind;
 pub use self::limits::MatchedLimits;
-use self::limits::{Headers, LimitResult, RequestLimits};
+use self::limits::{Headers, LimitResult, LimitedVerdict, RequestLimits};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 use self::route_version::RouteVersion;
 pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::shared_state::SharedAuthState;
 pub use crate::auth_config::Authorization;
-use crate::decide::{ActiveConfig, Decider};
+use crate::call_info::CallInfo;
+use crate::decide::{ActiveConfig, Decider, Tightest};
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
 
@@ -51,6 +56,8 @@ pub struct AuthzResult<'a> {
     pub verdict: Verdict<'a>,
     /// Rate limit headers.
     pub headers: Headers,
+    /// The counter that denied the request, or that has the least left.
+    pub tightest: Option<Tightest>,
     pub(crate) id: DecisionId,
 }
 
@@ -58,6 +65,7 @@ pub struct AuthzResult<'a> {
 #[derive(Clone)]
 pub struct AuthzService {
     decider: Arc<Decider>,
+    api: Api,
     metrics: AuthCounters,
     log: DecisionLogger,
     /// What the calling proxy forwards unchanged.
@@ -88,10 +96,11 @@ impl DecisionId {
 
 impl AuthzService {
     /// Creates a service whose metrics are labelled `api`.
-    pub fn new(decider: Arc<Decider>, api: &'static str) -> Self {
-        let (metrics, log) = (AuthCounters::new(api), DecisionLogger::new(api));
+    pub fn new(decider: Arc<Decider>, api: Api) -> Self {
+        let (metrics, log) = (AuthCounters::new(api.name()), DecisionLogger::new(api.name()));
         Self {
             decider,
+            api,
             metrics,
             log,
             passthrough: Passthrough::Nothing,
@@ -114,31 +123,41 @@ impl AuthzService {
         self.decider.snapshot()
     }
 
-    /// Authorizes a request and has `respond` encode the result. Charges its limits, by `deadline`
-    /// at the latest on a cluster.
+    /// Reads callers' trace contexts.
+    pub(crate) fn tracer(&self) -> &Tracer {
+        self.decider.tracer()
+    }
+
+    /// Authorizes a request and has `respond` encode the result. Charges its limits, by the call's
+    /// deadline at the latest on a cluster.
     pub(crate) async fn check<R>(
         &self,
         request: &AuthRequest<'_>,
-        deadline: Option<Monotonic>,
+        call: CallInfo,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> R {
         let (response, delay) = {
             let active = self.decider.active();
             let version = self.route_version(&active, request);
-            self.evaluate(&active, version, request, deadline, respond).await
+            let call =
+                CallInfo { parent: call.parent.or_else(|| self.client_span(request)), ..call };
+            self.evaluate(&active, version, request, call, respond).await
         };
         after_delay(response, delay).await
     }
 
-    /// The same for a request that is forwarded by the routes of `active`.
+    /// The same for a request that is forwarded by the routes of `active`; `parent` is the edge's
+    /// span, if it has sampled the request.
     pub async fn check_with<R>(
         &self,
         active: &ActiveConfig,
         request: &AuthRequest<'_>,
+        parent: Option<TraceContext>,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> R {
+        let call = CallInfo { deadline: None, parent };
         let (response, delay) =
-            self.evaluate(active, RouteVersion::Newest, request, None, respond).await;
+            self.evaluate(active, RouteVersion::Newest, request, call, respond).await;
         after_delay(response, delay).await
     }
 
@@ -147,16 +166,20 @@ impl AuthzService {
         active: &ActiveConfig,
         version: RouteVersion,
         request: &AuthRequest<'_>,
-        deadline: Option<Monotonic>,
+        call: CallInfo,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> (R, Option<Delay>) {
+        let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let (now, previous) = (self.decider.clock().wall(), version.previous());
         let limits = RequestLimits { decider: &self.decider, active, previous, request, deadline };
-        let (mut verdict, mut headers) = match (limits.before_auth().await, version.denial()) {
-            (Some(LimitResult { headers, denied: Some(denied), .. }), _) => {
-                (early_denial(denied), headers)
+        let limited = match (limits.before_auth().await, version.denial()) {
+            (Some(LimitResult { headers, denied: Some(denied), tightest, .. }), _) => {
+                LimitedVerdict { verdict: early_denial(denied), headers, tightest }
             }
-            (_, Some(denied)) => (early_denial(denied), vec![("Retry-After", "1".to_owned())]),
+            (_, Some(denied)) => {
+                let headers = vec![("Retry-After", "1".to_owned())];
+                LimitedVerdict::unlimited(early_denial(denied), headers)
+            }
             _ => {
                 let newest = &active.authorization.authorizer;
                 let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
@@ -164,12 +187,15 @@ impl AuthzService {
                 limits.after_auth(self.passthrough.enforce(request, verdict)).await
             }
         };
+        let LimitedVerdict { mut verdict, mut headers, tightest } = limited;
         let delay =
             self.throttle(&active.authorization, request, deadline, &mut verdict, &mut headers);
         let id = self.log.next_id();
         self.metrics.count(&verdict);
         self.log.write(active.authorization.log, now, id, request, &verdict, &headers);
-        (respond(AuthzResult { verdict, headers, id }), delay)
+        let result = AuthzResult { verdict, headers, tightest, id };
+        self.observe(observation, active, request, &result, now);
+        (respond(result), delay)
     }
 
     /// Turns the denial of an invalid API key into a rate limit denial if its address has sent too

@@ -10,6 +10,7 @@ use futures_util::FutureExt as _;
 use tollgate_auth::Headers;
 use tollgate_config::Config;
 use tollgate_core::time::{Clock as _, ManualClock, NANOS_PER_SECOND, Wall};
+use tollgate_telemetry::activity::Api;
 
 use super::*;
 use crate::authorize::{SharedAuthState, testing};
@@ -24,7 +25,7 @@ struct Node {
 impl Node {
     fn new(file: &str) -> Self {
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_700_000_000_000_000_000)));
-        let authorize = AuthzService::new(testing::decider(Arc::clone(&clock) as _), "tested");
+        let authorize = AuthzService::new(testing::decider(Arc::clone(&clock) as _), Api::ExtAuthz);
         let node = Self { clock, authorize, sources: SharedAuthState::none() };
         node.load(file);
         node
@@ -40,7 +41,10 @@ impl Node {
     }
 
     fn check(&self, auth: &AuthRequest<'_>) -> (u16, &'static str) {
-        let checked = self.authorize.check(auth, None, |result| match result.verdict.outcome {
+        let checked = self.authorize.check(auth, crate::CallInfo::default(), |result| match result
+            .verdict
+            .outcome
+        {
             Ok(_) => (200, ""),
             Err(denied) => (denied.kind.status(), denied.reason),
         });
@@ -243,7 +247,7 @@ fn revocation_applies_to_every_version() {
     // Also for a request that came before, and is evaluated only now.
     let headers = Headers::merged(vec![("authorization", token.as_bytes())]);
     let auth = AuthRequest { headers, ..any() };
-    let checked = node.authorize.check_with(&before, &auth, |result| {
+    let checked = node.authorize.check_with(&before, &auth, None, |result| {
         result.verdict.outcome.err().map(|denied| denied.reason)
     });
     assert_eq!(checked.now_or_never().unwrap(), Some("revoked"));

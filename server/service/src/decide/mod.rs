@@ -11,6 +11,7 @@ mod config_history;
 mod error;
 mod fallback;
 mod local_ledger;
+mod observe;
 mod open_reservations;
 mod origins;
 mod preview;
@@ -35,8 +36,10 @@ use tollgate_core::plan::Plan;
 use tollgate_core::reservation::Reservations;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_telemetry::activity::Activity;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{Statistics, Totals};
+use tollgate_telemetry::trace::Tracer;
 
 use self::config_history::ConfigHistory;
 use self::fallback::Fallback;
@@ -46,6 +49,8 @@ pub use active_config::{ActiveConfig, UnavailableDomains};
 pub use any_ledger::Ledger;
 pub use error::DecideError;
 pub use local_ledger::LocalLedger;
+pub(crate) use observe::Observation;
+pub use observe::{CallSource, Tightest};
 pub use open_reservations::OpenReservation;
 pub use preview::PreviewResult;
 pub use refund::{RefundResult, ResetCounter};
@@ -63,17 +68,21 @@ pub struct CheckResult<'a> {
     pub plan: Plan<'a>,
     /// What was decided.
     pub decision: Decision<'a>,
+    /// The outcome of each of the plan's operations.
+    pub outcomes: Vec<Outcome>,
     /// The time of the decision.
     pub now: Now,
 }
 
-/// Per-call options. A local ledger ignores them.
+/// Per-call options.
 #[derive(Clone, Debug, Default)]
 pub struct CallOptions {
-    /// When to stop waiting; without it the ledger applies its own timeout.
+    /// When to stop waiting for a replicated ledger; without it that applies its own timeout.
     pub deadline: Option<Monotonic>,
     /// The replicated ledger executes the call only once per key.
     pub idempotency_key: Option<Idempotency>,
+    /// Who requests the decision; `None` where it is a part of another, which is reported instead.
+    pub source: Option<CallSource>,
 }
 
 /// The outcomes of the charges and the resulting decision.
@@ -95,6 +104,8 @@ pub struct Decider {
     time: LogClock,
     secret: KeySecret,
     statistics: Arc<Statistics>,
+    activity: Activity,
+    tracer: Arc<Tracer>,
     /// A local ledger's reservations, each with the stats of its parts. Lock it before any shard,
     /// never after.
     reservations: Mutex<reserve::ReservationTable>,
@@ -148,6 +159,8 @@ impl Decider {
             clock,
             secret,
             statistics: Arc::default(),
+            activity: Activity::default(),
+            tracer: Arc::default(),
             reservations: Mutex::new(Reservations::new(RESERVATIONS_MAX)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
             fallback: Fallback::new(fallback),
@@ -226,23 +239,30 @@ impl Decider {
         request: &Request<'a>,
         options: CallOptions,
     ) -> Result<CheckResult<'a>, DecideError> {
-        if !active.can_decide(request.domain) {
-            return Err(DecideError::NotLoaded);
-        }
+        let observation = options.source.map(|source| self.begin(source));
         let plan = Plan::new(&active.limits, request);
         let charged = match &self.ledger {
-            Ledger::Local(ledger) => charge(ledger, &plan, active, self.local_now())?,
+            _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
+            Ledger::Local(ledger) => charge(ledger, &plan, active, self.local_now()),
             // Boxed, so that a single node's future stays small.
             Ledger::Replicated(ledger) => {
-                Box::pin(self.charge_replicated(ledger, &plan, active, options)).await?
+                Box::pin(self.charge_replicated(ledger, &plan, active, options)).await
             }
         };
-        let ChargeResult { outcomes, decision, now, is_replay } = charged;
-        if !is_replay {
+        let charged = match charged {
+            Ok(charged) => charged,
+            Err(error) => {
+                self.observe_error(observation, request, &plan, error.reason());
+                return Err(error);
+            }
+        };
+        if !charged.is_replay {
             self.count_unknown_domain(&plan, request);
-            statistics::count(&self.statistics, &plan, &outcomes, &decision, active);
+            statistics::count(self, &plan, &charged, active);
+            self.observe_charged(observation, request, &plan, &charged);
         }
-        Ok(CheckResult { plan, decision, now })
+        let ChargeResult { outcomes, decision, now, .. } = charged;
+        Ok(CheckResult { plan, decision, outcomes, now })
     }
 
     fn count_unknown_domain(&self, plan: &Plan<'_>, request: &Request<'_>) {
@@ -252,8 +272,8 @@ impl Decider {
         }
     }
 
-    /// Disciplines the clock and frees expired buckets and reservations. One owner calls it about
-    /// once a second.
+    /// Disciplines the clock, frees expired buckets and reservations, and collects the recent
+    /// activity. One owner calls it about once a second.
     pub fn tick(&self) {
         let monotonic = self.clock.monotonic();
         self.time.discipline(monotonic, self.clock.wall());
@@ -264,6 +284,7 @@ impl Decider {
         }
         self.fallback.sweep(now);
         self.history.sweep(monotonic);
+        self.activity.tick(&self.statistics, monotonic);
     }
 
     /// What the ledger and the record of reservations hold.

@@ -12,8 +12,8 @@ use tollgate_core::plan::{Operation, Plan};
 use tollgate_core::time::Now;
 
 use super::{
-    ActiveConfig, CallOptions, CheckResult, DecideError, Decider, Ledger, LedgerReply, LocalLedger,
-    ReplicatedStore, statistics, submit,
+    ActiveConfig, CallOptions, ChargeResult, CheckResult, DecideError, Decider, Ledger,
+    LedgerReply, LocalLedger, ReplicatedStore, statistics, submit,
 };
 
 /// The result of a refund.
@@ -21,8 +21,6 @@ use super::{
 pub struct RefundResult<'a> {
     /// What remains after it.
     pub checked: CheckResult<'a>,
-    /// What each operation of the plan found and left.
-    pub outcomes: Vec<Outcome>,
     /// Replayed from an earlier call with the same idempotency key; nothing more was refunded.
     pub is_replay: bool,
 }
@@ -70,11 +68,13 @@ impl Decider {
             }
         };
         let decision = Decision::new(&plan, &outcomes, active.responses.modes);
+        let charged = ChargeResult { outcomes, decision, now, is_replay };
         if !is_replay {
             self.count_unknown_domain(&plan, request);
-            statistics::count(&self.statistics, &plan, &outcomes, &decision, active);
+            statistics::count(self, &plan, &charged, active);
         }
-        Ok(RefundResult { checked: CheckResult { plan, decision, now }, outcomes, is_replay })
+        let ChargeResult { outcomes, decision, .. } = charged;
+        Ok(RefundResult { checked: CheckResult { plan, decision, outcomes, now }, is_replay })
     }
 
     async fn refund_replicated(

@@ -88,26 +88,37 @@ impl Decider {
         hold_for: Duration,
         options: CallOptions,
     ) -> Result<ReserveResult<'a>, ReserveError> {
-        if !active.can_decide(request.domain) {
-            return Err(DecideError::NotLoaded.into());
-        }
+        let observation = options.source.map(|source| self.begin(source));
         let mut plan = Plan::new(&active.limits, request);
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
         }
         let ttl = hold_for.clamp(HOLD_MIN, HOLD_MAX);
         let held = match &self.ledger {
-            Ledger::Local(ledger) => self.hold_local(ledger, &plan, request, active, ttl)?,
+            _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded.into()),
+            Ledger::Local(ledger) => self.hold_local(ledger, &plan, request, active, ttl),
             Ledger::Replicated(ledger) => {
-                Box::pin(self.hold_replicated(ledger, &plan, request, active, ttl, options)).await?
+                Box::pin(self.hold_replicated(ledger, &plan, request, active, ttl, options)).await
             }
         };
-        let (ChargeResult { outcomes, decision, now, is_replay: is_repeated }, id) = held;
-        if !is_repeated {
+        let (charged, id) = match held {
+            Ok(held) => held,
+            Err(error) => {
+                let reason = match error {
+                    ReserveError::Unavailable(error) => error.reason(),
+                    ReserveError::Full | ReserveError::OriginFull => "reservations_full",
+                };
+                self.observe_error(observation, request, &plan, reason);
+                return Err(error);
+            }
+        };
+        if !charged.is_replay {
             self.count_unknown_domain(&plan, request);
-            statistics::count_reserved(&self.statistics, &plan, &outcomes, &decision, active);
+            statistics::count_reserved(self, &plan, &charged, active);
+            self.observe_charged(observation, request, &plan, &charged);
         }
-        Ok(ReserveResult { checked: CheckResult { plan, decision, now }, id, ttl })
+        let ChargeResult { outcomes, decision, now, .. } = charged;
+        Ok(ReserveResult { checked: CheckResult { plan, decision, outcomes, now }, id, ttl })
     }
 
     fn hold_local<'a>(

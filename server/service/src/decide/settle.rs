@@ -168,7 +168,7 @@ impl Decider {
         id: ReservationId,
         options: &CallOptions,
     ) -> Result<Vec<(Key, Quota)>, SettleError> {
-        let describe = CallOptions { deadline: options.deadline, idempotency_key: None };
+        let describe = CallOptions { deadline: options.deadline, ..CallOptions::default() };
         match self.submit(ledger, Command::Describe { id }, describe).await {
             Ok(LedgerReply { response: Reply::Described(parts), .. }) => {
                 let active = self.active();

@@ -3,46 +3,39 @@
 use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
-use tollgate_core::decision::{Code, Decision};
+use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::limit::{Limit, level};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::store::Part;
+use tollgate_telemetry::activity::Charge;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
-use super::ActiveConfig;
+use super::{ActiveConfig, ChargeResult, Decider};
 
 /// Counts what a decision did. Where a denied request was charged nothing, only the limits that
 /// denied it count.
 pub(super) fn count(
-    statistics: &Statistics,
+    decider: &Decider,
     plan: &Plan<'_>,
-    outcomes: &[Outcome],
-    decision: &Decision<'_>,
+    charged: &ChargeResult<'_>,
     active: &ActiveConfig,
 ) {
     let is_atomic = plan.domain.is_some_and(|domain| domain.options.atomic);
-    let only_over = is_atomic && decision.overall == Code::OverLimit;
-    count_matching(statistics, plan, outcomes, active, |outcome| !only_over || outcome.over);
-    if decision.shadowed {
-        statistics.count_shadowed();
-    }
+    let only_over = is_atomic && charged.decision.overall == Code::OverLimit;
+    count_matching(decider, plan, charged, active, |outcome| !only_over || outcome.over);
 }
 
 /// Counts what a reservation found: the limits that were over. What it holds is counted when it is
 /// spent.
 pub(super) fn count_reserved(
-    statistics: &Statistics,
+    decider: &Decider,
     plan: &Plan<'_>,
-    outcomes: &[Outcome],
-    decision: &Decision<'_>,
+    charged: &ChargeResult<'_>,
     active: &ActiveConfig,
 ) {
-    count_matching(statistics, plan, outcomes, active, |outcome| outcome.over);
-    if decision.shadowed {
-        statistics.count_shadowed();
-    }
+    count_matching(decider, plan, charged, active, |outcome| outcome.over);
 }
 
 /// An operation's stats, for a caller that updates them after the configuration may be gone.
@@ -76,34 +69,37 @@ pub(super) fn part_stats(
 }
 
 fn count_matching(
-    statistics: &Statistics,
+    decider: &Decider,
     plan: &Plan<'_>,
-    outcomes: &[Outcome],
+    charged: &ChargeResult<'_>,
     active: &ActiveConfig,
     counts: impl Fn(&Outcome) -> bool,
 ) {
-    let names = &statistics.limits;
-    for (operation, outcome) in plan.operations.iter().zip(outcomes) {
+    let (names, near_limit_ratio) = (&decider.statistics.limits, active.responses.near_limit_ratio);
+    for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
         if !counts(outcome) {
             continue;
         }
-        let ratio = active.responses.near_limit_ratio;
         let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
-        let number = operation.quota.burst();
-        let tally = HitStats::from_outcome(outcome, operation.charge, number, is_shadow, ratio);
-        let Some(limit) = operation.limit else {
-            override_stats(names, operation).counters.add(&tally);
-            continue;
-        };
-        match active.stats.get(limit.id as usize) {
-            Some(cached) if !limit.has_dynamic_stats => {
-                cached
-                    .get_or_init(|| configured_stats(names, plan, operation, limit))
-                    .counters
-                    .add(&tally);
+        let (hits, number) = (operation.charge, operation.quota.burst());
+        let tally = &HitStats::from_outcome(outcome, hits, number, is_shadow, near_limit_ratio);
+        let looked_up;
+        let stats = match operation.limit.map(|limit| (limit, active.stats.get(limit.id as usize)))
+        {
+            Some((limit, Some(cached))) if !limit.has_dynamic_stats => {
+                cached.get_or_init(|| configured_stats(names, plan, operation, limit))
             }
-            _ => detailed_stats(names, plan, operation, limit).counters.add(&tally),
-        }
+            _ => {
+                looked_up = operation_stats(&decider.statistics, plan, operation);
+                &looked_up
+            }
+        };
+        let now = charged.now.epoch;
+        let charge = Charge { operation, outcome, tally, near_limit_ratio, now };
+        decider.activity.count_charge(stats, &charge);
+    }
+    if charged.decision.shadowed {
+        decider.statistics.count_shadowed();
     }
 }
 

@@ -27,6 +27,7 @@ use tonic::transport::{Channel, Endpoint};
 use super::challenge::prove;
 use crate::decide::Decider;
 use crate::rollouts::{RolloutFollower, collect_reports};
+use crate::upstream_status;
 
 /// Timeout for connecting and authenticating.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,12 +35,17 @@ const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before reopening a lost stream.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// The delay when the file has no rollouts, and the edge only checks whether it lacks any.
+/// The delay when the file has no rollouts, and no node has taken the edge for a while.
 const IDLE_RECONNECT_DELAY: Duration = Duration::from_secs(30);
 
 /// How often the edge checks its rollouts, and the longest gap between reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 const REPORT_INTERVAL_MAX: Duration = Duration::from_secs(10);
+
+/// How often the edge sends the state of its upstreams, and the most bytes of it: less than a node
+/// takes in one message.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+const STATUS_BYTES_MAX: usize = 96 << 10;
 
 /// Keep-alive interval and timeout.
 const KEEPALIVE: Duration = Duration::from_secs(2);
@@ -64,6 +70,8 @@ pub struct ControlClient {
     follower: RolloutFollower,
     /// The last report and its time.
     reported: (Vec<EdgeReport>, Option<Monotonic>),
+    /// When a node was last sent the status.
+    status_sent: Option<Monotonic>,
 }
 
 impl ControlClient {
@@ -86,6 +94,7 @@ impl ControlClient {
             records: None,
             follower: RolloutFollower::default(),
             reported: (Vec::new(), None),
+            status_sent: None,
         }
     }
 
@@ -98,8 +107,8 @@ impl ControlClient {
                 self.wait(RECONNECT_DELAY).await;
                 continue;
             };
-            // Without rollouts, attach only to learn what the file lacks, and only with
-            // credentials: nodes log unauthorized edges, and older nodes lack this service.
+            // Without rollouts, attach only with credentials: nodes log unauthorized edges, and
+            // older nodes lack this service.
             let has_rollouts = !table.rollouts.is_empty();
             if has_rollouts || self.secret.is_some() || self.token.is_some() {
                 let Err(reason) = self.attach(&nodes).await;
@@ -123,7 +132,10 @@ impl ControlClient {
 
     /// The delay before reconnecting. A new configuration may add rollouts.
     fn reconnect_delay(&self) -> Duration {
-        if self.table().rollouts.is_empty() { IDLE_RECONNECT_DELAY } else { RECONNECT_DELAY }
+        let now = self.decider.clock().monotonic();
+        let was_attached = self.status_sent.is_some_and(|at| now.since(at) < IDLE_RECONNECT_DELAY);
+        let is_idle = self.table().rollouts.is_empty() && !was_attached;
+        if is_idle { IDLE_RECONNECT_DELAY } else { RECONNECT_DELAY }
     }
 
     fn table(&self) -> Arc<RouteTable> {
@@ -204,9 +216,8 @@ impl ControlClient {
                 if now.as_ref() != Some(&nodes.endpoints) {
                     return Err(Status::cancelled("other nodes decide now"));
                 }
-                if let Some(reports) = self.report() {
-                    send(FromEdge::Reports(reports))?;
-                }
+                self.report().map(FromEdge::Reports).into_iter().try_for_each(send)?;
+                self.status().map(FromEdge::Status).into_iter().try_for_each(send)?;
             }
         }
     }
@@ -217,6 +228,16 @@ impl ControlClient {
             Some(_) => "the token in listeners.edge.decided_by_token lacks the permission `edge`",
             None => "nodes require a token: set listeners.edge.decided_by_token",
         })
+    }
+
+    /// The next status, if one is due.
+    fn status(&mut self) -> Option<Vec<u8>> {
+        let now = self.decider.clock().monotonic();
+        if self.status_sent.is_some_and(|last| now.since(last) < STATUS_INTERVAL) {
+            return None;
+        }
+        self.status_sent = Some(now);
+        Some(upstream_status::encode(&self.table(), now, STATUS_BYTES_MAX))
     }
 
     /// The next report, if one is due.

@@ -1,5 +1,5 @@
 //! The control channel between nodes and standalone edges (`tollgate.edge.v1`): rollout records
-//! down, stats up.
+//! down, stats and the state of upstreams up.
 //!
 //! `server.rs` is the node's end, `client.rs` the edge's, `challenge.rs` how an edge proves that it
 //! belongs to the cluster.
@@ -12,4 +12,4 @@ mod tests;
 
 pub use self::client::ControlClient;
 pub use self::server::{ControlService, ControlState};
-pub use crate::attached_edges::{AttachedEdges, EdgeInfo};
+pub use crate::attached_edges::{AttachedEdges, EdgeInfo, KnownEdge};

@@ -198,7 +198,7 @@ impl Session {
 
     fn attach(&mut self, info: EdgeInfo) -> Result<(), Status> {
         let EdgeInfo { instance, name, version, .. } = info.clone();
-        let slot = self.state.attached.add(info);
+        let slot = self.state.attached.add(info, Arc::clone(&self.state.clock));
         let slot =
             slot.ok_or_else(|| Status::resource_exhausted("this node has too many edges"))?;
         tracing::info!(event = "edge_attached", edge = name, version);
@@ -253,6 +253,7 @@ impl Session {
                 Some(Some(FromEdge::Reports(reports))) => {
                     slot.report(decode_reports(edge, reports));
                 }
+                Some(Some(FromEdge::Status(status))) => slot.set_status(status.into()),
                 // A message from a newer version.
                 Some(_) => {}
                 None => return Ok(None),

@@ -1,14 +1,13 @@
 //! `envoy.service.auth.v3.Authorization`: a thin adapter around [`AuthzService`].
 
 use tollgate_auth::{AuthRequest, Denial, DenialKind};
-use tollgate_core::time::Monotonic;
 use tollgate_proto::authorization::authorization_server::Authorization;
 use tollgate_proto::authorization::{CheckRequest, CheckResponse};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
 use crate::authorize::{AuthzService, envoy_denial, parse_envoy_request, response};
-use crate::native::Deadline;
+use crate::call_info::CallInfo;
 
 /// Answers Envoy's ext_authz filter.
 ///
@@ -25,14 +24,10 @@ impl ExtAuthz {
 
     /// Answers one message, whatever wire it came over. Ready at once, unless keys have to be
     /// fetched or counters are in other nodes.
-    pub async fn answer(
-        &self,
-        message: &CheckRequest,
-        deadline: Option<Monotonic>,
-    ) -> CheckResponse {
+    pub async fn answer(&self, message: &CheckRequest, call: CallInfo) -> CheckResponse {
         match parse_envoy_request(message) {
             Ok(request) => {
-                self.0.check(&request, deadline, |answered| response(&request, answered)).await
+                self.0.check(&request, call, |answered| response(&request, answered)).await
             }
             Err(reason) => envoy_denial(&AuthRequest::default(), &self.0.deny_malformed(reason)),
         }
@@ -47,8 +42,8 @@ impl Authorization for ExtAuthz {
     ) -> Result<Response<CheckResponse>, Status> {
         let panicked =
             || envoy_denial(&AuthRequest::default(), &Denial::new(DenialKind::Internal, "panic"));
-        let deadline = request.extensions().get().map(|Deadline(end)| *end);
-        let answer = catch_panic_async(self.answer(request.get_ref(), deadline), panicked);
+        let call = CallInfo::from_grpc(&request, self.0.tracer());
+        let answer = catch_panic_async(self.answer(request.get_ref(), call), panicked);
         Ok(Response::new(answer.await))
     }
 }

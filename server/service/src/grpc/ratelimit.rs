@@ -3,44 +3,51 @@
 use std::sync::Arc;
 
 use tollgate_core::descriptor::Request;
-use tollgate_core::time::Monotonic;
 use tollgate_proto::ratelimit::{self, Bounds};
 use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::time_slice;
+use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
+use tollgate_telemetry::trace::Tracer;
 use tonic::Status;
 
-use crate::decide::{CallOptions, Decider};
+use crate::call_info::CallInfo;
+use crate::decide::{CallOptions, CallSource, Decider};
 use crate::error::CallError;
-use crate::native::Deadline;
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
 pub struct RateLimit {
     decider: Arc<Decider>,
     bounds: Bounds,
+    api: Api,
     decisions: DecisionMetrics,
 }
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
-    pub fn new(decider: Arc<Decider>, bounds: Bounds, api: &'static str) -> Self {
-        Self { decider, bounds, decisions: DecisionMetrics::new(api) }
+    pub fn new(decider: Arc<Decider>, bounds: Bounds, api: Api) -> Self {
+        Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()) }
+    }
+
+    /// Reads callers' trace contexts.
+    pub(crate) fn tracer(&self) -> &Tracer {
+        self.decider.tracer()
     }
 
     /// Answers one message, whatever wire it came over. Where the ledger is this node's own it is
-    /// ready at once; else it waits, until `deadline` if there is one.
+    /// ready at once; else it waits, until the call's deadline if there is one.
     ///
     /// # Errors
     /// [`CallError`] for a message that is refused or a decision that cannot be made.
     pub async fn answer(
         &self,
         message: &RateLimitRequest,
-        deadline: Option<Monotonic>,
+        call: CallInfo,
     ) -> Result<RateLimitResponse, CallError> {
-        let answer = self.decide(message, deadline).await;
+        let answer = self.decide(message, call).await;
         match &answer {
             Ok(response) => self.decisions.count(response),
             Err(error) => self.count_error(error),
@@ -62,7 +69,7 @@ impl RateLimit {
     async fn decide(
         &self,
         message: &RateLimitRequest,
-        deadline: Option<Monotonic>,
+        call: CallInfo,
     ) -> Result<RateLimitResponse, CallError> {
         let entries = ratelimit::entries(message, &self.bounds)?;
         let descriptors = ratelimit::descriptors(message, &entries)?;
@@ -72,7 +79,8 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
-        let options = CallOptions { deadline, idempotency_key: None };
+        let source = Some(CallSource { api: self.api, parent: call.parent });
+        let options = CallOptions { deadline: call.deadline, idempotency_key: None, source };
         let checked = self.decider.check(&active, &request, options).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
@@ -94,9 +102,9 @@ impl RateLimitService for RateLimit {
         request: tonic::Request<RateLimitRequest>,
     ) -> Result<tonic::Response<RateLimitResponse>, Status> {
         time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
-        let deadline = request.extensions().get().map(|Deadline(end)| *end);
+        let call = CallInfo::from_grpc(&request, self.tracer());
         let answer =
-            async { Ok(tonic::Response::new(self.answer(request.get_ref(), deadline).await?)) };
+            async { Ok(tonic::Response::new(self.answer(request.get_ref(), call).await?)) };
         catch_panic_async(answer, || Err(Status::internal("internal error"))).await
     }
 }

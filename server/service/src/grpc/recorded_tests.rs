@@ -12,6 +12,7 @@ use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::test_vectors;
 
 use super::*;
+use crate::CallInfo;
 use crate::decide::testing::{LedgerKind, on_both};
 
 #[derive(Deserialize)]
@@ -94,7 +95,8 @@ fn responses_match_the_reference_recordings(kind: LedgerKind) {
         for (index, (request, recorded)) in case.requests.iter().zip(&case.answers).enumerate() {
             let message =
                 tollgate_proto::json::parse_request(request.to_string().as_bytes()).unwrap();
-            let ours = recorded_form(&service.answer(&message, None).block_on().unwrap());
+            let ours =
+                recorded_form(&service.answer(&message, CallInfo::default()).block_on().unwrap());
             if ours == *recorded {
                 equal += 1;
             } else {

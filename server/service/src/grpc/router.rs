@@ -24,8 +24,9 @@ use super::drain_body::DrainBody;
 use super::fail_closed::{AUTHORIZATION, deny_on_error};
 use super::timeout_body::TimeoutBody;
 use super::{ExtAuthz, GrpcServer, RateLimit, deadline};
+use crate::call_info::Deadline;
 use crate::edge_control;
-use crate::native::{self, Deadline, NativeApi};
+use crate::native::{self, NativeApi};
 
 const HEALTH: &str = "/grpc.health.v1.Health/";
 

@@ -25,6 +25,7 @@ use tollgate_proto::v1::{CheckRequest, NamedLimit, Subject};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::drain::Drain;
+use tollgate_telemetry::activity::Api;
 use tonic::Code;
 
 use super::*;
@@ -63,8 +64,8 @@ async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
         authorization: decider.statistics().authorization.stopwatch(Arc::clone(&clock)),
         native: decider.statistics().native.stopwatch(Arc::clone(&clock)),
     };
-    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), "tested"));
-    let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, "tested");
+    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
+    let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, Api::Rls);
     let access = Arc::new(AccessControl::open(None, Vec::new(), Arc::clone(&clock)).unwrap());
     let listener = ListenerPermissions { listener: "tested", public: PermissionSet::NONE };
     let (health, draining) = (Health::serving().await.service(), Drain::new().watch());

@@ -6,6 +6,7 @@ use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{ManualClock, Wall};
+use tollgate_telemetry::activity::Api;
 
 use super::*;
 use crate::decide::ActiveConfig;
@@ -38,5 +39,5 @@ pub(super) fn service<'a>(
     let bounds = store::Bounds { keys_max: 1 << 20, bytes_max: 1 << 30 };
     let clock = Arc::new(ManualClock::starting_at(now));
     let decider = Arc::new(kind.decider(active, secret, bounds, clock));
-    RateLimit::new(decider, BOUNDS, "tested")
+    RateLimit::new(decider, BOUNDS, Api::Rls)
 }

@@ -10,6 +10,7 @@ use tollgate_proto::rls::rate_limit_response::Code;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
+use crate::CallInfo;
 use crate::decide::testing::{LedgerKind, on_both};
 
 const NOW: Wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
@@ -47,7 +48,10 @@ fn check(service: &RateLimit, descriptors: &str) -> RateLimitResponse {
 
 fn check_in(service: &RateLimit, domain: &str, descriptors: &str) -> RateLimitResponse {
     let text = format!(r#"{{"domain":"{domain}","descriptors":[{descriptors}]}}"#);
-    service.answer(&parse_request(text.as_bytes()).unwrap(), None).block_on().unwrap()
+    service
+        .answer(&parse_request(text.as_bytes()).unwrap(), CallInfo::default())
+        .block_on()
+        .unwrap()
 }
 
 /// A descriptor of one entry, with its own number of hits if there is one.

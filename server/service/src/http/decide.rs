@@ -20,6 +20,7 @@ use tollgate_telemetry::statistics::Stopwatch;
 use super::NativeHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
 use crate::authorize::{HttpAuthz, ProxyKind};
+use crate::call_info::CallInfo;
 use crate::error::CallError;
 use crate::grpc::RateLimit;
 use crate::respond::{self, FullResponse};
@@ -45,7 +46,7 @@ impl Handler for DecideHttp {
     async fn handle(&self, head: Parts, body: Body) -> FullResponse {
         match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
-            ("/json", _) => self.decide(body).await,
+            ("/json", _) => self.decide(self.call_info(&head), body).await,
             ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
             (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
             ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
@@ -68,15 +69,19 @@ impl Handler for DecideHttp {
 }
 
 impl DecideHttp {
-    async fn decide(&self, body: Body) -> FullResponse {
-        // HTTP has no deadline.
+    /// HTTP has no deadline.
+    fn call_info(&self, head: &Parts) -> CallInfo {
+        CallInfo { deadline: None, parent: self.rate_limit.tracer().parent(&head.headers) }
+    }
+
+    async fn decide(&self, call: CallInfo, body: Body) -> FullResponse {
         let mut timer = self.stopwatch.start(None);
-        let response = self.decide_json(body).await;
+        let response = self.decide_json(call, body).await;
         timer.finish();
         response
     }
 
-    async fn decide_json(&self, body: Body) -> FullResponse {
+    async fn decide_json(&self, call: CallInfo, body: Body) -> FullResponse {
         let body = match body.read().await {
             Ok(body) => body,
             Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
@@ -87,7 +92,7 @@ impl DecideHttp {
         let result = async {
             let unreadable = |what| self.count_error(CallError::Malformed(what));
             let message = json::parse_request(&body).map_err(unreadable)?;
-            let response = self.rate_limit.answer(&message, None).await?;
+            let response = self.rate_limit.answer(&message, call).await?;
             let status = match response.overall_code() {
                 Code::Ok => StatusCode::OK,
                 Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
@@ -126,7 +131,8 @@ impl DecideHttp {
         let response = async {
             match form.parse_request(head) {
                 Ok(request) => {
-                    authorize.check(&request, None, |result| form.respond(&request, &result)).await
+                    let call = self.call_info(head);
+                    authorize.check(&request, call, |result| form.respond(&request, &result)).await
                 }
                 Err(reason) => form.refuse(&authorize.deny_malformed(reason)),
             }

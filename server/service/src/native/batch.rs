@@ -95,7 +95,7 @@ mod tests {
     fn batch(on: LedgerKind, checks: usize) -> (usize, usize) {
         let (_, native) = native(on, PermissionSet::NONE);
         let message = CheckBatchRequest { checks: vec![check(1); checks] };
-        let call = CallContext { authorization: None, deadline: None, origin: None };
+        let call = CallContext { authorization: None, deadline: None, origin: None, parent: None };
         let (mut response, mut pauses) = (pin!(native.check_batch(&message, call)), 0);
         let mut cx = Context::from_waker(Waker::noop());
         let response = loop {

@@ -13,7 +13,8 @@ use super::tests::{native_with, subject};
 use super::*;
 use crate::decide::testing::LedgerKind;
 
-const CALL: CallContext<'_> = CallContext { authorization: None, deadline: None, origin: None };
+const CALL: CallContext<'_> =
+    CallContext { authorization: None, deadline: None, origin: None, parent: None };
 
 /// Domains with every algorithm: one that charges all limits or none, one in which each counts.
 const FILES: [&str; 2] = [

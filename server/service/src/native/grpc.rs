@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
+use tollgate_core::trace::TraceContext;
 use tollgate_proto::v1::decisions_server::Decisions;
 use tollgate_proto::v1::{
     CancelRequest, CancelResponse, CheckBatchRequest, CheckBatchResponse, CheckRequest,
@@ -44,18 +45,21 @@ struct CallMetadata {
     authorization: Option<HeaderValue>,
     deadline: Option<Deadline>,
     origin: Option<Origin>,
+    parent: Option<TraceContext>,
 }
 
 impl CallMetadata {
-    fn from_request<M>(request: &Request<M>) -> Self {
+    fn from_request<M>(request: &Request<M>, native: &NativeApi) -> Self {
         let deadline = request.extensions().get::<Deadline>().copied();
         let origin = request.extensions().get::<Origin>().copied();
-        Self { authorization: authorization(request), deadline, origin }
+        let parent = native.parent(request.metadata().as_ref());
+        Self { authorization: authorization(request), deadline, origin, parent }
     }
 
     fn call(&self) -> CallContext<'_> {
         let authorization = self.authorization.as_ref();
-        CallContext { authorization, deadline: self.deadline, origin: self.origin }
+        let Self { deadline, origin, parent, .. } = *self;
+        CallContext { authorization, deadline, origin, parent }
     }
 }
 
@@ -77,7 +81,7 @@ impl Decisions for Service {
         &self,
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.native.check(request.get_ref(), metadata.call())).await
     }
@@ -86,7 +90,7 @@ impl Decisions for Service {
         &self,
         request: Request<CheckBatchRequest>,
     ) -> Result<Response<CheckBatchResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         respond(self.native.check_batch(request.get_ref(), metadata.call())).await
     }
 
@@ -105,7 +109,7 @@ impl Decisions for Service {
     }
 
     async fn peek(&self, request: Request<PeekRequest>) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.native.peek(request.get_ref(), metadata.call())).await
     }
@@ -114,7 +118,7 @@ impl Decisions for Service {
         &self,
         request: Request<ReserveRequest>,
     ) -> Result<Response<ReserveResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.native.reserve(request.get_ref(), metadata.call())).await
     }
@@ -123,7 +127,7 @@ impl Decisions for Service {
         &self,
         request: Request<CommitRequest>,
     ) -> Result<Response<CommitResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         respond(self.native.commit(request.get_ref(), metadata.call())).await
     }
 
@@ -131,7 +135,7 @@ impl Decisions for Service {
         &self,
         request: Request<CancelRequest>,
     ) -> Result<Response<CancelResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         respond(self.native.cancel(request.get_ref(), metadata.call())).await
     }
 
@@ -139,7 +143,7 @@ impl Decisions for Service {
         &self,
         request: Request<RefundRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.native.refund(request.get_ref(), metadata.call())).await
     }
@@ -148,7 +152,7 @@ impl Decisions for Service {
         &self,
         request: Request<ResetRequest>,
     ) -> Result<Response<ResetResponse>, Status> {
-        let metadata = CallMetadata::from_request(&request);
+        let metadata = CallMetadata::from_request(&request, &self.native);
         time_slice::wait_if_large(decision_count(request.get_ref().subject.as_ref())).await;
         respond(self.native.reset(request.get_ref(), metadata.call())).await
     }

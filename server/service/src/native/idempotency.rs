@@ -16,7 +16,7 @@ use tollgate_core::idempotency::{Bounds, IdempotencyError, IdempotencyKey, Respo
 use tollgate_core::key::{Fingerprint, KeySecret, Shape};
 use tollgate_core::time::LogTime;
 
-use super::{CallContext, Deadline, NativeApi, NativeError};
+use super::{CallContext, NativeApi, NativeError};
 use crate::decide::CallOptions;
 
 /// Enough shards that cores rarely contend.
@@ -96,10 +96,9 @@ impl NativeApi {
         M: Message,
         F: Future<Output = Result<T, NativeError>>,
     {
-        let deadline = call.deadline.map(|Deadline(end)| end);
         let key = tollgate_proto::v1::idempotency_key(key)?;
         let Some(key) = key else {
-            return execute(CallOptions { deadline, idempotency_key: None }).await;
+            return execute(call.options()).await;
         };
         let key = IdempotencyKey::parse(key).map_err(|_| NativeError::Internal)?;
         let decider = &self.shared.decider;
@@ -109,11 +108,9 @@ impl NativeApi {
         let fingerprint = decider.secret().fingerprint(&bytes);
         if decider.ledger().is_replicated() {
             let idempotency_key = Some(Idempotency { key: key.as_str().into(), fingerprint });
-            return execute(CallOptions { deadline, idempotency_key }).await;
+            return execute(CallOptions { idempotency_key, ..call.options() }).await;
         }
-        self.idempotent_local(key, fingerprint, || {
-            execute(CallOptions { deadline, idempotency_key: None })
-        })
+        self.idempotent_local(key, fingerprint, || execute(call.options()))
     }
 
     /// A local ledger responds immediately, so the lock is never held across a wait.

@@ -14,16 +14,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::Guard;
-use http::HeaderValue;
+use http::{HeaderMap, HeaderValue};
 use tollgate_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::Request;
 use tollgate_core::time::Monotonic;
+use tollgate_core::trace::TraceContext;
 use tollgate_proto::Bounds;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
     self, CheckRequest, CheckResponse, CheckResult, ParsedSubject, PeekRequest, Subject, Verdict,
 };
 use tollgate_registry::access::{AccessControl, Caller};
+use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
 
@@ -31,13 +33,10 @@ pub use self::error::NativeError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
 use self::idempotency::ShardedCache;
-use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider};
+use crate::call_info::Deadline;
+use crate::decide::{ActiveConfig, CallOptions, CallSource, DecideError, Decider};
 use crate::error::CallError;
 use crate::origin::Origin;
-
-/// When a caller stops waiting for its answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Deadline(pub(crate) Monotonic);
 
 /// A call's metadata.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,12 +47,16 @@ pub(crate) struct CallContext<'a> {
     pub(crate) deadline: Option<Deadline>,
     /// The peer's address, if its connection has no other credentials.
     pub(crate) origin: Option<Origin>,
+    /// The caller's span.
+    pub(crate) parent: Option<TraceContext>,
 }
 
 impl CallContext<'_> {
     /// The options for the ledger call.
     fn options(&self) -> CallOptions {
-        CallOptions { deadline: self.deadline.map(|Deadline(end)| end), idempotency_key: None }
+        let deadline = self.deadline.map(|Deadline(end)| end);
+        let source = Some(CallSource { api: Api::Native, parent: self.parent });
+        CallOptions { deadline, idempotency_key: None, source }
     }
 }
 
@@ -248,6 +251,11 @@ impl NativeApi {
         call: CallContext<'_>,
     ) -> Result<Caller, NativeError> {
         Ok(self.shared.access.authorize(permission, call.authorization, self.listener)?)
+    }
+
+    /// The caller's span, if these headers name one and tracing is on.
+    pub(crate) fn parent(&self, headers: &HeaderMap) -> Option<TraceContext> {
+        self.shared.decider.tracer().parent(headers)
     }
 
     /// Access control for privileged operations.

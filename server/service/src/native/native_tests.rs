@@ -30,7 +30,7 @@ const BOUNDS: Bounds = Bounds {
 };
 
 pub(super) const CALL: CallContext<'_> =
-    CallContext { authorization: None, deadline: None, origin: None };
+    CallContext { authorization: None, deadline: None, origin: None, parent: None };
 
 /// One limit, `hundred` a year, by `user`.
 pub(super) fn native(kind: LedgerKind, everybody: PermissionSet) -> (Arc<ManualClock>, NativeApi) {

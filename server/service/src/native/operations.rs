@@ -166,7 +166,7 @@ impl NativeApi {
             let refunded = audit::track(refunded, |error| error.may_be_executed(), unknown).await?;
             if !refunded.is_replay {
                 let operations = &refunded.checked.plan.operations;
-                for (operation, outcome) in operations.iter().zip(&refunded.outcomes) {
+                for (operation, outcome) in operations.iter().zip(&refunded.checked.outcomes) {
                     let hits: [&dyn Display; 2] = [&outcome.before, &outcome.after];
                     audit_counter(audit::write, caller, Action::Refund, operation, hits);
                 }

@@ -39,7 +39,7 @@ impl Fixture {
         let attached = Arc::<AttachedEdges>::default();
         let info =
             EdgeInfo { instance: 7, name: "e".into(), version: "1".into(), since: clock.wall() };
-        let edge = attached.add(info).unwrap();
+        let edge = attached.add(info, Arc::clone(&clock) as _).unwrap();
         let controller =
             RolloutController::new(Arc::clone(&registry), Arc::clone(&decider), attached, "a");
         Self { clock, registry, decider, controller, edge }

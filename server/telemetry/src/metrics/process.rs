@@ -1,4 +1,4 @@
-//! Memory of the process, which dashboards of the reference service show.
+//! Memory and CPU time of the process, under the names that Prometheus clients give them.
 
 use std::fs;
 use std::io::Read as _;
@@ -8,20 +8,24 @@ const RESIDENT: &str = "process_resident_memory_bytes";
 /// Bytes of address space.
 const VIRTUAL: &str = "process_virtual_memory_bytes";
 
-/// Where Linux reports it, in kibibytes.
+/// User and system time.
+const CPU: &str = "process_cpu_seconds_total";
+
+/// Where Linux reports that, in hundredths of a second.
+const STAT: &str = "/proc/self/stat";
+
+/// Where it reports memory, in kibibytes.
 const STATUS: &str = "/proc/self/status";
 
-/// Bytes that are read of it; it has less than two thousand.
-const STATUS_BYTES_MAX: u64 = 16 * 1_024;
+/// Bytes that are read of a file; each has less than two thousand.
+const FILE_BYTES_MAX: u64 = 16 * 1_024;
 
-/// Both gauges in Prometheus text format; empty if the system does not provide them.
-pub fn process() -> String {
-    let mut status = String::new();
-    let read = fs::File::open(STATUS)
-        .and_then(|file| file.take(STATUS_BYTES_MAX).read_to_string(&mut status));
-    if read.is_err() {
-        return String::new();
-    }
+/// The metrics in Prometheus text format, as far as the system provides them.
+pub(crate) fn process() -> String {
+    let cpu = cpu_seconds(&read(STAT)).map(|seconds| {
+        format!("# HELP {CPU} User and system CPU time.\n# TYPE {CPU} counter\n{CPU} {seconds}\n")
+    });
+    let status = read(STATUS);
     let fields = [
         (RESIDENT, "Resident memory size in bytes.", "VmRSS:"),
         (VIRTUAL, "Virtual memory size in bytes.", "VmSize:"),
@@ -30,7 +34,21 @@ pub fn process() -> String {
         let bytes = bytes(&status, field)?;
         Some(format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {bytes}\n"))
     };
-    fields.into_iter().filter_map(line).collect()
+    fields.into_iter().filter_map(line).chain(cpu).collect()
+}
+
+/// Empty if it cannot be read.
+fn read(path: &str) -> String {
+    let mut text = String::new();
+    let _ =
+        fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
+    text
+}
+
+/// The 14th and 15th fields (proc_pid_stat(5)). The second, in parentheses, may hold anything.
+fn cpu_seconds(stat: &str) -> Option<f64> {
+    let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).map(str::parse::<u64>);
+    Some(ticks.next()?.ok()?.checked_add(ticks.next()?.ok()?)? as f64 / 100.0)
 }
 
 fn bytes(status: &str, field: &str) -> Option<u64> {
@@ -42,6 +60,12 @@ fn bytes(status: &str, field: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cpu_time_adds_user_and_system() {
+        assert_eq!(cpu_seconds("42 (a b) c) S 1 2 3 4 5 6 7 8 9 10 110 15 13 14"), Some(1.25));
+        assert_eq!(cpu_seconds(""), None);
+    }
 
     #[test]
     fn a_field_is_read_in_bytes() {

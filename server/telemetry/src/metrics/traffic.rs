@@ -99,6 +99,8 @@ impl RolloutGauges {
     pub fn set(&mut self, weights: &[(&str, u32)]) {
         for &(name, basis_points) in weights {
             gauge!(WEIGHT, "rollout" => name.to_owned()).set(f64::from(basis_points) / 10_000.0);
+            // Exported from the start, so that an alert on its increase sees the first one.
+            counter!(VERDICTS, "rollout" => name.to_owned(), "verdict" => "roll_back").increment(0);
         }
         for rollout in self.0.replace(weights.iter().map(|&(name, _)| name.to_owned())) {
             gauge!(WEIGHT, "rollout" => rollout).set(0.0);

@@ -144,6 +144,7 @@ fn new_stats(domain: &str, name: &str, levels: Vec<String>) -> LimitStats {
         name: name.into(),
         levels: levels.into(),
         counters: HitCounters::default().into(),
+        samplers: Default::default(),
     }
 }
 

@@ -1,9 +1,12 @@
 //! Hit counters of one limit, which live as long as the process.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_utils::CachePadded;
 use tollgate_core::hit_stats::HitStats;
+
+use crate::sampler::Sampler;
 
 /// Hits of one limit since the process started, on cache lines of their own: cores that count for
 /// different limits do not wait for each other.
@@ -23,27 +26,28 @@ pub struct LimitStats {
     /// Its domain.
     pub(crate) domain: Box<str>,
     /// Its name: domain and levels, joined with dots.
-    pub name: Box<str>,
+    pub name: Arc<str>,
     /// The levels of its name, which may hold dots themselves.
     pub(crate) levels: Box<[String]>,
     /// What was counted.
     pub counters: CachePadded<HitCounters>,
+    /// Pick its charges for the node's recent activity: those within it, and those over it.
+    pub(crate) samplers: [Sampler; 2],
 }
 
 impl HitCounters {
-    /// Adds one operation's hits. Relaxed ordering suffices: the counters are read independently.
-    pub fn add(&self, tally: &HitStats) {
+    /// Adds one operation's hits, and returns how many of its kind, over or within, came before it.
+    /// Relaxed ordering suffices: the counters are read independently.
+    #[inline]
+    pub fn add(&self, tally: &HitStats) -> u64 {
         let add = |counter: &AtomicU64, hits: u64| {
-            if hits > 0 {
-                counter.fetch_add(hits, Ordering::Relaxed);
-            }
+            if hits > 0 { counter.fetch_add(hits, Ordering::Relaxed) } else { 0 }
         };
         add(&self.total, tally.total);
-        add(&self.within, tally.within);
         add(&self.near, tally.near);
-        add(&self.over, tally.over);
         add(&self.shadow, tally.shadow);
         add(&self.refunded, tally.refunded);
+        add(&self.within, tally.within).wrapping_add(add(&self.over, tally.over))
     }
 
     /// What was counted so far.

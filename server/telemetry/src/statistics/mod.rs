@@ -24,6 +24,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 pub(crate) use self::calls::{CallStats, CallTotals};
 pub use self::calls::{CallTimer, LatencyRecorder, Stopwatch};
 use self::exposition::Page;
+pub(crate) use self::histogram::BOUNDS;
 pub use self::legs::LegName;
 use self::legs::LegStats;
 pub use self::limit_registry::{LimitRegistry, Origin};
@@ -34,7 +35,7 @@ pub use self::route_mismatches::RouteMismatch;
 use self::route_mismatches::RouteMismatches;
 use self::unknown_domains::UnknownDomains;
 pub use crate::ledger::Totals;
-use crate::metrics::set_ledger;
+use crate::metrics::{process, set_ledger};
 
 /// Everything that is counted.
 #[derive(Debug, Default)]
@@ -67,7 +68,7 @@ impl Statistics {
     pub fn render(&self, recorder: &PrometheusHandle, totals: &Totals) -> String {
         set_ledger(totals);
         recorder.run_upkeep();
-        recorder.render() + &self.metrics()
+        recorder.render() + &self.metrics() + &process()
     }
 
     /// The part of `/metrics` that the process's recorder does not render.

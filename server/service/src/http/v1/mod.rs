@@ -140,8 +140,8 @@ impl Json<'_> {
         body: &[u8],
     ) -> Result<FullResponse, NativeError> {
         let native = self.0;
-        let call =
-            CallContext { authorization: headers.get(AUTHORIZATION), deadline: None, origin };
+        let (authorization, parent) = (headers.get(AUTHORIZATION), native.parent(headers));
+        let call = CallContext { authorization, deadline: None, origin, parent };
         match verb {
             Verb::Check => {
                 let message = self.read::<request::Check>(body)?.into_wire();

@@ -1,0 +1,130 @@
+//! What a sampled request collects for its spans. A request that is not sampled has none of this.
+
+use std::sync::Arc;
+
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use parking_lot::Mutex;
+use siphasher::sip::SipHasher13;
+use tollgate_core::time::Monotonic;
+use tollgate_core::trace::TraceContext;
+
+use crate::header_value::value;
+use crate::headers::trace::{PARENT, STATE};
+
+/// The trace of one request.
+#[derive(Debug)]
+pub struct RequestTrace {
+    /// The edge's own span.
+    pub context: TraceContext,
+    /// The client's span, if it sent one.
+    pub parent_id: Option<u64>,
+    collected: Mutex<CollectedSpans>,
+}
+
+/// What happened during a request.
+#[derive(Clone, Debug, Default)]
+pub struct CollectedSpans {
+    /// Whether it was allowed; `None` if it never got a decision.
+    pub is_allowed: Option<bool>,
+    /// The limit that denied it, or that has the least left.
+    pub limit: Option<Box<str>>,
+    /// Its attempts, also those of legs and fallbacks. Retry bounds limit their number.
+    pub attempts: Vec<AttemptSpan>,
+}
+
+/// One attempt at one endpoint.
+#[derive(Clone, Debug)]
+pub struct AttemptSpan {
+    /// The span, which the upstream gets as its parent.
+    pub span_id: u64,
+    /// The upstream service.
+    pub service: Arc<str>,
+    /// The endpoint's address.
+    pub endpoint: Arc<str>,
+    /// The method that was sent.
+    pub method: Method,
+    /// Earlier attempts of the same call.
+    pub resend_count: u32,
+    /// When it started.
+    pub started: Monotonic,
+    /// When it got a response head or failed, and which; `None` if it was cancelled.
+    pub ended: Option<(Monotonic, Result<StatusCode, &'static str>)>,
+}
+
+/// Where an attempt goes, and when.
+pub(crate) struct AttemptStart<'a> {
+    pub(crate) service: &'a Arc<str>,
+    pub(crate) endpoint: &'a Arc<str>,
+    pub(crate) resend_count: u32,
+    pub(crate) started: Monotonic,
+}
+
+impl RequestTrace {
+    /// A trace whose span `context` is a child of `parent_id`.
+    pub fn new(context: TraceContext, parent_id: Option<u64>) -> Self {
+        Self { context, parent_id, collected: Mutex::default() }
+    }
+
+    /// Names the limit that mattered most to the decision.
+    pub fn set_limit(&self, name: &str) {
+        self.collected.lock().limit = Some(name.into());
+    }
+
+    /// Takes what was collected.
+    pub fn take(&self) -> CollectedSpans {
+        std::mem::take(&mut self.collected.lock())
+    }
+
+    pub(crate) fn set_allowed(&self, is_allowed: bool) {
+        self.collected.lock().is_allowed = Some(is_allowed);
+    }
+
+    /// Makes the edge's span the parent of whoever gets these headers.
+    pub(crate) fn inject(&self, headers: &mut HeaderMap) {
+        headers.insert(PARENT, header(self.context));
+        if self.parent_id.is_none() {
+            headers.remove(STATE);
+        }
+    }
+
+    /// Starts an attempt's span, makes it the upstream's parent, and returns its index.
+    pub(crate) fn start_attempt<B>(
+        &self,
+        start: &AttemptStart<'_>,
+        request: &mut Request<B>,
+    ) -> usize {
+        let attempts = &mut self.collected.lock().attempts;
+        let index = attempts.len();
+        let hasher = SipHasher13::new_with_keys(self.context.span_id, 0);
+        let span_id = hasher.hash(&index.to_le_bytes()).max(1);
+        // A route that removes the header keeps the trace from its upstream.
+        if let Some(parent) = request.headers_mut().get_mut(PARENT) {
+            *parent = header(TraceContext { span_id, ..self.context });
+        }
+        attempts.push(AttemptSpan {
+            span_id,
+            service: Arc::clone(start.service),
+            endpoint: Arc::clone(start.endpoint),
+            method: request.method().clone(),
+            resend_count: start.resend_count,
+            started: start.started,
+            ended: None,
+        });
+        index
+    }
+
+    pub(crate) fn end_attempt(
+        &self,
+        index: usize,
+        now: Monotonic,
+        result: Result<StatusCode, &'static str>,
+    ) {
+        if let Some(attempt) = self.collected.lock().attempts.get_mut(index) {
+            attempt.ended = Some((now, result));
+        }
+    }
+}
+
+fn header(context: TraceContext) -> HeaderValue {
+    value(context.to_header())
+}

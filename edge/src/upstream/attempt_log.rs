@@ -1,0 +1,66 @@
+//! What the attempts of one call leave behind, for the access log and for its trace.
+
+use std::sync::Arc;
+
+use http::{Request, StatusCode};
+use tollgate_core::time::Monotonic;
+
+use super::attempt_error::AttemptError;
+use super::{Service, UpstreamError};
+use crate::request_trace::{AttemptStart, RequestTrace};
+
+/// The last endpoint tried and the number of attempts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AttemptLog {
+    pub(crate) endpoint: Option<Arc<str>>,
+    pub(crate) count: u32,
+    /// The cause of the last failure.
+    pub(crate) cause: Option<Box<str>>,
+    /// Whether an attempt was a breaker probe.
+    pub(crate) is_probe: bool,
+    /// Whether an endpoint may have processed the request.
+    pub(crate) reached_upstream: bool,
+    /// The request's trace, if it is sampled.
+    trace: Option<Arc<RequestTrace>>,
+    /// The newest attempt's index in it.
+    span: usize,
+}
+
+impl AttemptLog {
+    pub(crate) fn new(trace: Option<Arc<RequestTrace>>) -> Self {
+        Self { trace, ..Self::default() }
+    }
+
+    /// Starts the span of the attempt whose endpoint was chosen last.
+    #[inline]
+    pub(super) fn start_span<B>(
+        &mut self,
+        service: &Service,
+        request: &mut Request<B>,
+        started: Monotonic,
+    ) {
+        let (Some(trace), Some(endpoint)) = (&self.trace, &self.endpoint) else { return };
+        let resend_count = self.count.saturating_sub(1);
+        let start = AttemptStart { service: &service.name, endpoint, resend_count, started };
+        self.span = trace.start_attempt(&start, request);
+    }
+
+    #[inline]
+    pub(super) fn end_span(&self, result: Result<StatusCode, &AttemptError>, now: Monotonic) {
+        if let Some(trace) = &self.trace {
+            trace.end_attempt(self.span, now, result.map_err(|error| error_type(error.failed)));
+        }
+    }
+}
+
+/// The value of a span's `error.type`.
+const fn error_type(error: UpstreamError) -> &'static str {
+    match error {
+        UpstreamError::Unreachable => "connect_failure",
+        UpstreamError::Late | UpstreamError::Deadline => "timeout",
+        UpstreamError::BodyTimeout | UpstreamError::BodyTooLong | UpstreamError::BodyAborted => {
+            "request_body"
+        }
+        UpstreamError::Broken | UpstreamError::Open(_) | UpstreamError::Busy => "reset",
+    }
+}

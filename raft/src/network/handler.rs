@@ -1,0 +1,55 @@
+//! What the peer service needs of the node behind it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tollgate_proto::peer as message;
+use tonic::Status;
+
+use crate::group::{Committed, Group, GroupId, ProposeError};
+use crate::types::NodeId;
+
+/// The node behind the peer service.
+pub(crate) trait PeerHandler: Send + Sync + 'static {
+    /// The group that a message is for, if it is for this node at all.
+    fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status>;
+
+    /// Whether a message that is for no single group is for this node.
+    fn check_route(&self, route: &message::Route) -> Result<(), Status>;
+
+    /// Whether this incarnation may take part in a group, or in any, as far as this node knows.
+    fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool;
+
+    /// Describes this node to a peer.
+    fn hello(&self, request: message::HelloRequest) -> message::HelloResponse;
+
+    /// Becomes a member of a new cluster, or says why not.
+    fn bootstrap(
+        &self,
+        request: message::BootstrapRequest,
+    ) -> BoxFuture<'static, message::BootstrapResponse>;
+
+    /// Admits a member's new incarnation in place of the old one, if this node leads group 0.
+    fn join(
+        &self,
+        request: message::JoinRequest,
+    ) -> BoxFuture<'static, Result<message::JoinResponse, Status>>;
+
+    /// Makes an operator's change, if this node leads the affected group.
+    fn change(
+        &self,
+        request: message::ChangeRequest,
+    ) -> BoxFuture<'static, Result<message::ChangeResponse, Status>>;
+
+    /// Answers another member's query about this node's activity.
+    fn inspect(&self, query: String) -> BoxFuture<'static, Result<Bytes, Status>>;
+
+    /// Puts the batch of another node into the log of a group that this one leads.
+    fn forwarded(
+        &self,
+        from: NodeId,
+        group: u32,
+        batch: Bytes,
+    ) -> BoxFuture<'static, Result<Committed, ProposeError>>;
+}

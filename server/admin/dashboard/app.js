@@ -1,0 +1,186 @@
+// The shell: signs in, shows the page that the URL names, and feeds it from one stream.
+//
+// A page is a function of a `Context` that returns a `Page`.
+
+import { ApiError, currentSession, follow, query, signIn, signOut, stored } from "./api.js";
+import { notify } from "./dialog.js";
+import { el, patch } from "./dom.js";
+import { health, stale } from "./health.js";
+import cluster from "./pages/cluster.js";
+import configuration from "./pages/configuration.js";
+import counters from "./pages/counters.js";
+import edge from "./pages/edge.js";
+import explain from "./pages/explain.js";
+import keys from "./pages/keys.js";
+import limits from "./pages/limits.js";
+import live from "./pages/live.js";
+import overview from "./pages/overview.js";
+import signInForm from "./pages/sign-in.js";
+
+/**
+ * @typedef {object} Context
+ * @property {Record<string, string>} search The parameters of the page's URL.
+ * @property {(search: Record<string, string>) => void} go Shows the same page with other parameters.
+ * @property {(role: string) => boolean} may Whether the session has this role.
+ * @property {() => void} redraw
+ * @property {(work: Promise<unknown>) => Promise<void>} load Redraws after `work`, or shows why it failed.
+ *
+ * @typedef {object} Page
+ * @property {Record<string, unknown>} stream The parameters of /v1/activity.
+ * @property {Node} [controls] Forms, which updates leave alone.
+ * @property {(activity: object) => void} [receive] Sees each answer once.
+ * @property {(activity: object) => import("./dom.js").Child} draw Gets the newest answer.
+ */
+
+const PAGES = { overview, limits, counters, live, explain, cluster, edge, keys, configuration };
+const ROLES = ["viewer", "operator", "admin"];
+
+const byId = (id) => document.getElementById(id);
+const titleOf = (name) => name[0].toUpperCase() + name.slice(1);
+
+let session = { who: null, role: null };
+let isPaused = false;
+/** The page that is shown, its newest answer, and what ends its stream. */
+let shown = null;
+
+async function route() {
+  const link = /^#link=(\w*)/.exec(location.hash);
+  let problem;
+  if (link) {
+    // The secret stays in no history.
+    history.replaceState(null, "", "#/overview");
+    problem = await signIn({ link: link[1] }).then(
+      () => undefined,
+      (error) => error.message,
+    );
+  }
+  if (link || !session.role) session = await currentSession();
+  show(problem);
+}
+
+function show(problem) {
+  shown?.stream?.abort();
+  const previous = shown?.name;
+  shown = null;
+  notify(problem, "bad");
+  byId("pause").hidden = !session.role;
+  // A client certificate has no session to end.
+  byId("sign-out").hidden = !session.role || session.who.startsWith("certificate:");
+  patch(byId("who"), session.role && `Signed in as ${session.who}, with the role ${session.role}.`);
+  if (!session.role) return showSignIn();
+  const [, named, search] = /^#\/(\w+)\??(.*)/.exec(location.hash) ?? [];
+  const name = Object.hasOwn(PAGES, named) ? named : "overview";
+  const tab = (other) =>
+    el("a", { href: `#/${other}`, "aria-current": other === name && "page" }, titleOf(other));
+  patch(byId("pages"), Object.keys(PAGES).map(tab));
+  const current = { name, view: el("div", { class: "stack" }) };
+  current.page = PAGES[name](context(current, search));
+  shown = current;
+  const focusedField = document.activeElement.closest("form") && document.activeElement.id;
+  setPage(titleOf(name), current.page.controls, current.view);
+  // On the first visit the focus stays at the top, as on any page.
+  if (previous) (byId(focusedField) ?? byId("title")).focus();
+  setPaused(false);
+}
+
+function showSignIn() {
+  patch(byId("pages"));
+  patch(byId("health"));
+  const onSignIn = (signedIn) => {
+    session = signedIn;
+    show();
+    byId("title").focus();
+  };
+  setPage("Sign in", signInForm(onSignIn));
+}
+
+function setPage(title, ...content) {
+  document.title = `${title} · Tollgate`;
+  byId("title").textContent = title;
+  byId("page").replaceChildren(...content.filter(Boolean));
+}
+
+/** @returns {Context} */
+function context(current, search) {
+  const redrawIfShown = () => shown === current && redraw();
+  return {
+    search: Object.fromEntries(new URLSearchParams(search)),
+    go(values) {
+      history.pushState(null, "", `#/${current.name}?${query(values)}`);
+      show();
+    },
+    may: (role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role),
+    redraw: redrawIfShown,
+    load: (work) =>
+      work.then(redrawIfShown, (error) => shown === current && notify(error.message, "bad")),
+  };
+}
+
+function redraw() {
+  if (shown?.activity) patch(shown.view, shown.page.draw(shown.activity));
+}
+
+/** Opens or closes the page's stream. A page that nobody looks at costs the nodes nothing. */
+function connect() {
+  shown?.stream?.abort();
+  if (!shown || isPaused || document.hidden) return;
+  const current = shown;
+  current.stream = new AbortController();
+  const onActivity = (activity) => {
+    current.activity = activity;
+    current.page.receive?.(activity);
+    patch(byId("health"), health(activity));
+    redraw();
+  };
+  follow(current.page.stream, current.stream.signal, onActivity, onStreamError);
+}
+
+function onStreamError(error) {
+  if (error.status === 401) {
+    session = { who: null, role: null };
+    return show(error.message);
+  }
+  const reason =
+    error instanceof ApiError ? `This node refuses: ${error.message}` : "This node does not answer";
+  patch(byId("health"), stale(`${reason}. The figures below are old; trying again.`, "bad"));
+}
+
+function setPaused(value) {
+  isPaused = value;
+  byId("pause").textContent = isPaused ? "Resume" : "Pause";
+  if (isPaused) patch(byId("health"), stale("Updates are paused.", "warn"));
+  connect();
+}
+
+const prefersDark = matchMedia("(prefers-color-scheme: dark)");
+const isDark = () =>
+  (document.documentElement.dataset.theme ?? (prefersDark.matches && "dark")) === "dark";
+const nameOtherTheme = () => patch(byId("theme"), isDark() ? "Light theme" : "Dark theme");
+
+byId("theme").onclick = () => {
+  document.documentElement.dataset.theme = isDark() ? "light" : "dark";
+  stored.set("tollgate.theme", document.documentElement.dataset.theme);
+  nameOtherTheme();
+};
+byId("pause").onclick = () => setPaused(!isPaused);
+byId("sign-out").onclick = async () => {
+  // Its stream would otherwise be the first to learn of it, as an error.
+  shown?.stream?.abort();
+  const problem = await signOut().then(
+    () => void (session = { who: null, role: null }),
+    (error) => error.message,
+  );
+  show(problem);
+  byId("title").focus();
+};
+byId("skip").onclick = (event) => {
+  event.preventDefault();
+  byId("title").focus();
+};
+const navigate = () => route().catch((error) => notify(error.message, "bad"));
+prefersDark.addEventListener("change", nameOtherTheme);
+document.addEventListener("visibilitychange", connect);
+document.addEventListener("redraw", redraw);
+addEventListener("hashchange", navigate);
+nameOtherTheme();
+navigate();

@@ -1,0 +1,108 @@
+// Cluster: every node as it sees itself, the Raft groups, and what happened lately.
+
+import { call } from "../api.js";
+import { confirm } from "../dialog.js";
+import { el } from "../dom.js";
+import { NONE, duration, number } from "../format.js";
+import { table } from "../table.js";
+import { badge, button, code, eventLog, meter, roleHint } from "../widgets.js";
+
+/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+export default function cluster(context) {
+  const events = eventLog("Events", "Nothing has happened yet.");
+  return {
+    stream: { show: "status,events", rows: 30 },
+    receive: events.add,
+    draw({ nodes }) {
+      const members = nodes.filter((node) => node.cluster);
+      return [
+        nodeTable(nodes, members.length > 0),
+        members.length > 0
+          ? [groupTable(members, context.may("admin")), roleHint(context, "admin", "move a leader")]
+          : el(
+              "p",
+              { class: "card empty", "data-key": "alone" },
+              "This node counts alone: its configuration has no cluster.",
+            ),
+        events.draw(),
+      ];
+    },
+  };
+}
+
+function nodeTable(nodes, isCluster) {
+  const state = ({ error, status }) =>
+    error ? "no answer" : status.draining ? "draining" : status.ready ? "ready" : "starting";
+  const ofStatus = (title, cell, kind) => ({
+    title,
+    kind,
+    cell: (node) => (node.status ? cell(node.status, node) : NONE),
+  });
+  const fill = ({ keys, keys_max }) =>
+    meter(keys, keys_max, undefined, keys < 0.85 * keys_max ? "all" : "warn");
+  return table({
+    title: "Nodes",
+    columns: [
+      { title: "Node", cell: (node) => node.name },
+      { title: "State", cell: (node) => badge(state(node)) },
+      ofStatus("Version", (status) => status.version),
+      ofStatus("Configuration", (status) => code(status.config.hash.slice(0, 8))),
+      ofStatus("Counters", (status) => fill(status.ledger)),
+      ofStatus("Up for", (status) => duration(Math.floor(status.uptime_seconds)), "number"),
+      isCluster &&
+        ofStatus("Feature level", (_, node) => number(node.cluster?.feature_level), "number"),
+      ofStatus("Samples lost", (_, node) => number(node.dropped), "number"),
+    ],
+    rows: nodes,
+    key: (node) => node.name,
+    empty: "",
+  });
+}
+
+function groupTable(members, mayTransfer) {
+  const member = (node) => ({
+    title: `Node ${node.name}`,
+    cell({ group }) {
+      const own = node.cluster.groups.find((other) => other.group === group);
+      if (!own) return NONE;
+      const lag = Math.max(0, own.committed_index - own.applied_index);
+      const canLead = mayTransfer && own.state === "follower";
+      return [
+        badge(own.state),
+        el("small", { class: "line" }, `term ${number(own.term)} · lag ${number(lag)}`),
+        canLead &&
+          button("Make leader", `of group ${group}: ${node.name}`, () =>
+            transfer(group, node.name),
+          ),
+      ];
+    },
+  });
+  return table({
+    title: "Raft groups",
+    note: "Group 0 holds the members and the records; the others hold the counters.",
+    columns: [
+      { title: "Group", cell: (row) => String(row.group) },
+      { title: "Counters", cell: (row) => number(row.keys) },
+      ...members.map(member),
+    ],
+    rows: members[0].cluster.groups,
+    key: (row) => row.group,
+    empty: "The cluster has not been founded yet.",
+  });
+}
+
+function transfer(group, to) {
+  confirm({
+    title: `Make ${to} the leader of group ${group}?`,
+    body: el(
+      "p",
+      {},
+      "The group's decisions wait for a few milliseconds. The cluster may move the leader again to balance its load.",
+    ),
+    verb: "Make leader",
+    run: () =>
+      call("POST", "cluster", { transfer: { group, to } }).then(
+        ({ name, now }) => `${name} ${now}.`,
+      ),
+  });
+}

@@ -1,0 +1,168 @@
+// Limits: what is configured, how much each limit is used, and by whom.
+
+import { call } from "../api.js";
+import { el } from "../dom.js";
+import { NONE, counterName, duration, limitName, number, percent, words } from "../format.js";
+import { table } from "../table.js";
+import { badge, code, facts, field, form, limitLink, link } from "../widgets.js";
+
+/** Bytes of a filter that the API takes. A longer name is found by its end, which differs most. */
+const FILTER_CHARS = 64;
+
+/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+export default function limits(context) {
+  const { limit: chosen, filter = "" } = context.search;
+  let [configured, hashes] = [null, null];
+  return {
+    stream: chosen
+      ? { show: "top,limits", limit: chosen.slice(-FILTER_CHARS), keys: 10 }
+      : { show: "limits" },
+    controls:
+      !chosen &&
+      form(
+        "Filter limits",
+        "Filter",
+        context.go,
+        field("Name or domain contains", "filter", { value: filter, type: "search" }),
+      ),
+    receive({ nodes }) {
+      const now = nodes.map((node) => node.config_hash).join();
+      if (hashes === now) return;
+      hashes = now;
+      context.load(call("GET", "limits").then((answer) => (configured = answer.limits)));
+    },
+    draw({ limits: used = [] }) {
+      if (!configured) return null;
+      const rows = join(configured, used);
+      if (chosen)
+        return details(
+          chosen,
+          rows.filter((row) => row.id === chosen || row.path === chosen),
+        );
+      return list(rows.filter((row) => `${row.id} ${row.name ?? ""}`.includes(filter)));
+    },
+  };
+}
+
+/** Each configured limit with its traffic, and then the traffic under names that requests chose. */
+function join(configured, used) {
+  const traffic = new Map(used.map((row) => [row.limit, row]));
+  const rows = [...Map.groupBy(configured, (row) => row.path).values()].flatMap((siblings) =>
+    siblings.map((row, index) => ({
+      ...row,
+      id: siblings.length > 1 ? `${row.path}[${index}]` : row.path,
+    })),
+  );
+  const ids = new Set(rows.map((row) => row.id));
+  const others = used
+    .filter((row) => !ids.has(row.limit))
+    .map((row) => ({ id: row.limit, shadow: row.shadow }));
+  const withTraffic = (row) => ({
+    ...row,
+    used: traffic.get(row.id) ?? { hits: 0, over: 0, crossings: 0 },
+  });
+  return [...rows, ...others]
+    .map(withTraffic)
+    .sort((one, other) => other.used.over - one.used.over || other.used.hits - one.used.hits);
+}
+
+function allowance(row) {
+  if (row.unlimited) return "unlimited";
+  return row.limit == null ? NONE : `${number(row.limit)} in ${duration(row.window_seconds)}`;
+}
+
+function list(rows) {
+  const figure = (title, of) => ({
+    title,
+    kind: "number",
+    cell: (row) => number(of(row.used)),
+    sort: (row) => of(row.used),
+  });
+  return table({
+    title: "All limits",
+    note: "Figures are of the last minute, over all nodes. Above 32 hits a second they are estimates.",
+    columns: [
+      {
+        title: "Limit",
+        kind: "text",
+        cell: (row) => [limitLink(row.id), row.shadow && [" ", badge("shadow")]],
+        sort: (row) => limitName(row.id),
+      },
+      { title: "Allows", cell: allowance },
+      { title: "Algorithm", cell: (row) => words(row.algorithm ?? NONE) },
+      { title: "If unavailable", cell: (row) => row.on_unavailable ?? NONE },
+      figure("Hits", (used) => used.hits),
+      figure("Over", (used) => used.over),
+      {
+        title: "Share",
+        kind: "number",
+        cell: ({ used }) => percent(used.over, used.hits),
+        sort: ({ used }) => used.over / (used.hits || 1),
+      },
+      figure("Came close", (used) => used.crossings),
+    ],
+    rows,
+    key: (row) => row.id,
+    empty: "There is no such limit.",
+  });
+}
+
+function details(chosen, rows) {
+  const back = el(
+    "p",
+    {},
+    link("limits", {}, "All limits"),
+    " · ",
+    link("live", { limit: chosen.slice(-FILTER_CHARS) }, "Its decisions, live"),
+  );
+  if (rows.length === 0)
+    return [
+      back,
+      el("p", { class: "card empty" }, "No limit has this name any more: ", code(chosen)),
+    ];
+  return [
+    back,
+    rows.map((row) => [
+      summary(row),
+      el(
+        "div",
+        { class: "columns" },
+        topKeys("Most hits", row.used.top_hits),
+        topKeys("Most hits over the limit", row.used.top_over),
+      ),
+    ]),
+  ];
+}
+
+function summary(row) {
+  return el(
+    "section",
+    { class: "card", "data-key": row.id },
+    el("h2", {}, el("bdi", {}, limitName(row.id)), row.shadow && [" ", badge("shadow")]),
+    facts([
+      ["Path", code(row.id)],
+      ["Domain", row.domain],
+      ["Name", row.name],
+      ["Allows", allowance(row)],
+      ["Burst", row.burst !== row.limit && number(row.burst)],
+      ["Algorithm", row.algorithm && words(row.algorithm)],
+      ["Shares the counters of", row.named],
+      ["If unavailable", row.on_unavailable],
+      ["Hits in the last minute", number(row.used.hits)],
+      ["Over the limit", `${number(row.used.over)} (${percent(row.used.over, row.used.hits)})`],
+      ["Came close", number(row.used.crossings)],
+    ]),
+  );
+}
+
+function topKeys(title, rows = []) {
+  const columns = [
+    {
+      title: "Counter",
+      kind: "text",
+      cell: (row) => link("counters", { contains: row.label }, code(counterName(row.label))),
+    },
+    { title: "Hits", kind: "number", cell: (row) => number(row.hits) },
+  ];
+  return table({ title, columns, rows, key: (row) => row.key, empty: "None in the last minute." });
+}

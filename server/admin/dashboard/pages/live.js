@@ -1,0 +1,117 @@
+// Live: decisions as they happen. The nodes apply the filter.
+
+import { el } from "../dom.js";
+import { NONE, clock, duration, number, words } from "../format.js";
+import { table } from "../table.js";
+import { badge, code, field, form, limitLink, link } from "../widgets.js";
+
+/** Rows of one update, and of the page. */
+const UPDATE_ROWS = 20;
+const KEPT_ROWS = 100;
+
+const VERDICTS = [
+  ["", "All"],
+  ["deny,error", "Denied or failed"],
+  ["deny", "Denied"],
+  ["shadow", "Denied by a shadow"],
+  ["error", "Failed"],
+  ["allow", "Allowed"],
+];
+const REASONS = { nothing_shown: "no credential" };
+const APIS = [
+  ["", "All"],
+  ...["rls", "ext_authz", "edge", "native", "json", "forward_auth"].map((api) => [api, api]),
+];
+
+/** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
+export default function live(context) {
+  const { verdict, api, limit, contains } = context.search;
+  let [rows, count, notShown] = [[], 0, 0];
+  return {
+    stream: { show: "decisions", verdict, api, limit, contains, rows: UPDATE_ROWS },
+    controls: form(
+      "Filter decisions",
+      "Filter",
+      context.go,
+      field("Verdict", "verdict", { options: VERDICTS, value: verdict }),
+      field("API", "api", { options: APIS, value: api }),
+      field("Limit contains", "limit", { value: limit, type: "search", maxlength: 200 }),
+      field("Client, address, path or trace id", "contains", {
+        value: contains,
+        type: "search",
+        maxlength: 200,
+      }),
+    ),
+    receive({ decisions = [], decisions_not_shown }) {
+      notShown += decisions_not_shown;
+      // Rows would move away under the keyboard's focus.
+      if (document.activeElement.closest("tbody")) notShown += decisions.length;
+      else
+        rows = [...decisions.map((row) => ({ ...row, id: count++ })), ...rows].slice(0, KEPT_ROWS);
+    },
+    draw: ({ nodes }) =>
+      table({
+        title: "Decisions",
+        note:
+          notShown > 0
+            ? `The newest first. About ${number(notShown)} are not shown; a filter by limit or client shows more of its own.`
+            : "The newest first.",
+        columns: columns(nodes.length > 1),
+        rows,
+        key: (row) => row.id,
+        empty: "None yet. They appear here as they are made.",
+      }),
+  };
+}
+
+function columns(hasNodes) {
+  return [
+    {
+      title: "Time",
+      cell: (row) =>
+        el("time", { datetime: row.at }, clock(row.at), el("small", {}, row.at.slice(-5, -1))),
+    },
+    {
+      title: "Verdict",
+      cell: (row) => [
+        badge(row.verdict),
+        row.reason &&
+          row.reason !== "limit" &&
+          el("small", { class: "line" }, REASONS[row.reason] ?? words(row.reason)),
+      ],
+    },
+    { title: "Request", kind: "text", cell: (row) => [code(row.subject), origin(row)] },
+    { title: "Limit", kind: "text", cell: (row) => limitLink(row.limit) },
+    { title: "Left", kind: "number", cell: (row) => number(row.remaining) },
+    { title: "Retry after", kind: "number", cell: (row) => duration(row.retry_after_seconds) },
+    { title: "API", cell: (row) => row.api },
+    hasNodes && { title: "Node", cell: (row) => row.node },
+    { title: "Why", kind: "actions", cell: explainLink },
+  ];
+}
+
+function origin({ route, identity, address, trace_id }) {
+  const parts = [
+    route && `route ${route}`,
+    identity,
+    address,
+    trace_id && `trace ${trace_id}`,
+  ].filter(Boolean);
+  return parts.length > 0 && el("small", { class: "line" }, el("bdi", {}, parts.join(" · ")));
+}
+
+function explainLink(row) {
+  const text = ["Explain", el("span", { class: "unseen" }, ` ${row.subject}`)];
+  if (row.domain != null) {
+    const entries = (row.entries ?? []).map(({ key, value }) => `${key}=${value}`).join("\n");
+    return link("explain", { domain: row.domain, entries }, text);
+  }
+  const request = /^(\S+) (\S*\/\S*)$/.exec(row.subject);
+  return request && !row.subject.endsWith("…")
+    ? link(
+        "explain",
+        { method: request[1], url: `http://${request[2]}`, client_ip: row.address },
+        text,
+      )
+    : NONE;
+}

@@ -1,0 +1,135 @@
+// Overview: how much traffic there is, how much of it is denied, and whose.
+
+import { el } from "../dom.js";
+import { counterName, milliseconds, number, percent } from "../format.js";
+import { table } from "../table.js";
+import { chart, code, facts, limitLink, link, tile } from "../widgets.js";
+
+const ROWS = 20;
+const TOP = 5;
+
+/** Seconds over which the current rate is averaged. */
+const RATE_SECONDS = 5;
+
+const API_NAMES = {
+  rls: "Envoy rate limits",
+  json: "Rate limits over HTTP",
+  native: "Native API",
+  ext_authz: "External authorization",
+  forward_auth: "Forward auth",
+  edge: "Edge",
+};
+
+const sum = (values) => values.reduce((total, value) => total + value, 0);
+const rate = (seconds) =>
+  sum(seconds.slice(-RATE_SECONDS)) / Math.max(1, Math.min(seconds.length, RATE_SECONDS));
+
+/** @returns {import("../app.js").Page} */
+export default function overview() {
+  return {
+    stream: { show: "traffic,top,counters", rows: ROWS, keys: TOP },
+    draw: ({ traffic = [], limits = [], counters = [] }) => [
+      totals(traffic, counters),
+      el(
+        "div",
+        { class: "columns", "data-key": "apis" },
+        traffic.map(api),
+        traffic.length === 0 &&
+          el("p", { class: "card empty" }, "No decisions in the last two minutes."),
+      ),
+      el("div", { class: "columns", "data-key": "top" }, topLimits(limits), topClients(limits)),
+    ],
+  };
+}
+
+function totals(traffic, counters) {
+  const denied = sum(traffic.map((row) => rate(row.denied)));
+  const all = denied + sum(traffic.map((row) => rate(row.allowed)));
+  const limited = counters.filter((row) => row.remaining === 0).length;
+  // The list has the fullest first, and is cut.
+  const atLeast = (count, isCut) => `${number(count)}${isCut ? "+" : ""}`;
+  const close = `${atLeast(counters.length - limited, counters.length === ROWS)} close to a limit`;
+  const late = `${number(sum(traffic.map((row) => row.late)))} answered late`;
+  return el(
+    "dl",
+    { class: "tiles" },
+    tile("Decisions a second", number(all), `over the last ${RATE_SECONDS} s`),
+    tile("Denied a second", number(denied), all > 0 && `${percent(denied, all)} of all`),
+    tile(
+      "Limited now",
+      link(
+        "counters",
+        {},
+        atLeast(limited, limited === ROWS),
+        el("span", { class: "unseen" }, " limited counters"),
+      ),
+      close,
+    ),
+    tile("Errors in the last minute", number(sum(traffic.map((row) => row.errors))), late),
+  );
+}
+
+function api(row) {
+  const latency = (bound) => bound != null && `≤ ${milliseconds(bound)}`;
+  return el(
+    "section",
+    { class: "card", "data-key": row.api },
+    el("h2", {}, API_NAMES[row.api] ?? row.api),
+    chart(row.allowed, row.denied),
+    facts([
+      ["Allowed", `${number(rate(row.allowed))}/s`],
+      ["Denied", `${number(rate(row.denied))}/s`],
+      ["p50", latency(row.p50_ms)],
+      ["p99", latency(row.p99_ms)],
+    ]),
+  );
+}
+
+function topLimits(limits) {
+  return table({
+    title: "Limits that deny most",
+    note: "In the last minute.",
+    columns: [
+      {
+        title: "Limit",
+        kind: "text",
+        cell: (row) => [limitLink(row.limit), row.shadow && " (shadow)"],
+      },
+      { title: "Hits", kind: "number", cell: (row) => number(row.hits) },
+      { title: "Over", kind: "number", cell: (row) => number(row.over) },
+      { title: "Share", kind: "number", cell: (row) => percent(row.over, row.hits) },
+    ],
+    rows: limits.slice(0, TOP),
+    key: (row) => row.limit,
+    empty: "No limit had a hit.",
+  });
+}
+
+function topClients(limits) {
+  const keys = limits.flatMap(({ limit, top_hits = [], top_over = [] }) => {
+    const hitsOf = (list, key) => list.find((other) => other.key === key)?.hits;
+    const all = new Map([...top_over, ...top_hits].map((row) => [row.key, row]));
+    return [...all.values()].map((row) => ({
+      ...row,
+      limit,
+      over: hitsOf(top_over, row.key) ?? 0,
+    }));
+  });
+  return table({
+    title: "Top clients",
+    note: "In the last minute, the most denied first.",
+    columns: [
+      {
+        title: "Counter",
+        kind: "text",
+        cell: (row) => link("counters", { contains: row.label }, code(counterName(row.label))),
+      },
+      { title: "Limit", kind: "text", cell: (row) => limitLink(row.limit) },
+      { title: "Hits", kind: "number", cell: (row) => number(row.hits) },
+      { title: "Over", kind: "number", cell: (row) => number(row.over) },
+    ],
+    rows: keys.sort((one, other) => other.over - one.over || other.hits - one.hits).slice(0, TOP),
+    key: (row) => `${row.limit} ${row.key}`,
+    empty: "No client had a hit.",
+  });
+}

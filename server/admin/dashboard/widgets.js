@@ -1,0 +1,223 @@
+// The small parts that pages share.
+
+import { query } from "./api.js";
+import { el } from "./dom.js";
+import { NONE, clock, limitName, number, relative, words } from "./format.js";
+import { table } from "./table.js";
+
+const TONES = {
+  good: ["allow", "closed", "ready", "active", "promoted", "attached", "leader"],
+  warn: [
+    "shadow",
+    "half_open",
+    "paused",
+    "suspended",
+    "warn",
+    "candidate",
+    "draining",
+    "close",
+    "starting",
+  ],
+  bad: [
+    "deny",
+    "error",
+    "open",
+    "down",
+    "rolled_back",
+    "revoked",
+    "expired",
+    "no answer",
+    "limited",
+    "refused",
+  ],
+};
+
+/** A control's name becomes a property of its form, where `contains` would hide the method. */
+const FIELD_PREFIX = "field-";
+
+/** Events that a page keeps. */
+const EVENTS_MAX = 100;
+
+/** A state in words; its colour and its shape only repeat them. @param {string} state */
+export function badge(state) {
+  const tone = Object.keys(TONES).find((tone) => TONES[tone].includes(state));
+  return el("span", { class: `badge ${tone ?? ""}` }, words(state));
+}
+
+/** A link to a page of the dashboard. */
+export function link(page, parameters, ...content) {
+  const search = query(parameters);
+  return el("a", { href: `#/${page}${search && "?"}${search}` }, content);
+}
+
+/** @param {string | undefined} path */
+export function limitLink(path) {
+  return path ? link("limits", { limit: path }, limitName(path)) : NONE;
+}
+
+/** Text that a client chose, isolated so that it cannot reorder its neighbours. @param {string} text */
+export function code(text) {
+  return el("code", {}, el("bdi", {}, text));
+}
+
+/** @param {string | null | undefined} timestamp */
+export function time(timestamp) {
+  if (!timestamp) return NONE;
+  return el(
+    "time",
+    { datetime: timestamp },
+    clock(timestamp),
+    " ",
+    el("small", {}, relative(timestamp)),
+  );
+}
+
+/** A button whose name for screen readers also says what it acts on. */
+export function button(text, target, onclick, tone) {
+  const name = el("span", { class: "unseen" }, ` ${target}`);
+  return el(
+    "button",
+    { type: "button", class: tone, "data-key": text, onclick },
+    text,
+    target && name,
+  );
+}
+
+/** A figure and its name. */
+export function tile(name, value, detail) {
+  return el(
+    "div",
+    { class: "card tile" },
+    el("dt", {}, name),
+    el("dd", {}, value, detail && el("small", {}, detail)),
+  );
+}
+
+/** Names and values; a pair without a value is left out. @param {[string, unknown][]} pairs */
+export function facts(pairs) {
+  const shown = pairs.filter(([, value]) => value != null && value !== "" && value !== false);
+  return el(
+    "dl",
+    { class: "facts" },
+    shown.map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value))),
+  );
+}
+
+/** A bar beside its figures. @param {number} part @param {number} whole */
+export function meter(
+  part,
+  whole,
+  text = `${number(part)} of ${number(whole)}`,
+  tone = part >= whole ? "bad" : "warn",
+) {
+  const width = `${whole ? Math.min(100, (100 * part) / whole) : 100}%`;
+  const bar = [
+    el("rect", { class: "track", width: "100%", height: "100%" }),
+    el("rect", { class: tone, width, height: "100%" }),
+  ];
+  return el("span", { class: "meter" }, el("svg", { "aria-hidden": "true" }, bar), text);
+}
+
+/** Allowed and denied requests in each second, up to two minutes of them. */
+export function chart(allowed, denied) {
+  const totals = allowed.map((count, second) => count + denied[second]);
+  const peak = Math.max(1, ...totals);
+  const area = (series, tone) => {
+    const points = series
+      .map((count, second) => `${second},${(100 - (96 * count) / peak).toFixed(1)}`)
+      .join(" ");
+    return [
+      el("polygon", { class: tone, points: `0,100 ${points} ${series.length - 1},100` }),
+      el("polyline", { class: tone, points }),
+    ];
+  };
+  const label = `Requests in each of the last ${totals.length} seconds: at most ${number(peak)}, of which at most ${number(Math.max(0, ...denied))} denied`;
+  const viewBox = `0 0 ${Math.max(1, totals.length - 1)} 100`;
+  return el(
+    "figure",
+    { class: "chart" },
+    el(
+      "svg",
+      { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": label },
+      area(totals, "all"),
+      denied.some(Boolean) && area(denied, "denied"),
+    ),
+    el(
+      "figcaption",
+      {},
+      el("span", {}, `last ${totals.length} s · peak ${number(peak)}/s`),
+      el("span", { class: "all" }, "all"),
+      el("span", { class: "denied" }, "denied"),
+    ),
+  );
+}
+
+/** A control and its label. A `select` has `options`, a `textarea` has `rows`. */
+export function field(label, name, { options, value = "", ...attributes } = {}) {
+  const choices = options?.map(([choice, text]) => el("option", { value: choice }, text));
+  const tag = options ? "select" : attributes.rows ? "textarea" : "input";
+  const id = FIELD_PREFIX + name;
+  const control = el(
+    tag,
+    { id, name: id, autocomplete: "off", spellcheck: "false", ...attributes },
+    choices,
+  );
+  control.value = value ?? "";
+  return el("div", { class: `field ${tag}` }, el("label", { for: id }, label), control);
+}
+
+/** The values of a form's fields, by their names. @param {HTMLFormElement} form */
+export function formValues(form) {
+  return Object.fromEntries(
+    [...new FormData(form)].map(([name, value]) => [name.slice(FIELD_PREFIX.length), value]),
+  );
+}
+
+/** A form that hands its values to `onSubmit`. */
+export function form(name, submitText, onSubmit, ...fields) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    onSubmit(formValues(event.currentTarget));
+  };
+  return el(
+    "form",
+    { class: "card", "aria-label": name, onsubmit },
+    fields,
+    el("button", { class: "primary" }, submitText),
+  );
+}
+
+/** Says how to get a role that the session lacks. */
+export function roleHint(context, role, actions) {
+  const command = code(`tollgate dashboard --role ${role}`);
+  return (
+    !context.may(role) &&
+    el(
+      "p",
+      { class: "note" },
+      `To ${actions}, sign in as ${role}: with a token, or by `,
+      command,
+      ".",
+    )
+  );
+}
+
+/** Collects the events of a stream, and draws them. */
+export function eventLog(title, empty, isWanted = () => true) {
+  let [rows, count] = [[], 0];
+  const columns = [
+    { title: "Time", cell: (row) => time(row.at) },
+    { title: "Node", cell: (row) => row.node },
+    { title: "Event", cell: (row) => [row.level !== "info" && [badge(row.level), " "], row.event] },
+    { title: "Details", kind: "text", cell: (row) => code(row.text || NONE) },
+  ];
+  return {
+    add(activity) {
+      const fresh = (activity.events ?? [])
+        .filter(isWanted)
+        .map((row) => ({ ...row, id: count++ }));
+      rows = [...fresh, ...rows].slice(0, EVENTS_MAX);
+    },
+    draw: () => table({ title, columns, rows, key: (row) => row.id, empty }),
+  };
+}

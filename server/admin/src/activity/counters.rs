@@ -1,0 +1,71 @@
+//! Who is limited now, and who is close: the watchlist, looked up in the ledger.
+//!
+//! Samples only say which counters to look at. Their figures are the ledger's, so a reset or the end
+//! of a window shows at once.
+
+use tollgate_api::view::NearCounter;
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::Quota;
+use tollgate_core::plan::Label;
+use tollgate_service::decide::ActiveConfig;
+use tollgate_telemetry::activity::{Collected, Watched};
+use tollgate_telemetry::time_format;
+
+use super::query::ActivityQuery;
+use crate::api::Api;
+use crate::counter_row::format_key;
+use crate::counters::label_contains;
+
+/// The watched counters that are still near their limit. It stops watching the others.
+pub(super) fn near(
+    api: &Api,
+    collected: &mut Collected,
+    query: &ActivityQuery,
+) -> Vec<NearCounter> {
+    let (active, ledger, now) = (api.decider.active(), api.decider.ledger(), api.decider.now());
+    let mut rows = Vec::new();
+    collected.watchlist.retain(|key, watched| {
+        if !watched.limit.contains(&query.limit) || !label_contains(&watched.label, &query.contains)
+        {
+            return true;
+        }
+        let Some(quota) = current_quota(&active, key, watched) else { return false };
+        let (number, over) = (quota.burst(), watched.over.total());
+        let found =
+            ledger.bucket(key).map(|mut bucket| bucket.charge(&quota, Charge::Hits(0), now));
+        let held = u32::try_from(ledger.held(key, now)).unwrap_or(u32::MAX);
+        let remaining = found.map_or(number, |found| found.remaining).saturating_sub(held);
+        let spent = number.saturating_sub(remaining) as f32;
+        // A limit of zero has nothing left for anybody, so it shows those who try.
+        let is_near = match quota.limit {
+            0 => over > 0,
+            _ => spent >= number as f32 * active.responses.near_limit_ratio,
+        };
+        if is_near {
+            rows.push(NearCounter {
+                key: format_key(key),
+                label: Label::printable(&watched.label),
+                limit: watched.limit.to_string(),
+                number,
+                remaining: if quota.limit == 0 { 0 } else { remaining },
+                reset_after_seconds: found
+                    .map_or(0.0, |found| time_format::seconds(found.reset_after)),
+                over,
+                shadow: watched.is_shadow,
+            });
+        }
+        // A follower may not have applied the charge yet, and a short window fills again.
+        is_near || watched.is_recent()
+    });
+    rows
+}
+
+/// The quota that applies now; `None` if the counter's rule is gone.
+fn current_quota(active: &ActiveConfig, key: Key, watched: &Watched) -> Option<Quota> {
+    // A label that was cut cannot be matched again.
+    if watched.is_overridden || Label::parse(&watched.label).is_none() {
+        return Some(watched.quota);
+    }
+    active.with_operation(key, &watched.label, |operation| operation.quota)
+}

@@ -1,0 +1,167 @@
+//! The activity of this node and of the edges that are attached to it.
+
+use std::time::Duration;
+
+use tollgate_api::view::{
+    Activity, EdgeRow, EdgeStatus, KeyHits, LimitTraffic, NodeRow, RouteRow, TrafficRow,
+};
+use tollgate_core::plan::Label;
+use tollgate_core::time::Monotonic;
+use tollgate_service::edge_control::KnownEdge;
+use tollgate_service::upstream_status;
+use tollgate_telemetry::activity::{self, ApiHistory, Collected, TopKey, TopKeys};
+use tollgate_telemetry::time_format::rfc3339_millis;
+
+use super::cursor::Cursor;
+use super::query::{ActivityQuery, Topic};
+use super::{counters, decisions, merge};
+use crate::api::Api;
+use crate::counter_row::format_key;
+use crate::counters::label_contains;
+use crate::status;
+
+/// An edge sends its status once a second; after this long without one it counts as silent.
+const EDGE_SILENCE_MAX: Duration = Duration::from_millis(2_500);
+
+/// Routes in an answer.
+const ROUTES_MAX: usize = 1_000;
+
+/// This node's answer, before [`merge::finish`].
+pub(super) fn activity(api: &Api, query: &ActivityQuery) -> Activity {
+    let (recent, now) = (api.decider.activity(), api.decider.clock().monotonic());
+    let mut all = Activity::default();
+    let mut node = node(api, query);
+    let is_narrow = !query.contains.is_empty() || !query.limit.is_empty();
+    if query.shows(Topic::Decisions) && is_narrow {
+        recent.focus();
+    }
+    recent.read(now, |collected| {
+        node.changes = collected.changes;
+        all.cursor = Cursor::new(api.instance, collected.newest).to_string();
+        for topic in &query.topics {
+            match topic {
+                Topic::Traffic => all.traffic = traffic(collected),
+                Topic::Limits | Topic::Top => all.limits = limits(collected, query),
+                Topic::Counters => all.counters = counters::near(api, collected, query),
+                Topic::Decisions => decisions::add_decisions(&mut all, api, collected, query),
+                Topic::Events => all.events = decisions::events(api, collected, query),
+                _ => {}
+            }
+        }
+    });
+    all.nodes.push(node);
+    if query.shows(Topic::Upstreams) && api.listeners.address_of("edge").is_some() {
+        let status = upstream_status(&api.decider.active().authorization.table, now);
+        merge::add_upstreams(&mut all, seen_on(status, &api.name));
+    }
+    api.attached.known(now).into_iter().for_each(|edge| add_edge(&mut all, api, edge, query, now));
+    all
+}
+
+fn node(api: &Api, query: &ActivityQuery) -> NodeRow {
+    let (config, dropped) = (api.config.snapshot(), api.decider.activity().dropped());
+    let is_disconnected = config.server.as_ref().is_some_and(|server| !server.is_connected);
+    let own = [
+        (api.state.is_draining(), "it is shutting down"),
+        (config.loaded_at.is_none(), "it has no configuration yet, and decides nothing"),
+        (config.error.is_some(), "it refused its newest configuration"),
+        (is_disconnected, "it has no connection to its xDS server"),
+    ];
+    let own = own.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned());
+    let is_detailed = query.shows(Topic::Status);
+    let cluster = api.cluster.as_ref().filter(|_| is_detailed);
+    NodeRow {
+        name: api.name.clone(),
+        error: None,
+        config_hash: format!("{:016x}", config.hash),
+        problems: own.chain(api.problems()).collect(),
+        changes: 0,
+        dropped: dropped.decisions + dropped.keys + dropped.events,
+        status: is_detailed.then(|| Box::new(status::status(api))),
+        cluster: cluster.map(|cluster| Box::new(cluster.view(false))),
+    }
+}
+
+fn traffic(collected: &Collected) -> Vec<TrafficRow> {
+    let row = |api: activity::Api| {
+        let ApiHistory { allowed, denied, errors, late, latency } = collected.history.of(api)?;
+        let (api, latency_buckets) = (api.name().to_owned(), latency);
+        let (p50_ms, p99_ms) = (None, None);
+        Some(TrafficRow { api, allowed, denied, errors, late, latency_buckets, p50_ms, p99_ms })
+    };
+    activity::Api::ALL.into_iter().filter_map(row).collect()
+}
+
+fn limits(collected: &Collected, query: &ActivityQuery) -> Vec<LimitTraffic> {
+    let mut matching: Vec<_> =
+        collected.limits.iter().filter(|(name, _)| name.contains(&query.limit)).collect();
+    matching
+        .sort_by_cached_key(|(_, limit)| merge::busiest(limit.over.total(), limit.hits.total()));
+    let with_keys = if query.shows(Topic::Top) { query.rows } else { 0 };
+    let rows = matching.into_iter().enumerate().map(|(rank, (name, limit))| {
+        let top = |keys| if rank < with_keys { top_keys(keys, query) } else { Vec::new() };
+        LimitTraffic {
+            limit: name.to_owned(),
+            hits: limit.hits.total(),
+            over: limit.over.total(),
+            shadow: limit.is_shadow,
+            crossings: limit.crossings.total(),
+            top_hits: top(&limit.top_hits),
+            top_over: top(&limit.top_over),
+        }
+    });
+    rows.collect()
+}
+
+/// Twice as many as are shown, since another node may rank them differently.
+fn top_keys(keys: &TopKeys, query: &ActivityQuery) -> Vec<KeyHits> {
+    let row = |one: &TopKey| KeyHits {
+        key: format_key(one.key),
+        label: Label::printable(&one.label),
+        hits: one.hits.total(),
+    };
+    let matching = keys.ranked().filter(|one| label_contains(&one.label, &query.contains));
+    matching.take(2 * query.keys).map(row).collect()
+}
+
+fn add_edge(all: &mut Activity, api: &Api, edge: KnownEdge, query: &ActivityQuery, now: Monotonic) {
+    let KnownEdge { info, status, updated, closed_at } = edge;
+    let is_silent = now.since(updated) > EDGE_SILENCE_MAX;
+    let error = match (closed_at, &status) {
+        (Some(_), _) => Some("its stream has closed"),
+        (None, Some(_)) => is_silent.then_some("it has stopped sending its status"),
+        (None, None) => is_silent.then_some("it runs a version of Tollgate without a dashboard"),
+    };
+    let status = status.filter(|_| error.is_none() && query.shows(Topic::Upstreams));
+    if let Some(Ok(status)) = status.map(|json| serde_json::from_slice(&json)) {
+        merge::add_upstreams(all, seen_on(status, &format!("edge {}", info.name)));
+    }
+    all.edges.push(EdgeRow {
+        id: format!("{:016x}", info.instance),
+        name: info.name,
+        version: info.version,
+        node: api.name.clone(),
+        since: rfc3339_millis(info.since),
+        closed_at: closed_at.map(rfc3339_millis),
+        error: error.map(str::to_owned),
+    });
+}
+
+fn seen_on(mut status: EdgeStatus, name: &str) -> EdgeStatus {
+    status.endpoints.iter_mut().for_each(|row| row.on = vec![name.to_owned()]);
+    status.breakers.iter_mut().for_each(|row| row.on = vec![name.to_owned()]);
+    status
+}
+
+/// The configured routes, each with every way to match it.
+pub(super) fn routes(api: &Api) -> Vec<RouteRow> {
+    let active = api.decider.active();
+    let routes = active.authorization.table.routes.iter().take(ROUTES_MAX);
+    let rows = routes.map(|(matches, route)| RouteRow {
+        id: route.id.to_string(),
+        path: matches.path.to_string(),
+        methods: matches.methods.iter().map(ToString::to_string).collect(),
+        action: route.action.describe(),
+    });
+    rows.collect()
+}

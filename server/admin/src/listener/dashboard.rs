@@ -1,0 +1,182 @@
+//! Serves the dashboard's files, which are public and hold no data, and its sign-in.
+
+use bytes::Bytes;
+use http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, ORIGIN, REFERRER_POLICY,
+    SET_COOKIE, X_CONTENT_TYPE_OPTIONS,
+};
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+use tollgate_registry::access::{
+    AccessControl, Caller, SESSION_COOKIE, SESSION_TTL, SignIn, SignInError,
+};
+use tollgate_service::respond::{self, FullResponse};
+
+use super::browser;
+use super::refusal::refuse;
+
+/// Where the dashboard is.
+pub(super) const ROOT: &str = "/dashboard/";
+
+/// Signs in (POST) and out (DELETE), and says who is signed in (GET).
+pub(super) const SESSION: &str = "/dashboard/session";
+
+/// Nothing but the dashboard's own files, and no text is ever parsed as HTML (Trusted Types).
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                      connect-src 'self'; base-uri 'none'; form-action 'none'; \
+                      frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// Each file's path below [`ROOT`], and its text.
+const FILES: &[(&str, &str)] = &[
+    ("", include_str!("../../dashboard/index.html")),
+    ("api.js", include_str!("../../dashboard/api.js")),
+    ("app.js", include_str!("../../dashboard/app.js")),
+    ("controls.css", include_str!("../../dashboard/controls.css")),
+    ("dialog.js", include_str!("../../dashboard/dialog.js")),
+    ("dom.js", include_str!("../../dashboard/dom.js")),
+    ("format.js", include_str!("../../dashboard/format.js")),
+    ("health.js", include_str!("../../dashboard/health.js")),
+    ("icon.svg", include_str!("../../dashboard/icon.svg")),
+    ("pages/cluster.js", include_str!("../../dashboard/pages/cluster.js")),
+    ("pages/configuration.js", include_str!("../../dashboard/pages/configuration.js")),
+    ("pages/counters.js", include_str!("../../dashboard/pages/counters.js")),
+    ("pages/edge.js", include_str!("../../dashboard/pages/edge.js")),
+    ("pages/explain.js", include_str!("../../dashboard/pages/explain.js")),
+    ("pages/keys.js", include_str!("../../dashboard/pages/keys.js")),
+    ("pages/limits.js", include_str!("../../dashboard/pages/limits.js")),
+    ("pages/live.js", include_str!("../../dashboard/pages/live.js")),
+    ("pages/overview.js", include_str!("../../dashboard/pages/overview.js")),
+    ("pages/sign-in.js", include_str!("../../dashboard/pages/sign-in.js")),
+    ("style.css", include_str!("../../dashboard/style.css")),
+    ("table.css", include_str!("../../dashboard/table.css")),
+    ("table.js", include_str!("../../dashboard/table.js")),
+    ("theme.js", include_str!("../../dashboard/theme.js")),
+    ("widgets.js", include_str!("../../dashboard/widgets.js")),
+];
+
+/// The body of a sign-in.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+enum SignInRequest {
+    Link(String),
+    Token(String),
+}
+
+/// The way to the dashboard from one level above it. It is relative, for proxies that add a prefix.
+pub(super) fn redirect() -> FullResponse {
+    let mut response = respond::text(StatusCode::FOUND, "dashboard/\n");
+    response.headers_mut().insert(LOCATION, HeaderValue::from_static("dashboard/"));
+    response
+}
+
+/// The file that a request below [`ROOT`] names.
+pub(super) fn file(head: &Parts) -> FullResponse {
+    let path = head.uri.path().strip_prefix(ROOT);
+    let Some((path, text)) = FILES.iter().find(|(name, _)| Some(*name) == path) else {
+        return respond::not_found(ROOT);
+    };
+    if !matches!(head.method, Method::GET | Method::HEAD) {
+        return respond::method_not_allowed("GET, HEAD");
+    }
+    let kind = match path.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    let mut response = respond::text(StatusCode::OK, *text);
+    let headers = [
+        (CONTENT_TYPE, kind),
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (REFERRER_POLICY, "same-origin"),
+        // An upgrade changes the files.
+        (CACHE_CONTROL, "no-cache"),
+    ];
+    response
+        .headers_mut()
+        .extend(headers.map(|(name, text)| (name, HeaderValue::from_static(text))));
+    response
+}
+
+/// Who is signed in. Nobody is no error, since every first visit begins so.
+pub(super) fn session(caller: Option<&Caller>) -> FullResponse {
+    session_response(caller, None)
+}
+
+pub(super) fn sign_in(access: &AccessControl, head: &Parts, body: &Bytes) -> FullResponse {
+    let signed_in = match serde_json::from_slice(body) {
+        Ok(SignInRequest::Link(secret)) => access.sign_in(SignIn::Link(&secret)),
+        Ok(SignInRequest::Token(text)) => access.sign_in(SignIn::Token(&text)),
+        // The parser's message could quote the secret.
+        Err(_) => {
+            let message = "a sign-in is {link} or {token}";
+            return respond::error(StatusCode::BAD_REQUEST, "bad_request", message);
+        }
+    };
+    match signed_in {
+        Ok((caller, secret)) => {
+            let response = session_response(Some(&caller), Some(&secret.header));
+            with_cookie(response, head, &secret.cookie, SESSION_TTL.as_secs())
+        }
+        Err(SignInError::Refused(refusal)) => refuse(&refusal),
+        Err(SignInError::Random(_)) => respond::internal(),
+    }
+}
+
+pub(super) fn sign_out(access: &AccessControl, head: &Parts) -> FullResponse {
+    access.sign_out(&head.headers);
+    with_cookie(session(None), head, "", 0)
+}
+
+fn session_response(caller: Option<&Caller>, header: Option<&str>) -> FullResponse {
+    let who = caller.map(|caller| caller.actor.to_string());
+    let body =
+        json!({ "who": who, "role": caller.and_then(|caller| caller.role), "session": header });
+    let mut response = respond::json(StatusCode::OK, body.to_string());
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+fn with_cookie(
+    mut response: FullResponse,
+    head: &Parts,
+    value: &str,
+    seconds: u64,
+) -> FullResponse {
+    let port = browser::authority(head).and_then(|own| own.port_u16()).unwrap_or_default();
+    // The page's own scheme counts, since a proxy may have ended TLS.
+    let origin = head.headers.get(ORIGIN).map(HeaderValue::as_bytes);
+    let secure = if origin.is_some_and(|it| it.starts_with(b"https:")) { "; Secure" } else { "" };
+    let cookie = format!(
+        "{SESSION_COOKIE}_{port}={value}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Strict{secure}"
+    );
+    response.headers_mut().extend(HeaderValue::try_from(cookie).ok().map(|it| (SET_COOKIE, it)));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// What a first visit loads.
+    const BYTES_MAX: usize = 150_000;
+
+    #[test]
+    fn every_file_is_served_within_budget() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("dashboard");
+        for folder in ["", "pages"] {
+            for entry in root.join(folder).read_dir().unwrap() {
+                let path = entry.unwrap().path();
+                let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
+                let name = name.trim_end_matches("index.html");
+                assert!(path.is_dir() || FILES.iter().any(|file| file.0 == name), "{name}");
+            }
+        }
+        assert!(FILES.iter().map(|(_, text)| text.len()).sum::<usize>() <= BYTES_MAX);
+    }
+}

@@ -1,0 +1,150 @@
+//! `tollgate tail`: the decisions or events of all nodes, as they happen.
+
+use std::time::Duration;
+
+use clap::{ArgAction, Args};
+use http::Method;
+use tollgate_api::query::encode;
+use tollgate_api::view::{Activity, DecisionRow, EventRow};
+
+use super::client::AdminClient;
+use super::error::{CliError, CliResult};
+use super::exit::Exit;
+use super::output::{JsonOutput, Style, Tone, human_time, print_err, sanitize};
+use super::top::missing;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Rows of one poll: the most that a node sends.
+const POLL_ROWS: u16 = 500;
+
+const AFTER_HELP: &str = "\
+A busy node shows a sample: for each API, up to 16 allowed requests and 128
+others a second, and 1,024 of each while somebody uses --contains or --limit.
+Standard error says what is left out.
+
+Examples:
+  tollgate tail                         all decisions, until SIGINT
+  tollgate tail --verdict deny,error    who is refused, and why
+  tollgate tail --contains acme         one client, address, path or trace id
+  tollgate tail --events                reloads, leaders, breakers, rollouts and audit events
+  tollgate tail --once -n 100 -o json   the last hundred, one object a line";
+
+/// Arguments of `tollgate tail`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct TailArgs {
+    /// Only these verdicts: `allow`, `deny`, `shadow`, `error`
+    #[arg(long, value_name = "LIST", value_delimiter = ',', action = ArgAction::Append)]
+    #[arg(value_parser = ["allow", "deny", "shadow", "error"], hide_possible_values = true)]
+    verdict: Vec<String>,
+    /// Only these APIs: `rls`, `json`, `native`, `ext_authz`, `forward_auth`, `edge`
+    #[arg(long, value_name = "LIST", value_delimiter = ',', hide_possible_values = true)]
+    #[arg(value_parser = ["rls", "json", "native", "ext_authz", "forward_auth", "edge"])]
+    api: Vec<String>,
+    /// Only decisions by a limit whose name has this text
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    limit: String,
+    /// Only lines that have this text
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    contains: String,
+    /// Show the events of the nodes' logs, not decisions
+    #[arg(long, conflicts_with_all = ["verdict", "api", "limit"])]
+    events: bool,
+    /// Earlier lines to begin with, from 1 to 500
+    #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(POLL_ROWS)))]
+    lines: u16,
+    /// Print those, and do not wait for more
+    #[arg(long)]
+    once: bool,
+    #[command(flatten)]
+    reach: AdminClient,
+}
+
+impl TailArgs {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let mut node = self.reach.session()?;
+        let (mut cursor, mut reported) = (None, Vec::new());
+        loop {
+            let notes = match node.send(Method::GET, &self.target(cursor.as_deref()), "") {
+                Ok(response) => {
+                    let all: Activity = response.read()?;
+                    self.print(&all)?;
+                    let notes = missing(&all);
+                    cursor = Some(all.cursor);
+                    notes
+                }
+                // The user may be watching a restart.
+                Err(error) if error.exit() == Exit::Unreachable && cursor.is_some() => {
+                    vec![error.message().to_owned()]
+                }
+                Err(error) => return Err(error),
+            };
+            notes.iter().filter(|note| !reported.contains(*note)).for_each(|note| print_err(note));
+            reported = notes;
+            if self.once {
+                return Ok(Exit::Success);
+            }
+            node.pause(POLL_INTERVAL)?;
+        }
+    }
+
+    fn target(&self, cursor: Option<&str>) -> String {
+        format!(
+            "/v1/activity?show={}&verdict={}&api={}&limit={}&contains={}&rows={}&after={}",
+            if self.events { "events" } else { "decisions" },
+            self.verdict.join(","),
+            self.api.join(","),
+            encode(&self.limit),
+            encode(&self.contains),
+            if cursor.is_some() { POLL_ROWS } else { self.lines },
+            encode(cursor.unwrap_or_default()),
+        )
+    }
+
+    fn print(&self, all: &Activity) -> Result<(), CliError> {
+        for row in all.decisions.iter().rev() {
+            let key = |row: &DecisionRow| Vec::from_iter(row.key.clone());
+            self.reach.print_item(&JsonOutput::from_value(row)?, key, decision)?;
+        }
+        for row in all.events.iter().rev() {
+            let name = |row: &EventRow| vec![row.event.clone()];
+            self.reach.print_item(&JsonOutput::from_value(row)?, name, event)?;
+        }
+        if all.decisions_not_shown > 0 {
+            print_err(&format!("about {} more not shown", all.decisions_not_shown));
+        }
+        Ok(())
+    }
+}
+
+fn decision(row: &DecisionRow, style: &Style) -> String {
+    let verdict = sanitize(&format!("{:<6}", row.verdict));
+    let is_allowed = matches!(&*row.verdict, "allow" | "shadow");
+    let verdict = if is_allowed { verdict } else { style.tone(Tone::Bad, verdict) };
+    let fields = [
+        ("route", row.route.clone()),
+        ("identity", row.identity.clone()),
+        ("address", row.address.clone()),
+        ("reason", Some(row.reason.clone()).filter(|reason| !reason.is_empty())),
+        ("limit", row.limit.clone()),
+        ("left", row.remaining.map(|left| left.to_string())),
+        ("retry_after", row.retry_after_seconds.map(human_time)),
+        ("key", row.key.clone().filter(|_| style.wide)),
+        ("trace", row.trace_id.clone().filter(|_| style.wide)),
+    ];
+    let fields =
+        fields.into_iter().filter_map(|(name, value)| Some(format!("  {name}={}", value?)));
+    let head = sanitize(&format!("{}  {}  {}", row.at, row.node, row.api));
+    format!(
+        "{head}  {verdict}  {}",
+        sanitize(&format!("{}{}", row.subject, String::from_iter(fields)))
+    )
+}
+
+fn event(row: &EventRow, _: &Style) -> String {
+    let EventRow { at, node, level, event, text } = row;
+    sanitize(format!("{at}  {node}  {level:<5}  {event}  {text}").trim_end())
+}

@@ -1,0 +1,148 @@
+//! `tollgate top`: the traffic of all nodes, the busiest limits and keys, and who is limited now.
+
+use clap::Args;
+use tollgate_api::query::encode;
+use tollgate_api::view::{Activity, KeyHits, TrafficRow};
+
+use super::client::{AdminClient, Watch};
+use super::error::CliResult;
+use super::exit::Exit;
+use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
+
+/// Seconds over which the current rate is averaged.
+const RATE_SECONDS: usize = 5;
+
+const AFTER_HELP: &str = "\
+On a terminal it refreshes every 2 s until SIGINT. Hits are those of the last
+minute, added over all nodes; above 32 a second for a limit they are estimated
+from samples.
+
+Examples:
+  tollgate top
+  tollgate top --once --limit plan --keys 10    the ten busiest clients of one limit
+  tollgate top --contains acme                  one client's counters
+  tollgate top -o json | jq '.counters[]'";
+
+/// Arguments of `tollgate top`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct TopArgs {
+    /// Only limits whose name has this text
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    limit: String,
+    /// Only counters whose label has this text
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    contains: String,
+    /// Rows of each table, from 1 to 500
+    #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 5)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=500))]
+    rows: u16,
+    /// Keys of each limit, from 1 to 20
+    #[arg(long, value_name = "NUMBER", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=20))]
+    keys: u8,
+    /// Print it once, also on a terminal
+    #[arg(long, conflicts_with = "watch")]
+    once: bool,
+    #[command(flatten)]
+    watch: Watch,
+    #[command(flatten)]
+    reach: AdminClient,
+}
+
+impl TopArgs {
+    /// Runs the command.
+    pub(super) fn run(&self) -> CliResult {
+        let Self { limit, contains, rows, keys, .. } = self;
+        let target = format!(
+            "/v1/activity?show=traffic,top,counters&limit={}&contains={}&rows={rows}&keys={keys}",
+            encode(limit),
+            encode(contains),
+        );
+        let watch = if self.once { self.watch } else { self.reach.watch_on_terminal(self.watch) };
+        let names = |all: &Activity| all.counters.iter().map(|row| row.key.clone()).collect();
+        self.reach.show(watch, &target, names, text)?;
+        Ok(Exit::Success)
+    }
+}
+
+/// A sentence for each node and edge that is missing from an answer.
+pub(super) fn missing(all: &Activity) -> Vec<String> {
+    let nodes = all.nodes.iter().map(|node| ("node", &node.name, &node.error));
+    let edges = all.edges.iter().map(|edge| ("edge", &edge.name, &edge.error));
+    let sentence = |(kind, name, error): (_, _, &Option<String>)| {
+        Some(sanitize(&format!("{kind} {name} did not answer: {}", error.as_ref()?)))
+    };
+    nodes.chain(edges).filter_map(sentence).collect()
+}
+
+fn text(all: &Activity, style: &Style) -> String {
+    let answered = all.nodes.iter().filter(|node| node.error.is_none()).count();
+    let mut head = vec![format!("{answered} of {} nodes", all.nodes.len())];
+    head.extend(missing(all).into_iter().map(|sentence| style.tone(Tone::Bad, sentence)));
+    let parts = [head.join("\n"), traffic(all, style), limits(all, style), counters(all, style)];
+    parts.map(|part| part.trim_end().to_owned()).join("\n\n")
+}
+
+fn traffic(all: &Activity, style: &Style) -> String {
+    let rate = |seconds: &[u64]| {
+        let last = &seconds[seconds.len().saturating_sub(RATE_SECONDS)..];
+        format!(
+            "{:.1}",
+            last.iter().map(|count| *count as f64).sum::<f64>() / last.len().max(1) as f64
+        )
+    };
+    let mut table =
+        Table::new(&["API", ">ALLOWED/S", ">DENIED/S", ">ERRORS", ">P50 MS", ">P99 MS"]);
+    for TrafficRow { api, allowed, denied, errors, p50_ms, p99_ms, .. } in &all.traffic {
+        table.row([
+            api.clone(),
+            rate(allowed),
+            rate(denied),
+            errors.to_string(),
+            cell(*p50_ms),
+            cell(*p99_ms),
+        ]);
+    }
+    table.text(style, "no decisions in the last two minutes")
+}
+
+fn limits(all: &Activity, style: &Style) -> String {
+    let mut table = Table::new(&["LIMIT AND ITS TOP KEYS", ">HITS", ">OVER"]);
+    for limit in &all.limits {
+        let shadow = if limit.shadow { " (shadow)" } else { "" };
+        table.row([
+            format!("{}{shadow}", limit.limit),
+            limit.hits.to_string(),
+            limit.over.to_string(),
+        ]);
+        let hits = |keys: &[KeyHits], key: &str| {
+            cell(keys.iter().find(|one| one.key == key).map(|one| one.hits))
+        };
+        let is_new = |one: &&KeyHits| limit.top_over.iter().all(|other| other.key != one.key);
+        for KeyHits { key, label, .. } in
+            limit.top_over.iter().chain(limit.top_hits.iter().filter(is_new))
+        {
+            table.row([
+                format!("  {label}"),
+                hits(&limit.top_hits, key),
+                hits(&limit.top_over, key),
+            ]);
+        }
+    }
+    table.text(style, "no limit had a hit in the last minute")
+}
+
+fn counters(all: &Activity, style: &Style) -> String {
+    let mut table = Table::new(&["LIMITED OR CLOSE NOW", ">LEFT", ">OF", ">RESET", "KEY"]);
+    for row in &all.counters {
+        table.row([
+            Cell::from(row.label.clone()),
+            Cell::toned(row.remaining.to_string(), (row.remaining == 0).then_some(Tone::Bad)),
+            row.number.to_string().into(),
+            human_time(row.reset_after_seconds).into(),
+            row.key.clone().into(),
+        ]);
+    }
+    table.text(style, "nobody is limited, or close to a limit")
+}

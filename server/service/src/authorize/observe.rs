@@ -1,0 +1,66 @@
+//! HOT PATH: reports an authorization to the node's recent activity and to its trace.
+
+use std::sync::Arc;
+
+use tollgate_auth::{AuthRequest, DenialKind};
+use tollgate_core::time::Wall;
+use tollgate_core::trace::{TRACEPARENT, TraceContext};
+use tollgate_telemetry::activity::{DecisionDetails, Subject, Verdict, inline_text};
+
+use super::decision_log::PATH_DELIMITERS;
+use super::{AuthzResult, AuthzService};
+use crate::decide::{ActiveConfig, CallSource, Observation};
+
+impl AuthzService {
+    /// The span that the request itself names: the client's, or that of a standalone edge.
+    pub(super) fn client_span(&self, request: &AuthRequest<'_>) -> Option<TraceContext> {
+        if !self.tracer().is_enabled() {
+            return None;
+        }
+        let mut all = request.headers.all(TRACEPARENT);
+        TraceContext::parse(all.next()?).filter(|_| all.next().is_none())
+    }
+
+    pub(super) fn begin(&self, parent: Option<TraceContext>) -> Observation {
+        self.decider.begin(CallSource { api: self.api, parent })
+    }
+
+    pub(super) fn observe(
+        &self,
+        observation: Observation,
+        active: &ActiveConfig,
+        request: &AuthRequest<'_>,
+        result: &AuthzResult<'_>,
+        now: Wall,
+    ) {
+        let AuthzResult { verdict, tightest, .. } = result;
+        let is_over = tightest.is_some_and(|tightest| tightest.outcome.retry_after.is_some());
+        let (outcome, reason) = match &verdict.outcome {
+            Ok(_) if is_over => (Verdict::Shadow, "limit"),
+            Ok(_) if verdict.shadow.is_some_and(|shadow| !shadow.is_allowed()) => {
+                (Verdict::Shadow, "policy")
+            }
+            Ok(_) => (Verdict::Allow, ""),
+            Err(denied) => match denied.kind {
+                DenialKind::Unavailable | DenialKind::Internal => (Verdict::Error, denied.reason),
+                _ => (Verdict::Deny, denied.reason),
+            },
+        };
+        self.decider.observe(observation, outcome, now, &|| {
+            let path = request.target.split(PATH_DELIMITERS).next().unwrap_or_default();
+            let identity = verdict.identity.as_deref();
+            let name = identity.and_then(|one| one.user.as_deref().or(one.client.as_deref()));
+            DecisionDetails {
+                reason,
+                limit: tightest.map(|tightest| tightest.outcome),
+                limit_name: tightest.and_then(|tightest| tightest.limit_name(active)).cloned(),
+                subject: Subject::Request {
+                    route: verdict.route.map(Arc::clone),
+                    line: inline_text(&[request.method, " ", request.host, path]),
+                    identity: inline_text(&[name.unwrap_or_default()]),
+                    address: request.source,
+                },
+            }
+        });
+    }
+}

@@ -1,0 +1,207 @@
+//! HOT PATH: reports each decision to the node's recent activity, and to its trace if it is
+//! sampled. Its details are built only if one of them takes it.
+
+use std::sync::Arc;
+
+use tollgate_core::bucket::Outcome;
+use tollgate_core::decision::{Code, Decision};
+use tollgate_core::descriptor::Request;
+use tollgate_core::plan::{Label, Operation, Plan};
+use tollgate_core::time::Wall;
+use tollgate_core::trace::TraceContext;
+use tollgate_telemetry::activity::{
+    Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, Subject, Verdict,
+};
+use tollgate_telemetry::metrics::{self, PrometheusHandle};
+use tollgate_telemetry::trace::{OpenSpan, Tracer, decision_span};
+
+use super::{ActiveConfig, ChargeResult, Decider};
+
+/// Who requested a decision.
+#[derive(Clone, Copy, Debug)]
+pub struct CallSource {
+    /// The API that the call came over.
+    pub api: Api,
+    /// The caller's span.
+    pub parent: Option<TraceContext>,
+}
+
+/// A decision that has begun.
+#[derive(Debug)]
+pub(crate) struct Observation {
+    api: Api,
+    /// Its span and when that started. Boxed, so that a call without one stays small.
+    span: Option<Box<(OpenSpan, Wall)>>,
+}
+
+/// The counter that mattered most to a decision.
+#[derive(Clone, Copy, Debug)]
+pub struct Tightest {
+    /// The configured limit's [`id`](tollgate_core::limit::Limit::id), unless the caller supplied
+    /// the limit.
+    pub(crate) limit_id: Option<u32>,
+    pub(crate) outcome: LimitOutcome,
+    /// Its operation's place in the plan.
+    index: usize,
+}
+
+impl Decider {
+    /// The node's recent activity.
+    pub fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
+    /// Samples and queues spans.
+    #[inline]
+    pub fn tracer(&self) -> &Arc<Tracer> {
+        &self.tracer
+    }
+
+    /// All of `/metrics`, with what is measured on demand up to date.
+    pub fn render_metrics(&self, recorder: &PrometheusHandle) -> String {
+        let dropped = self.activity.dropped();
+        metrics::set_dropped("decisions", dropped.decisions);
+        metrics::set_dropped("keys", dropped.keys);
+        metrics::set_dropped("events", dropped.events);
+        metrics::set_dropped("spans", self.tracer.dropped());
+        metrics::set_time(self.clock.wall());
+        self.statistics.render(recorder, &self.totals())
+    }
+
+    /// Begins a decision, and its span if it is sampled. A node's own edge has made that choice
+    /// for its request already.
+    #[inline]
+    pub(crate) fn begin(&self, source: CallSource) -> Observation {
+        let CallSource { api, parent } = source;
+        let span =
+            if api == Api::Edge && parent.is_none() { None } else { self.tracer.start(parent) };
+        Observation { api, span: span.map(|span| Box::new((span, self.clock.wall()))) }
+    }
+
+    /// Counts a decision, and records it if it is sampled.
+    #[inline]
+    pub(crate) fn observe(
+        &self,
+        observation: Observation,
+        verdict: Verdict,
+        now: Wall,
+        details: &dyn Fn() -> DecisionDetails,
+    ) {
+        let weight = self.activity.count_decision(observation.api, verdict, now);
+        if weight.is_some() || observation.span.is_some() {
+            self.record(observation, verdict, weight, details());
+        }
+    }
+
+    #[cold]
+    fn record(
+        &self,
+        observation: Observation,
+        verdict: Verdict,
+        weight: Option<u32>,
+        details: DecisionDetails,
+    ) {
+        let Observation { api, span } = observation;
+        let trace_id = span.as_ref().map(|span| span.0.context.trace_id);
+        let (at, is_picked, weight) = (self.clock.wall(), weight.is_some(), weight.unwrap_or(0));
+        let sample = DecisionSample { at, api, verdict, weight, trace_id, details };
+        if let Some((ids, start)) = span.as_deref() {
+            self.tracer.finish(decision_span(*ids, *start, &sample));
+        }
+        if is_picked {
+            self.activity.record_decision(sample);
+        }
+    }
+
+    /// Reports a decision about descriptors.
+    #[inline]
+    pub(super) fn observe_charged(
+        &self,
+        observation: Option<Observation>,
+        request: &Request<'_>,
+        plan: &Plan<'_>,
+        charged: &ChargeResult<'_>,
+    ) {
+        let Some(observation) = observation else { return };
+        let ChargeResult { outcomes, decision, now, .. } = charged;
+        let verdict = verdict(plan, outcomes, decision);
+        self.observe(observation, verdict, now.epoch, &|| {
+            let tightest = Tightest::find(plan, outcomes);
+            let operation = tightest.and_then(|tightest| plan.operations.get(tightest.index));
+            let reason = match (verdict, plan.domain, operation) {
+                (Verdict::Deny | Verdict::Shadow, ..) => "limit",
+                (_, None, None) => "unknown_domain",
+                (_, _, None) => "no_limit",
+                _ => "",
+            };
+            DecisionDetails {
+                reason,
+                limit: tightest.map(|tightest| tightest.outcome),
+                limit_name: operation.and_then(|one| Some(Arc::clone(&one.limit?.path))),
+                subject: subject(request, plan, operation),
+            }
+        });
+    }
+
+    /// Reports a request about descriptors that got no decision.
+    #[cold]
+    pub(super) fn observe_error(
+        &self,
+        observation: Option<Observation>,
+        request: &Request<'_>,
+        plan: &Plan<'_>,
+        reason: &'static str,
+    ) {
+        let Some(observation) = observation else { return };
+        self.observe(observation, Verdict::Error, self.now().epoch, &|| {
+            let subject = subject(request, plan, None);
+            DecisionDetails { reason, limit: None, limit_name: None, subject }
+        });
+    }
+}
+
+impl Tightest {
+    /// An enforced limit that is over, else a shadow that is, else the one with the least left.
+    pub(crate) fn find(plan: &Plan<'_>, outcomes: &[Outcome]) -> Option<Self> {
+        let all = plan.operations.iter().zip(outcomes).enumerate();
+        let (index, (operation, outcome)) = all.min_by_key(|(_, (operation, outcome))| {
+            (!outcome.over, is_shadow(operation), outcome.remaining)
+        })?;
+        let Outcome { remaining, retry_after, .. } = *outcome;
+        let (key, number) = (operation.key, operation.quota.burst());
+        let outcome = LimitOutcome { key, number, remaining, retry_after };
+        Some(Self { limit_id: operation.limit.map(|limit| limit.id), outcome, index })
+    }
+
+    /// Its limit's name in statistics; `active` is the configuration that decided.
+    pub fn limit_name<'a>(&self, active: &'a ActiveConfig) -> Option<&'a Arc<str>> {
+        Some(&active.stats.get(self.limit_id? as usize)?.get()?.name)
+    }
+}
+
+#[inline]
+fn verdict(plan: &Plan<'_>, outcomes: &[Outcome], decision: &Decision<'_>) -> Verdict {
+    let mut charges = outcomes.iter().zip(&plan.operations);
+    if decision.overall == Code::OverLimit {
+        Verdict::Deny
+    } else if decision.shadowed || charges.any(|(outcome, one)| outcome.over && is_shadow(one)) {
+        Verdict::Shadow
+    } else {
+        Verdict::Allow
+    }
+}
+
+fn is_shadow(operation: &Operation<'_>) -> bool {
+    operation.limit.is_some_and(|limit| limit.shadow)
+}
+
+/// The operation's descriptor as the caller sent it; without one, the request's first.
+fn subject(request: &Request<'_>, plan: &Plan<'_>, operation: Option<&Operation<'_>>) -> Subject {
+    let first = request.descriptors.first().map_or(&[][..], |descriptor| descriptor.entries);
+    let (domain, entries) =
+        operation.map_or((request.domain, first), |one| (one.label.domain, one.label.entries));
+    Subject::Descriptor {
+        domain: plan.domain.map(|domain| Arc::clone(domain.name())),
+        label: Label { domain, entries, named: None }.to_inline(),
+    }
+}

@@ -1,0 +1,196 @@
+//! The samples that leave the hot path. Making one allocates nothing: its text is inline or shared.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrayvec::ArrayString;
+use tollgate_core::key::Key;
+use tollgate_core::limit::Quota;
+use tollgate_core::plan::LABEL_BYTES_MAX;
+use tollgate_core::time::Wall;
+
+/// Where a decision was requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Api {
+    /// Envoy's rate limit service.
+    Rls,
+    /// The same over HTTP.
+    Json,
+    /// The native API.
+    Native,
+    /// Envoy's external authorization, which standalone edges use too.
+    ExtAuthz,
+    /// Forward auth.
+    ForwardAuth,
+    /// The edge of this node.
+    Edge,
+}
+
+impl Api {
+    /// All of them, in the order of their discriminants.
+    pub const ALL: [Self; 6] =
+        [Self::Rls, Self::Json, Self::Native, Self::ExtAuthz, Self::ForwardAuth, Self::Edge];
+
+    /// Its name, as in the label `api` of metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Rls => "rls",
+            Self::Json => "json",
+            Self::Native => "native",
+            Self::ExtAuthz => "ext_authz",
+            Self::ForwardAuth => "forward_auth",
+            Self::Edge => "edge",
+        }
+    }
+
+    /// The API of this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|api| api.name() == name)
+    }
+}
+
+/// How a request ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It was allowed.
+    Allow,
+    /// It was allowed, and a shadow limit or policy would have denied it.
+    Shadow,
+    /// It was denied.
+    Deny,
+    /// It got no decision.
+    Error,
+}
+
+impl Verdict {
+    /// All of them, in the order of their discriminants.
+    pub const ALL: [Self; 4] = [Self::Allow, Self::Shadow, Self::Deny, Self::Error];
+
+    /// Its name in the admin API and in spans.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Allow => "allow",
+            Self::Shadow => "shadow",
+            Self::Deny => "deny",
+            Self::Error => "error",
+        }
+    }
+}
+
+/// A counter's label, as [`Label::parse`](tollgate_core::plan::Label::parse) reads it.
+type LabelText = ArrayString<LABEL_BYTES_MAX>;
+
+/// One decision.
+#[derive(Clone, Debug)]
+pub struct DecisionSample {
+    /// When it was made.
+    pub at: Wall,
+    /// Where it was requested.
+    pub api: Api,
+    /// How it ended.
+    pub verdict: Verdict,
+    /// How many decisions it stands for.
+    pub weight: u32,
+    /// The trace of its span, if it has one.
+    pub trace_id: Option<u128>,
+    /// What it was about.
+    pub details: DecisionDetails,
+}
+
+/// What a decision was about, and why it ended as it did.
+#[derive(Clone, Debug)]
+pub struct DecisionDetails {
+    /// The reason code; empty if it was simply allowed.
+    pub reason: &'static str,
+    /// The limit that denied it, or that has the least left.
+    pub limit: Option<LimitOutcome>,
+    /// That limit's name; absent where the caller supplied the limit.
+    pub limit_name: Option<Arc<str>>,
+    /// What the caller sent.
+    pub subject: Subject,
+}
+
+/// The state of one counter after a decision.
+#[derive(Clone, Copy, Debug)]
+pub struct LimitOutcome {
+    /// The counter.
+    pub key: Key,
+    /// Hits that the limit allows at once.
+    pub number: u32,
+    /// Hits left.
+    pub remaining: u32,
+    /// When the same request would pass, if it was over.
+    pub retry_after: Option<Duration>,
+}
+
+/// What a caller sent.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    /// A descriptor.
+    Descriptor {
+        /// The domain, if it is a configured one.
+        domain: Option<Arc<str>>,
+        /// The domain and the entries, as they were sent.
+        label: LabelText,
+    },
+    /// An HTTP request.
+    Request {
+        /// The route that it is on.
+        route: Option<Arc<str>>,
+        /// Its method, host and path, without the query.
+        line: ArrayString<160>,
+        /// The authenticated user or client; empty for none.
+        identity: ArrayString<64>,
+        /// The client's address.
+        address: Option<IpAddr>,
+    },
+}
+
+/// The parts joined, as far as they fit; `…` marks a cut.
+pub fn inline_text<const BYTES: usize>(parts: &[&str]) -> ArrayString<BYTES> {
+    const CUT: char = '…';
+    let mut text = ArrayString::new();
+    for part in parts {
+        let room = (BYTES - CUT.len_utf8()).saturating_sub(text.len());
+        text.push_str(&part[..part.floor_char_boundary(room)]);
+        if part.len() > room {
+            text.push(CUT);
+            break;
+        }
+    }
+    text
+}
+
+/// One charge of one counter.
+#[derive(Debug)]
+pub(super) struct KeySample {
+    /// The limit's name in statistics.
+    pub(super) limit: Arc<str>,
+    pub(super) key: Key,
+    pub(super) label: LabelText,
+    /// The quota that applied.
+    pub(super) quota: Quota,
+    /// Whether that was a tier's, an API key's or the caller's own, and not the limit's.
+    pub(super) is_overridden: bool,
+    /// The hits that it stands for.
+    pub(super) hits: u64,
+    /// The crossings of the near-limit threshold that it stands for.
+    pub(super) crossings: u64,
+    pub(super) is_over: bool,
+    pub(super) is_shadow: bool,
+    /// Whether the counter has reached the threshold.
+    pub(super) is_near: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_text_is_cut_between_characters() {
+        assert_eq!(&*inline_text::<8>(&["GET", " /"]), "GET /");
+        assert_eq!(&*inline_text::<8>(&["GET ", "ää", "x"]), "GET …");
+        assert_eq!(&*inline_text::<8>(&["12345", "", "6"]), "12345…");
+    }
+}

@@ -1,0 +1,256 @@
+// An operator's visit to the dashboard. `tests/suites/dashboard.rs` starts the nodes, and describes
+// them in TOLLGATE_SCENARIO. Times are printed and never asserted, since the machine may be busy.
+
+const assert = require("node:assert/strict");
+const { chromium } = require("playwright-core");
+const { assertAccessible, assertTabReachesAll, audit, open, tabTo } = require("./checks.cjs");
+
+const scenario = JSON.parse(process.env.TOLLGATE_SCENARIO);
+const origin = new URL(scenario.link).origin;
+
+/** A client's name that would run if it became HTML. */
+const HOSTILE = `<img src=x onerror="window.injected=1"><script>window.injected=1</script>`;
+const LONG = "long".repeat(50);
+
+/** Each page, and text that shows that it has its data. */
+const PAGES = {
+  Overview: "Envoy rate limits",
+  Limits: "api.user",
+  Counters: "onerror",
+  Live: "onerror",
+  Explain: "A rate-limit descriptor",
+  Cluster: "Raft groups",
+  Edge: "Standalone edges",
+  Keys: "Admin tokens",
+  Configuration: "Listeners",
+};
+
+const button = (scope, name) => scope.getByRole("button", { name });
+const shown = (page, text) =>
+  page.locator("main").getByText(text).filter({ visible: true }).first().waitFor();
+
+async function go(page, name) {
+  await page.getByRole("navigation").getByRole("link", { name }).click();
+  await page.getByRole("heading", { level: 1, name }).waitFor();
+}
+
+async function throughEnvoy(user) {
+  return (await fetch(`http://${scenario.envoy}/`, { headers: { "x-user": user } })).status;
+}
+
+async function spend(user, statuses) {
+  for (const status of statuses) assert.equal(await throughEnvoy(user), status, user);
+}
+
+/** The status that each node gives this user. */
+function atEachNode(user) {
+  const body = JSON.stringify({
+    domain: "api",
+    descriptors: [{ entries: [{ key: "user", value: user }] }],
+  });
+  return Promise.all(
+    scenario.nodes.map(
+      async (node) => (await fetch(`http://${node}/json`, { method: "POST", body })).status,
+    ),
+  );
+}
+
+/** Milliseconds from the start of `cause` until an element with all of these texts is in the page. */
+async function timeUntil(page, selector, texts, cause) {
+  const start = performance.now();
+  await cause();
+  const hasTexts = ([selector, texts]) =>
+    [...document.querySelectorAll(selector)].some((one) =>
+      texts.every((text) => one.textContent.includes(text)),
+    );
+  while (!(await page.evaluate(hasTexts, [selector, texts]))) {
+    assert.ok(performance.now() - start < 30_000, `no ${selector} with ${texts}`);
+    await page.evaluate(() => new Promise(requestAnimationFrame));
+  }
+  return Math.round(performance.now() - start);
+}
+
+async function viewerSeesDenials(page) {
+  await page.goto(scenario.link);
+  await shown(page, "3 of 3 nodes · 1 of 1 edge");
+  assert.ok(!page.url().includes("link="), "the link stays in the address bar");
+  for (const [name, users, mark] of [
+    ["Live", [HOSTILE, "ann", "bob"], "deny"],
+    ["Counters", [LONG, "cy", "dee"], "3 of 31"],
+  ]) {
+    await go(page, name);
+    const times = [];
+    for (const user of users) {
+      await spend(user, [200, 200, 200]);
+      times.push(
+        await timeUntil(page, "tbody tr", [`user=${user}`, mark], () => spend(user, [429])),
+      );
+    }
+    console.log(`a denial is on the page ${name} after ${times.join(", ")} ms`);
+  }
+  await shown(page, "sign in as operator");
+  assert.equal(await button(page, /^Reset /).count(), 0);
+}
+
+async function linkOpensOnce(browser) {
+  const { page } = await open(browser, origin);
+  await page.goto(scenario.link);
+  await shown(page, "has been opened before");
+  await audit(page, "sign-in", scenario.screenshots);
+  await page.context().close();
+}
+
+async function signInByKeyboard(page) {
+  await tabTo(page, button(page, "Sign out"));
+  await page.keyboard.press("Enter");
+  await tabTo(page, page.getByLabel("Token", { exact: true }));
+  await page.keyboard.type(`${scenario.token}\n`);
+  await page.getByText("with the role admin").waitFor();
+}
+
+async function resetFreesClientEverywhere(page) {
+  await go(page, "Counters");
+  assert.deepEqual(await atEachNode("ann"), [429, 429, 429]);
+  await button(page, "Reset api user=ann").click();
+  await audit(page, "dialog", scenario.screenshots);
+  await button(page.getByRole("dialog"), "Reset").click();
+  await shown(page, "The counter is reset.");
+  await button(page, "Reset api user=ann").waitFor({ state: "detached" });
+  assert.deepEqual(await atEachNode("ann"), [200, 200, 200]);
+}
+
+async function steerRollout(page, verb, phase) {
+  await button(page, `${verb} rollout orders-2`).click();
+  await button(page.getByRole("dialog"), verb).click();
+  await page.getByRole("heading", { name: new RegExp(`orders-2.*${phase}`) }).waitFor();
+}
+
+/** Resets a counter, resumes a rollout, creates a key and explains a request, without a pointer. */
+async function workByKeyboard(page) {
+  const press = async (control, text = "") => {
+    await tabTo(page, control);
+    await page.keyboard.type(`${text}\n`);
+  };
+  const visit = (name) => press(page.getByRole("navigation").getByRole("link", { name }));
+  await visit("Counters");
+  await press(button(page, "Reset api user=bob"));
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("Enter");
+  await press(button(page.getByRole("dialog"), "Reset"));
+  await shown(page, "The counter is reset.");
+  await visit("Edge");
+  await press(button(page, "Resume rollout"));
+  await press(page.getByLabel("Reason"), "by keyboard");
+  await shown(page, "by keyboard");
+  await visit("Keys");
+  await press(button(page, "Create an API key"));
+  await press(page.getByLabel("Client", { exact: true }), HOSTILE);
+  const key = await page.getByRole("dialog").locator("pre").textContent();
+  await page.keyboard.press("Escape");
+  await page.getByText(key).waitFor({ state: "detached" });
+  await visit("Explain");
+  await tabTo(page, page.getByLabel("Headers"));
+  await page.keyboard.type(`x-api-key: ${key}`);
+  await press(page.getByLabel("URL"), "http://shop/account");
+  await shown(page, "It would be allowed.");
+  await shown(page, "onerror");
+  await audit(page, "explained-request", scenario.screenshots);
+}
+
+async function auditEveryPage(page) {
+  for (const path of Array(5).fill(["/orders", "/flaky", "/account"]).flat())
+    await fetch(`http://${scenario.edge}${path}`);
+  const check = async (name, text) => {
+    // The pages show the last minute, and a busy machine takes longer for all of them.
+    await spend(HOSTILE, [429]);
+    await shown(page, text);
+    // Controls must not come and go while they are counted.
+    await button(page, /^Pause$/).click();
+    await assertTabReachesAll(page, name);
+    await button(page, /^Resume$/).click();
+    await audit(page, name, scenario.screenshots);
+  };
+  for (const [name, text] of Object.entries(PAGES)) {
+    await go(page, name);
+    await check(name.toLowerCase(), text);
+  }
+  await go(page, "Live");
+  await page.getByLabel("Client, address").fill("<img");
+  await button(page, "Filter").click();
+  await page
+    .getByRole("link", { name: /^Explain api user=<img/ })
+    .first()
+    .click();
+  await shown(page, "It would be denied");
+  await page.getByRole("link", { name: "api.user" }).click();
+  await check("limit", "onerror");
+  assert.deepEqual(
+    await page.evaluate(() => [
+      window.injected,
+      document.querySelectorAll("main img, main script").length,
+    ]),
+    [undefined, 0],
+  );
+}
+
+async function themeIsKept(page) {
+  await button(page, "Dark theme").click();
+  await page.reload();
+  await shown(page, "3 of 3 nodes");
+  assert.equal(
+    await page.evaluate(() => getComputedStyle(document.documentElement).colorScheme),
+    "dark",
+  );
+  await button(page, "Light theme").click();
+}
+
+async function killedNodeIsNamed(page) {
+  await go(page, "Cluster");
+  await shown(page, "Raft groups");
+  const { name, pid } = scenario.victim;
+  const time = await timeUntil(
+    page,
+    "#health",
+    ["2 of 3 nodes", `Node ${name} did not answer`],
+    () => process.kill(pid, "SIGKILL"),
+  );
+  console.log(`a killed node is named after ${time} ms`);
+  await audit(page, "degraded", scenario.screenshots);
+  await go(page, "Overview");
+  await shown(page, "Top clients");
+  await assertAccessible(page, "the overview without a node");
+}
+
+async function main() {
+  const args = [
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+  ];
+  const browser = await chromium.launch({ executablePath: scenario.chromium, args });
+  const { page, faults } = await open(browser, origin);
+  try {
+    await viewerSeesDenials(page);
+    await linkOpensOnce(browser);
+    await signInByKeyboard(page);
+    await resetFreesClientEverywhere(page);
+    await go(page, "Edge");
+    await steerRollout(page, "Pause", "paused");
+    await workByKeyboard(page);
+    await auditEveryPage(page);
+    await go(page, "Edge");
+    await steerRollout(page, "Abort", "rolled back");
+    await themeIsKept(page);
+    await killedNodeIsNamed(page);
+    assert.deepEqual(faults, []);
+  } catch (error) {
+    console.error(error, faults, await page.locator("body").innerText());
+    process.exitCode = 1;
+  }
+  await browser.close();
+}
+
+main();
