@@ -5,6 +5,7 @@
 //! the list of what was left out are always printed, so no gap hides behind a green line.
 
 use std::panic::resume_unwind;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
@@ -49,6 +50,9 @@ const BACKGROUND: [Stage; 3] = [
     Stage { name: "doc", about: "documentation, warnings are errors", run: doc },
     Stage { name: "binary", about: "lints, with the features of a release", run: binary },
 ];
+
+/// How `cargo clippy` passes `-D warnings` to its driver. If that changes, `doc` is only slower.
+const CLIPPY_ARGS: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
 
 /// The highest nice value.
 const LOWEST_PRIORITY: i32 = 19;
@@ -160,6 +164,11 @@ fn doc(_workspace: &Workspace) -> Result<Option<String>> {
     // With the examples, dependencies have the features that clippy has checked them with.
     doc.args(["doc", "--lib", "--bins", "--examples", "--workspace", "--no-deps", "--locked"])
         .env("RUSTDOCFLAGS", "-D warnings");
+    // With what `cargo clippy` sets, cargo reuses that stage's metadata of our own crates, too.
+    let driver = Path::new(doc.get_program()).with_file_name("clippy-driver");
+    if driver.is_file() {
+        doc.env("RUSTC_WORKSPACE_WRAPPER", driver).env("CLIPPY_ARGS", CLIPPY_ARGS);
+    }
     process::run(&mut doc).map(|()| None)
 }
 

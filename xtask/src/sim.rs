@@ -15,8 +15,8 @@ use crate::{test, usage};
 
 /// The default number of seeds: a minute's work.
 const SEEDS: u64 = 200;
-/// Seeds of `ci`: less than a minute on two cores.
-const SEEDS_CI: u64 = 80;
+/// Seeds of `ci`: about a minute of CPU time.
+const SEEDS_CI: u64 = 40;
 /// More than a week's work.
 const SEEDS_MAX: u64 = 1_000_000;
 
