@@ -1,6 +1,5 @@
-//! The admin listeners. Probes, metrics, limits and the dashboard's files are public;
-//! everything under `/v1/` and every
-//! gRPC method needs a role.
+//! The admin listeners. Probes, metrics, limits and the dashboard's files are public; everything
+//! under `/v1/` and every gRPC method needs a role.
 
 use std::sync::Arc;
 
