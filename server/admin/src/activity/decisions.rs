@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::counter_row::format_key;
 use crate::counters::label_contains;
 
-/// Adds the newest decisions that fit. Where there are too many, denials go first.
+/// Adds the newest decisions that match. Where there are too many, denials go first.
 pub(super) fn add_decisions(
     all: &mut Activity,
     api: &Api,
@@ -21,7 +21,7 @@ pub(super) fn add_decisions(
     let [denied, allowed] =
         [&collected.denied, &collected.allowed].map(|ring| ring.newer_than(after.unwrap_or(0)));
     let (mut decisions, mut shown) = (0, Vec::new());
-    for (number, sample) in denied.chain(allowed).filter(|(_, sample)| fits(sample, query)) {
+    for (number, sample) in denied.chain(allowed).filter(|(_, sample)| is_match(sample, query)) {
         decisions += u64::from(sample.weight);
         if shown.len() < query.rows {
             shown.push((number, sample));
@@ -34,7 +34,7 @@ pub(super) fn add_decisions(
         after.map_or(0, |_| decisions.saturating_sub(all.decisions.len() as u64));
 }
 
-fn fits(sample: &DecisionSample, query: &ActivityQuery) -> bool {
+fn is_match(sample: &DecisionSample, query: &ActivityQuery) -> bool {
     let ActivityQuery { limit, contains, verdicts, apis, .. } = query;
     (verdicts.is_empty() || verdicts.contains(&sample.verdict))
         && (apis.is_empty() || apis.contains(&sample.api))
@@ -90,10 +90,10 @@ fn row(sample: &DecisionSample, node: &str) -> DecisionRow {
     row
 }
 
-/// The newest events that fit.
+/// The newest events that match.
 pub(super) fn events(api: &Api, collected: &Collected, query: &ActivityQuery) -> Vec<EventRow> {
     let after = query.after.item_of(api.instance).unwrap_or(0);
-    let fits = |event: &&Event| {
+    let is_match = |event: &&Event| {
         event.name.contains(&query.contains) || event.text.contains(&query.contains)
     };
     let row = |event: &Event| EventRow {
@@ -104,5 +104,5 @@ pub(super) fn events(api: &Api, collected: &Collected, query: &ActivityQuery) ->
         text: event.text.clone(),
     };
     let events = collected.events.newer_than(after).map(|(_, event)| event);
-    events.filter(fits).take(query.rows).map(row).collect()
+    events.filter(is_match).take(query.rows).map(row).collect()
 }

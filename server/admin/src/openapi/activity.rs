@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use tollgate_api::view;
+use tollgate_telemetry::activity::Api;
 
 use super::admin::OperationBuilder;
 use super::operation::Operation;
@@ -20,7 +21,7 @@ pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {
                  it sends such answers as server-sent events for 35 s; `Last-Event-ID` goes on.";
     let text = json!({ "type": "string", "maxLength": 256 });
     let count = |max: u32| json!({ "type": "integer", "minimum": 1, "maximum": max });
-    let apis = ["rls", "json", "native", "ext_authz", "forward_auth", "edge"];
+    let apis = Api::ALL.map(Api::name);
     builder
         .returning::<view::Activity>("activity", about)
         .query("show", "The lists. Default: traffic,top,counters.", &list(&Topic::ALL.map(|(_, name)| name)))

@@ -29,10 +29,10 @@ fn interval(text: &str) -> Result<Duration, String> {
 }
 
 impl AdminClient {
-    /// Watches without being asked to where a person reads a terminal.
+    /// Makes `--watch` the default on a terminal.
     pub(crate) fn watch_on_terminal(&self, watch: Watch) -> Watch {
-        let is_read = self.output.is_human() && terminal::can_redraw();
-        Watch { watch: watch.watch.or(is_read.then_some(Duration::from_secs(2))) }
+        let is_interactive = self.output.is_human() && terminal::can_redraw();
+        Watch { watch: watch.watch.or(is_interactive.then_some(Duration::from_secs(2))) }
     }
 
     /// Prints the response for `target`, once or repeatedly: in place on a terminal, otherwise as

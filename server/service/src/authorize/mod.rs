@@ -140,7 +140,7 @@ impl AuthzService {
             let active = self.decider.active();
             let version = self.route_version(&active, request);
             let call =
-                CallInfo { parent: call.parent.or_else(|| self.client_span(request)), ..call };
+                CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
             self.evaluate(&active, version, request, call, respond).await
         };
         after_delay(response, delay).await

@@ -13,12 +13,8 @@ use crate::decide::{ActiveConfig, CallSource, Observation};
 
 impl AuthzService {
     /// The span that the request itself names: the client's, or that of a standalone edge.
-    pub(super) fn client_span(&self, request: &AuthRequest<'_>) -> Option<TraceContext> {
-        if !self.tracer().is_enabled() {
-            return None;
-        }
-        let mut all = request.headers.all(TRACEPARENT);
-        TraceContext::parse(all.next()?).filter(|_| all.next().is_none())
+    pub(super) fn request_parent(&self, request: &AuthRequest<'_>) -> Option<TraceContext> {
+        self.tracer().parent_from(|| request.headers.all(TRACEPARENT))
     }
 
     pub(super) fn begin(&self, parent: Option<TraceContext>) -> Observation {

@@ -43,11 +43,6 @@ impl Api {
             Self::Edge => "edge",
         }
     }
-
-    /// The API of this name.
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|api| api.name() == name)
-    }
 }
 
 /// How a request ended.

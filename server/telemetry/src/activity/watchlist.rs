@@ -59,10 +59,9 @@ impl Watchlist {
         self.samples += 1;
         if self.counters.len() >= COUNTERS_MAX && !self.counters.contains_key(&sample.key) {
             let oldest = self.counters.iter().min_by_key(|(_, watched)| watched.last_seen);
-            oldest
-                .map(|(key, _)| *key)
-                .into_iter()
-                .for_each(|key| drop(self.counters.remove(&key)));
+            if let Some((&key, _)) = oldest {
+                self.counters.remove(&key);
+            }
         }
         let watched = self.counters.entry(sample.key).or_insert_with(|| Watched {
             limit: Arc::clone(&sample.limit),

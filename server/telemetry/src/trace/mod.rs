@@ -106,18 +106,21 @@ impl Tracer {
         });
     }
 
-    /// Whether anything is sampled.
-    #[inline]
-    pub fn is_enabled(&self) -> bool {
-        self.0.get().is_some()
-    }
-
     /// HOT PATH: the caller's context, if it sent one valid header and tracing is on.
     #[inline]
     pub fn parent(&self, headers: &HeaderMap) -> Option<TraceContext> {
+        self.parent_from(|| headers.get_all(TRACEPARENT).iter().map(|value| value.as_bytes()))
+    }
+
+    /// The same from any list of `traceparent` values, which is read only if tracing is on.
+    #[inline]
+    pub fn parent_from<'a, I: Iterator<Item = &'a [u8]>>(
+        &self,
+        values: impl FnOnce() -> I,
+    ) -> Option<TraceContext> {
         self.0.get()?;
-        let mut all = headers.get_all(TRACEPARENT).iter();
-        TraceContext::parse(all.next()?.as_bytes()).filter(|_| all.next().is_none())
+        let mut all = values();
+        TraceContext::parse(all.next()?).filter(|_| all.next().is_none())
     }
 
     /// HOT PATH: starts the span of a request, if it is sampled.
