@@ -5,6 +5,7 @@ mod client;
 mod cluster;
 mod edge;
 mod failover;
+mod lease;
 mod ledger;
 mod neighbours;
 mod rls;
@@ -25,6 +26,7 @@ enum Driver {
     Ledger(ledger::Arguments),
     Client(client::Arguments),
     Cluster(cluster::Arguments),
+    Lease(lease::Arguments),
     Failover(failover::Arguments),
     Edge(edge::Arguments),
     Neighbours(neighbours::Arguments),
@@ -38,6 +40,7 @@ fn main() -> anyhow::Result<()> {
         Driver::Ledger(arguments) => ledger::run(arguments),
         Driver::Client(arguments) => client::run(arguments),
         Driver::Cluster(arguments) => cluster::run(arguments),
+        Driver::Lease(arguments) => lease::run(arguments),
         Driver::Failover(arguments) => failover::run(arguments),
         Driver::Edge(arguments) => edge::run(arguments),
         Driver::Neighbours(arguments) => neighbours::run(arguments),

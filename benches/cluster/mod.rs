@@ -8,10 +8,10 @@ mod cases;
 mod clients;
 mod flood;
 mod measurement;
-mod nodes;
+pub(crate) mod nodes;
 mod report;
 mod rounds;
-mod status;
+pub(crate) mod status;
 mod table;
 mod tenants;
 
@@ -82,7 +82,7 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let built = std::env::current_exe().context("the path of this program")?;
     let binary = arguments.server_bin.clone();
     let binary = binary.unwrap_or_else(|| built.with_file_name("tollgate"));
-    let nodes = Nodes::start(&binary, arguments.workers).await?;
+    let nodes = Nodes::start(&binary, arguments.workers, cases::LIMITS).await?;
     let mut bench = Bench::new(nodes).await?;
     let cases: Vec<_> = CASES.into_iter().filter(|case| arguments.is_selected(case.name)).collect();
     for case in &cases {

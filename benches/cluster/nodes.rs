@@ -15,7 +15,6 @@ use tollgate_benches::process::ServerProcess;
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::wait::{self, Probe};
 
-use super::cases::LIMITS;
 use super::status::{ClusterViews, GROUPS};
 
 /// The nodes of the cluster.
@@ -46,14 +45,18 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     /// Starts all of them and waits until the cluster is ready.
-    pub(crate) async fn start(binary: &Path, workers: NonZeroUsize) -> anyhow::Result<Self> {
+    pub(crate) async fn start(
+        binary: &Path,
+        workers: NonZeroUsize,
+        limits: &str,
+    ) -> anyhow::Result<Self> {
         let files = TempDir::with_prefix("tollgate-bench-").context("a temporary directory")?;
         let (single_config, shared) =
             (files.path().join("single.yaml"), files.path().join("cluster.yaml"));
         fs::write(files.path().join("cluster.secret"), "the secret of three nodes in a bench")?;
         let (members, held) = members()?;
-        fs::write(&single_config, config(workers, ""))?;
-        fs::write(&shared, config(workers, &members))?;
+        fs::write(&single_config, config(workers, limits, ""))?;
+        fs::write(&shared, config(workers, limits, &members))?;
         let start = |config: &Path, name: &str| -> anyhow::Result<Node> {
             let mut command = node::command(binary, config);
             let socket = files.path().join(format!("{name}.sock"));
@@ -112,15 +115,15 @@ fn members() -> anyhow::Result<(String, Vec<HeldPort>)> {
     Ok((section, held))
 }
 
-fn config(workers: NonZeroUsize, cluster: &str) -> String {
+fn config(workers: NonZeroUsize, limits: &str, cluster: &str) -> String {
     format!(
         "node: {{workers: {workers}}}\n\
          listeners:\n  \
-           decide: {{address: \"127.0.0.1:0\"}}\n  \
+           decide: {{address: \"127.0.0.1:0\", permissions: [lease, agent]}}\n  \
            http: {{address: \"127.0.0.1:0\"}}\n  \
            admin: {{address: \"127.0.0.1:0\"}}\n\
          ledger: {{keys_max: {KEYS_MAX}}}\n\
          telemetry: {{log_format: json}}\n\
-         {LIMITS}{cluster}"
+         {limits}{cluster}"
     )
 }

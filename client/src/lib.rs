@@ -17,7 +17,7 @@
 //!
 //! - [`Decide`] is what services are written against: check, batch, peek, reserve and commit,
 //!   refund.
-//! - [`Client`] asks nodes over the network.
+//! - [`Client`] asks nodes over the network, or decides from [leases](Builder::leases).
 //! - [`layer::RateLimitLayer`] puts a limit before any `tower` service of HTTP requests.
 //! - [`testing::Fake`] decides in the test's own process, with the node's own algorithms and a
 //!   clock that the test turns.
@@ -44,5 +44,5 @@ pub use decision::{CountedLimit, Decision, Settled, Status};
 pub use error::{Error, Executed, Reason};
 #[cfg(feature = "tls")]
 pub use remote::Tls;
-pub use remote::{Builder, Client, OnUnavailable, Transport};
+pub use remote::{Builder, Client, OnUnavailable, Transport, TryCheck};
 pub use reservation::{Reservation, Ticket};

@@ -146,7 +146,7 @@ fn status(status: v1::LimitStatus) -> Result<Status, Error> {
     })
 }
 
-fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
+pub(crate) fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
     let algorithm = match limit.algorithm() {
         v1::Algorithm::Unspecified => None,
         v1::Algorithm::FixedWindow => Some(Algorithm::FixedWindow),

@@ -11,8 +11,9 @@ use crate::bucket::Outcome;
 pub use crate::decision::DescriptorMatch;
 use crate::key::{Fingerprint, Key, ReservationId};
 pub use crate::key::{HashSlot, SLOTS};
+use crate::lease::Grant;
 use crate::limit::Quota;
-pub use crate::operands::{ChargeOp, Combiner, HoldOp};
+pub use crate::operands::{ChargeOp, Combiner, HoldOp, LeaseOp};
 use crate::reservation::Reservation;
 use crate::store::{Part, SettleOutcome};
 use crate::time::Now;
@@ -90,6 +91,11 @@ pub enum Command {
         /// The reservation.
         id: ReservationId,
     },
+    /// Opens, renews or returns leases: [`Reply::Granted`].
+    Renew {
+        /// Each is executed by itself.
+        leases: Vec<LeaseOp>,
+    },
     /// Resets buckets: [`Reply::Reset`].
     Reset {
         /// The buckets, each once.
@@ -98,7 +104,7 @@ pub enum Command {
     /// Sets a group's capacity. The first command of every group; a later one changes the bounds
     /// and nothing else. Returns [`Reply::Done`].
     SetBounds(Bounds),
-    /// Advances time, expiring buckets, holds and replies. Returns [`Reply::Done`].
+    /// Advances time, expiring buckets, holds, leases and replies. Returns [`Reply::Done`].
     Tick,
 }
 
@@ -163,6 +169,8 @@ pub enum Reply {
     },
     /// The bucket of each key as it was, with its text; absent where there was none.
     Reset(Vec<Option<(crate::bucket::Bucket, Box<str>)>>),
+    /// One for each lease, in order; absent where its renewal was overtaken or got no answer.
+    Granted(Vec<Option<Grant>>),
     /// Success without a result.
     Done,
     /// It was not executed.

@@ -16,6 +16,7 @@ mod entry;
 pub mod hit_stats;
 pub mod idempotency;
 pub mod key;
+pub mod lease;
 pub mod limit;
 pub mod metadata;
 pub mod name_set;

@@ -5,6 +5,8 @@
 //! `envoy-types` (feature `envoy`). They stop here and in the thin adapters of server and client,
 //! so that the core never learns the wire.
 
+#[cfg(feature = "cluster")]
+pub mod agent;
 mod bounds;
 #[cfg(feature = "cluster")]
 pub mod edge;

@@ -8,23 +8,26 @@ use std::path::Path;
 /// Set by `cargo xtask codegen`: the committed code is replaced instead of compared.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
 
-const FILES: [&str; 7] = [
+const FILES: [&str; 9] = [
     "tollgate/v1/decisions.proto",
     "tollgate/v1/admin.proto",
+    "tollgate/v1/leases.proto",
     "tollgate/peer/v1/peer.proto",
     "tollgate/log/v1/log.proto",
     "tollgate/log/v1/snapshot.proto",
     "tollgate/records/v1/records.proto",
     "tollgate/edge/v1/edge.proto",
+    "tollgate/agent/v1/agent.proto",
 ];
 
 /// Package by package.
-const GENERATED: [&str; 5] = [
+const GENERATED: [&str; 6] = [
     "tollgate.v1.rs",
     "tollgate.peer.v1.rs",
     "tollgate.log.v1.rs",
     "tollgate.records.v1.rs",
     "tollgate.edge.v1.rs",
+    "tollgate.agent.v1.rs",
 ];
 
 /// Packages whose `bytes` are shared, not copied: entries of a log.

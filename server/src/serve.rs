@@ -1,4 +1,4 @@
-//! The long-running commands: the demo, `serve` and `edge`.
+//! The long-running commands: the demo, `serve`, `edge` and `agent`.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -28,6 +28,7 @@ pub fn launch(command: Launch) -> CliResult {
         Launch::Serve { config, node, recover_from } => serve(&config, node, recover_from),
         Launch::ServeWithoutFile { is_ratelimit } => serve_without_file(is_ratelimit),
         Launch::Edge { config, take_over } => edge(&config, take_over),
+        Launch::Agent { config } => agent(&config),
     }
 }
 
@@ -76,6 +77,15 @@ fn edge(file: &Path, takes_over: bool) -> CliResult {
     let (loaded, check_command) = load(file)?;
     let loaded = loaded.as_edge(takes_over).map_err(|error| {
         CliError::new(Cause::Configuration, error.to_string(), "tollgate edge --help")
+    })?;
+    let events = log::init(&loaded.config.telemetry);
+    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+}
+
+fn agent(file: &Path) -> CliResult {
+    let (loaded, check_command) = load(file)?;
+    let loaded = loaded.as_agent().map_err(|error| {
+        CliError::new(Cause::Configuration, error.to_string(), "tollgate agent --help")
     })?;
     let events = log::init(&loaded.config.telemetry);
     exit_status(node::run(loaded, Greeting::Quiet, events), check_command)

@@ -54,6 +54,8 @@ pub struct ClusterOptions<'a> {
     pub sections: &'a str,
     /// Further listeners, a line each.
     pub listeners: &'a str,
+    /// Further keys of the decide listener, each with a comma before it.
+    pub decide_keys: &'a str,
     /// Whether the nodes connect over links that can fail: [`Cluster::links`].
     pub has_links: bool,
     /// Whether the decide listener of a node that starts again has the port that it had before.
@@ -124,7 +126,16 @@ impl Cluster {
     /// As of [`Cluster::start`].
     pub async fn start_with_options(options: ClusterOptions<'_>) -> anyhow::Result<Self> {
         let ClusterOptions {
-            keys, limits, sections, listeners, has_links, faults, ca, binary, ..
+            keys,
+            limits,
+            sections,
+            listeners,
+            decide_keys,
+            has_links,
+            faults,
+            ca,
+            binary,
+            ..
         } = options;
         let dir = tempfile::tempdir()?;
         fs::write(dir.path().join(SECRET_FILE), SECRET)?;
@@ -159,7 +170,7 @@ impl Cluster {
             }
             let config = format!(
                 "node: {{workers: 1, drain_notice: 0s}}\n\
-                 listeners:\n  decide: {{address: \"{decide}\"}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
+                 listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"}}\n  \
                  admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
                  cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{tls}{timers}{keys}  members:\n{members}\
                  ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"

@@ -6,6 +6,7 @@
 //! that is the suites' part.
 
 pub mod ads;
+pub mod agent;
 pub mod binary;
 pub mod certificates;
 pub mod cluster;

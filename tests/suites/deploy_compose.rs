@@ -126,12 +126,12 @@ impl ComposeProject {
 }
 
 /// The texts of a list, of which there may be none.
-fn list(value: &Value) -> impl Iterator<Item = &str> {
+pub(crate) fn list(value: &Value) -> impl Iterator<Item = &str> {
     value.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
 /// Rewrites every address in Envoy's bootstrap with the callback.
-fn readdress(
+pub(crate) fn readdress(
     value: &mut Value,
     resolve: &impl Fn(&str, u64) -> anyhow::Result<SocketAddr>,
 ) -> anyhow::Result<()> {

@@ -106,7 +106,8 @@ fn kubernetes_takes_every_manifest() -> anyhow::Result<()> {
     for version in ["1.29", "1.37"] {
         let mut validate = Command::new(&python);
         validate.args(["-m", "kubernetes_validate", "--strict", "-k", version]);
-        let output = validate.args(files()?).output()?;
+        let output =
+            validate.args(files()?).arg(deploy_dir().join("agent/kubernetes.yaml")).output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
         // A kind that it does not know is a warning to it.
         let is_known = printed.lines().all(|line| line.starts_with("INFO"));

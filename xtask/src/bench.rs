@@ -14,8 +14,18 @@ use crate::workspace::Workspace;
 use crate::{build_time, setup};
 
 /// The subcommands of the program `bench`.
-const DRIVERS: [&str; 9] =
-    ["rls", "authz", "ledger", "client", "cluster", "failover", "edge", "neighbours", "start"];
+const DRIVERS: [&str; 10] = [
+    "rls",
+    "authz",
+    "ledger",
+    "client",
+    "cluster",
+    "lease",
+    "failover",
+    "edge",
+    "neighbours",
+    "start",
+];
 
 /// Those that can compare two binaries of Tollgate.
 const PAIRED: [&str; 2] = ["rls", "edge"];

@@ -56,6 +56,8 @@ Benchmarks
   bench client [ARGS]  the client crate against a node, in calls of one
                      check, in batches and over a stream, compared with the rate-limit protocol.
   bench cluster [ARGS]  a three-node cluster against a single node.
+  bench lease [ARGS]    leased decisions in a client, a node and an agent, compared with governor, a
+                     single node and an exact cluster.
   bench edge [ARGS]     the cost of forwarding a request, compared with nginx, HAProxy, Envoy,
                      Traefik and Caddy, and with an Envoy that calls Tollgate
   bench failover [ARGS] how long a cluster of three is unavailable when it loses a leader, and how long
@@ -76,6 +78,8 @@ Fuzzing and fault injection
                      the cluster in simulation, 200 seeds from 1 on: nodes, network, clocks, faults
                      and callers of one seed, checked against the invariants in raft/src/sim. A failing
                      seed prints the end of its trace.
+  sim --leases       the lease protocol instead, with each algorithm for each seed; the other
+                     options apply. A hundred seeds take about a second.
   sim --seed S       replays one seed, and prints the whole trace if it fails.
 
   soak [--minutes N] [--durability memory|os|disk] [--seed N]

@@ -1,6 +1,7 @@
-//! `cargo xtask sim [--seeds N] [--from F] [--seed S]`: the cluster in simulation, seed after seed.
+//! `cargo xtask sim [--seeds N] [--from F] [--seed S] [--leases]`: the cluster, or the lease
+//! protocol, in simulation, seed after seed.
 //!
-//! The simulation is a test of tollgate-raft, so that it reaches inside of it; this builds it once
+//! Each simulation is a test of its crate, so that it reaches inside of it; this builds it once
 //! and runs it in two processes at a time. A broken seed prints what happened and how to run it
 //! again. It does not decide what must hold: that is `raft/src/sim/invariants`.
 
@@ -26,6 +27,9 @@ const PROCESSES: u64 = 2;
 /// The test that runs the seeds that its environment names.
 const TEST: &str = "sim::tests::seeds_break_nothing";
 
+/// The same for leases, in tollgate-core.
+const LEASES_TEST: &str = "lease::simulation_tests::faults_never_exceed_a_limit";
+
 /// The parsed arguments.
 #[derive(Debug, PartialEq)]
 struct Options {
@@ -33,6 +37,8 @@ struct Options {
     seeds: u64,
     /// Runs one seed and prints all its events.
     is_single: bool,
+    /// Simulates leases instead of the cluster.
+    is_leases: bool,
 }
 
 /// Runs the seeds that `args` name.
@@ -45,15 +51,18 @@ pub(crate) fn run(_workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
 
 /// Runs the seeds for CI.
 pub(crate) fn run_ci() -> Result<()> {
-    run_seeds(&Options { from: 1, seeds: SEEDS_CI, is_single: false })
+    run_seeds(&Options { from: 1, seeds: SEEDS_CI, is_single: false, is_leases: false })
 }
 
 fn run_seeds(options: &Options) -> Result<()> {
-    let program = test::program(&["--lib"], "tollgate_raft")?;
+    let program = test::program(
+        &["--lib"],
+        if options.is_leases { "tollgate_core" } else { "tollgate_raft" },
+    )?;
     let watch = Stopwatch::start();
     let mut running = Vec::new();
     for (from, seeds) in shares(options) {
-        running.push((from, seeds, start(&program, from, seeds, options.is_single)?));
+        running.push((from, seeds, start(&program, from, seeds, options)?));
     }
     let mut broken = Vec::new();
     for (from, seeds, mut child) in running {
@@ -80,18 +89,23 @@ fn shares(options: &Options) -> Vec<(u64, u64)> {
     shares.filter(|(_, seeds)| *seeds > 0).collect()
 }
 
-fn start(program: &Path, from: u64, seeds: u64, is_single: bool) -> Result<Child> {
+fn start(program: &Path, from: u64, seeds: u64, options: &Options) -> Result<Child> {
     let mut test = Command::new(program);
-    test.args(["--quiet", TEST, "--exact", "--nocapture"]);
+    test.args([
+        "--quiet",
+        if options.is_leases { LEASES_TEST } else { TEST },
+        "--exact",
+        "--nocapture",
+    ]);
     test.env("TOLLGATE_SIM_FROM", from.to_string()).env("TOLLGATE_SIM_SEEDS", seeds.to_string());
-    if is_single {
+    if options.is_single {
         test.env("TOLLGATE_SIM_EVENTS", "1");
     }
     test.spawn().context("the simulation does not start")
 }
 
 fn parse_args(args: &[String]) -> Result<Options, String> {
-    let mut options = Options { from: 1, seeds: SEEDS, is_single: false };
+    let mut options = Options { from: 1, seeds: SEEDS, is_single: false, is_leases: false };
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let number = || {
@@ -101,7 +115,11 @@ fn parse_args(args: &[String]) -> Result<Options, String> {
         match arg.as_str() {
             "--seeds" => options.seeds = number()?,
             "--from" => options.from = number()?,
-            "--seed" => options = Options { from: number()?, seeds: 1, is_single: true },
+            "--seed" => options = Options { from: number()?, seeds: 1, is_single: true, ..options },
+            "--leases" => {
+                options.is_leases = true;
+                continue;
+            }
             other => return Err(format!("`sim` does not take `{other}`")),
         }
         args.next();
@@ -122,7 +140,7 @@ mod tests {
 
     #[test]
     fn arguments_select_the_seeds() {
-        let all = |from, seeds, is_single| Ok(Options { from, seeds, is_single });
+        let all = |from, seeds, is_single| Ok(Options { from, seeds, is_single, is_leases: false });
         assert_eq!(parse(""), all(1, SEEDS, false));
         assert_eq!(parse("--seeds 10 --from 5"), all(5, 10, false));
         assert_eq!(parse("--seed 7"), all(7, 1, true));
@@ -134,7 +152,7 @@ mod tests {
     #[test]
     fn every_seed_is_run_once() {
         for seeds in 1..10 {
-            let shares = shares(&Options { from: 3, seeds, is_single: false });
+            let shares = shares(&Options { from: 3, seeds, is_single: false, is_leases: false });
             let all: Vec<_> = shares.iter().flat_map(|(from, count)| *from..from + count).collect();
             assert_eq!(all, (3..3 + seeds).collect::<Vec<_>>());
         }

@@ -9,6 +9,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use super::balancer::Balancer;
 use super::connection::Connector;
 use super::endpoint::Endpoint;
+use super::leases::Renewer;
 use super::retry_budget::SharedRetryBudget;
 use super::{Client, Inner};
 use crate::Error;
@@ -62,6 +63,7 @@ pub struct Builder {
     retry_percent: u32,
     on_unavailable: OnUnavailable,
     transport: Transport,
+    holder: Option<String>,
     #[cfg(feature = "tls")]
     tls: Option<super::Tls>,
 }
@@ -79,6 +81,7 @@ impl Default for Builder {
             retry_percent: 10,
             on_unavailable: OnUnavailable::Error,
             transport: Transport::Calls,
+            holder: None,
             #[cfg(feature = "tls")]
             tls: None,
         }
@@ -155,6 +158,17 @@ impl Builder {
         self
     }
 
+    /// Decides frequent checks from leases, without a call, where their limit has `mode: leased` or
+    /// `auto`. No limit is exceeded. `holder` names this client in `tollgate counters show`.
+    ///
+    /// The client needs the permission `lease`; without it, all checks stay calls and
+    /// [`Client::lease_error`] says why. It starts one thread. Call [`Client::shutdown`] before the
+    /// process ends, or the unspent hits count as spent. Default: no leases.
+    pub fn leases(mut self, holder: impl Into<String>) -> Self {
+        self.holder = Some(holder.into());
+        self
+    }
+
     /// Trust roots and client identity for `https://` endpoints.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: super::Tls) -> Self {
@@ -176,6 +190,11 @@ impl Builder {
             Ok(Arc::new(Endpoint::new(index, connector)))
         });
         let fleet = Balancer::new(endpoints.collect::<Result<_, Error>>()?);
+        let renewer = self.holder.clone().map(|holder| {
+            let client = Self { holder: None, ..self.clone() }.build()?;
+            Renewer::start(client, holder)
+                .map_err(|error| misconfigured("leases", &error.to_string()))
+        });
         Ok(Client(Arc::new(Inner {
             balancer: fleet,
             budget: SharedRetryBudget::new(self.retry_percent),
@@ -186,6 +205,7 @@ impl Builder {
             transport: self.transport,
             in_flight: AtomicUsize::new(0),
             local_answers: AtomicU64::new(0),
+            renewer: renewer.transpose()?,
         })))
     }
 

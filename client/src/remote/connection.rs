@@ -27,6 +27,7 @@ pub(super) struct Connector {
 /// A connection; its channel reconnects automatically.
 #[derive(Debug)]
 pub(super) struct Connection {
+    pub(super) channel: Channel,
     pub(super) client: DecisionsClient<Channel>,
     pub(super) stream: CheckStream,
     /// Ends with the runtime that the channel's own task is in.
@@ -69,10 +70,11 @@ impl Connector {
     }
 
     fn connect(&self) -> Connection {
-        let client = DecisionsClient::new(self.target.connect_lazy());
+        let channel = self.target.connect_lazy();
+        let client = DecisionsClient::new(channel.clone());
         let (address, authorization) = (Arc::clone(&self.address), self.authorization.clone());
         let stream = CheckStream::new(address, client.clone(), authorization);
-        Connection { client, stream, runtime: tokio::spawn(std::future::pending()) }
+        Connection { channel, client, stream, runtime: tokio::spawn(std::future::pending()) }
     }
 
     /// Probes the endpoint. On a timeout, re-resolves the name and tries a new connection, which

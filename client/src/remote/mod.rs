@@ -8,6 +8,7 @@ mod connection;
 mod endpoint;
 mod failure;
 mod health;
+mod leases;
 mod protocol_mismatch;
 mod retry;
 mod retry_budget;
@@ -26,6 +27,8 @@ use batch::Batch;
 pub use builder::{Builder, OnUnavailable, Transport};
 use endpoint::Endpoint;
 use failure::Failure;
+use leases::Renewer;
+pub use leases::TryCheck;
 use retry::Call;
 use retry_budget::SharedRetryBudget;
 #[cfg(feature = "tls")]
@@ -82,6 +85,7 @@ struct Inner {
     on_unavailable: OnUnavailable,
     local_answers: AtomicU64,
     transport: Transport,
+    renewer: Option<Renewer>,
 }
 
 impl Client {
@@ -103,6 +107,42 @@ impl Client {
         self.0.local_answers.load(Ordering::Relaxed)
     }
 
+    /// Decides a check from a lease, at once and without a runtime: see [`Builder::leases`]. A
+    /// subject is leased from its fifth check in a second.
+    ///
+    /// ```no_run
+    /// use tollgate_client::{Check, Client, Decide as _, TryCheck};
+    ///
+    /// # async fn example() -> Result<(), tollgate_client::Error> {
+    /// let client = Client::builder().endpoint("http://tollgate:8081").leases("ingest").build()?;
+    /// let check = Check::limit("events").value("tenant", "acme");
+    /// let is_allowed = match client.try_check(&check) {
+    ///     TryCheck::Allowed { .. } => true,
+    ///     TryCheck::Denied { .. } => false,
+    ///     TryCheck::Undecided => client.check(&check).await?.allowed(),
+    /// };
+    /// client.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[inline]
+    pub fn try_check(&self, check: &Check) -> TryCheck {
+        self.0.renewer.as_ref().map_or(TryCheck::Undecided, |it| it.leases.try_check(check))
+    }
+
+    /// Why the latest renewal of leases failed, if it did. Checks are calls meanwhile.
+    pub fn lease_error(&self) -> Option<Error> {
+        self.0.renewer.as_ref()?.leases.error()
+    }
+
+    /// Returns the unspent hits of all leases, within a second. Later checks are calls. Dropping the
+    /// last clone does the same without waiting.
+    pub async fn shutdown(&self) {
+        if let Some(renewer) = &self.0.renewer {
+            renewer.shutdown().await;
+        }
+    }
+
     /// Calls in flight now.
     pub fn in_flight(&self) -> usize {
         self.0.in_flight.load(Ordering::Relaxed)
@@ -111,6 +151,9 @@ impl Client {
 
 impl Decide for Client {
     async fn check(&self, check: &Check) -> Result<Decision, Error> {
+        if let Some(decision) = self.0.renewer.as_ref().and_then(|it| it.leases.decide(check)) {
+            return Ok(decision);
+        }
         let call = Call::for_check("check", check);
         let response = match self.0.transport {
             Transport::Calls => {

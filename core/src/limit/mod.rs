@@ -4,6 +4,7 @@
 //! belongs to the server's configuration.
 
 pub mod headers;
+mod mode;
 mod pattern;
 mod quota;
 mod set;
@@ -12,6 +13,7 @@ mod unit;
 
 use std::sync::Arc;
 
+pub use mode::Mode;
 pub use pattern::Pattern;
 pub use quota::{Algorithm, ColdStartMode, Quota, Window};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
@@ -40,6 +42,8 @@ pub struct Limit {
     pub metadata: Option<Arc<Map>>,
     /// The behaviour when a replicated ledger is unavailable.
     pub on_unavailable: OnUnavailable,
+    /// Whether its hits may be decided from leases.
+    pub mode: Mode,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
     /// Its name in statistics depends on the request: see [`Rules::statistics_name`]. Given by the
@@ -93,6 +97,7 @@ impl Limit {
             replaces: Box::default(),
             metadata: None,
             on_unavailable: OnUnavailable::default(),
+            mode: Mode::default(),
             named: None,
             has_dynamic_stats: false,
             id: 0,

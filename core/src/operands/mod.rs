@@ -11,7 +11,8 @@ use std::sync::Arc;
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, HashSlot, Key};
-use crate::limit::Quota;
+use crate::lease::Renewal;
+use crate::limit::{Mode, Quota};
 
 /// One charge of one bucket.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +44,19 @@ pub struct HoldOp {
     pub is_fixed: bool,
     /// The limit's name, if it has one.
     pub name: Option<Arc<str>>,
+}
+
+/// The renewal of a lease on one bucket.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LeaseOp {
+    /// The bucket; its charge is ignored.
+    pub op: ChargeOp,
+    /// The limit's mode. [`Mode::Exact`] recalls the lease.
+    pub mode: Mode,
+    /// What operators call the holder.
+    pub holder: Box<str>,
+    /// The holder's message.
+    pub renewal: Renewal,
 }
 
 /// How outcomes combine into the decision for a request.

@@ -49,6 +49,7 @@ pub fn weight(result: &CallResult) -> usize {
             outcomes(&settled.outcomes) + size_of_val(&**reservation) + parts(&reservation.parts)
         }
         Reply::Reset(all) => size_of_val(&**all) + all.iter().map(bucket).sum::<usize>(),
+        Reply::Granted(all) => size_of_val(&**all),
         Reply::Done | Reply::Failed(_) => 0,
     };
     size_of::<CallResult>() + heap

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use super::reservations::OpenReservations;
 use super::shards::Shards;
 use crate::bucket::{Bucket, Outcome};
-use crate::command::{Atomicity, Bounds, ChargeOp, Combiner, Command, CommandError, HoldOp, Reply};
+use crate::command::{
+    Atomicity, Bounds, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
+};
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation};
@@ -83,6 +85,11 @@ impl State {
                 let (hold, parts) = (found.hold_key(), &found.parts);
                 let released = store::release(&mut self.shards, parts, hold, now);
                 self.close(*id, released)
+            }
+            Command::Renew { leases } => {
+                let renew =
+                    |lease: &LeaseOp| self.shards.shard(lease.op.key)?.renew_lease(lease, now);
+                Ok(Reply::Granted(leases.iter().map(renew).collect()))
             }
             Command::Reset { keys } => Ok(self.reset(keys)),
             Command::SetBounds(_) => Ok(Reply::Done),

@@ -34,7 +34,7 @@ use crate::command::{Bounds, Call, Command, CommandError};
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::Reservation;
-use crate::store::{HeldHits, Slot, Stats};
+use crate::store::{HeldHits, LeasedBucket, Leases, Shard, Slot, Stats};
 use crate::time::Now;
 
 /// Calls that were proposed together.
@@ -206,17 +206,28 @@ impl Replica {
         self.state.shards.iter().flat_map(|shard| shard.slots())
     }
 
+    /// The leases of each shard.
+    pub fn leases(&self) -> impl Iterator<Item = &Leases> {
+        self.state.shards.iter().map(Shard::leases)
+    }
+
+    /// The leases on a bucket.
+    pub fn leased_bucket(&self, key: Key) -> Option<&LeasedBucket> {
+        self.state.shards.for_key(key)?.leases().by_key.get(&key)
+    }
+
     /// Every reservation that is open, in a fixed order.
     pub fn reservations(&self) -> impl Iterator<Item = &Reservation> {
         let now = self.state.latest.log;
         self.state.open.iter().filter(move |reservation| reservation.expiry > now)
     }
 
-    /// Whether it has any keys, reservations or idempotency keys that can expire. Stops at the
-    /// first one.
+    /// Whether it has any keys, leases, reservations or idempotency keys that can expire. Stops at
+    /// the first one.
     pub fn has_expiring_state(&self) -> bool {
         let State { open, shards, .. } = &self.state;
-        open.len() + self.idempotency.len() > 0 || shards.iter().any(|shard| shard.keys() > 0)
+        let is_used = |shard: &Shard| shard.keys() + shard.leases().by_key.len() > 0;
+        open.len() + self.idempotency.len() > 0 || shards.iter().any(is_used)
     }
 
     /// Current gauges and counters.

@@ -70,8 +70,11 @@ impl Shards {
         self.hand
     }
 
-    /// Frees expired buckets in the next few shards.
+    /// Settles all expired leases, and frees expired buckets in the next few shards.
     pub(super) fn sweep(&mut self, now: Now) {
+        for shard in self.all.iter_mut().filter(|shard| shard.has_expired_leases(now)) {
+            Arc::make_mut(shard).expire_leases(now);
+        }
         let count = self.all.len();
         for _ in 0..count.div_ceil(SWEEP_TICKS) {
             let Some(shard) = self.all.get_mut(self.hand) else { return };

@@ -142,6 +142,8 @@ impl KeyHolds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeldHits {
     total: u64,
+    /// The part of the total that is leased.
+    leased: u64,
     /// The earliest holds, by expiry.
     first: [(LogTime, u64); TRACKED_MAX],
     tracked: usize,
@@ -153,14 +155,26 @@ impl HeldHits {
     /// No hold.
     pub const NOTHING: Self = Self {
         total: 0,
+        leased: 0,
         first: [(LogTime::from_nanos(0), 0); TRACKED_MAX],
         tracked: 0,
         last: LogTime::from_nanos(0),
     };
 
-    /// Hits.
+    /// Hits of reservations and leases.
     pub fn total(&self) -> u64 {
         self.total
+    }
+
+    /// Hits of reservations alone.
+    pub fn reserved(&self) -> u64 {
+        self.total.saturating_sub(self.leased)
+    }
+
+    /// Adds leased hits that count until `until`.
+    pub(super) fn with_leased(self, leased: u64, until: LogTime) -> Self {
+        let last = if leased > 0 { self.last.max(until) } else { self.last };
+        Self { total: self.total.saturating_add(leased), leased, last, ..self }
     }
 
     /// Excludes a reservation's own hits.

@@ -11,6 +11,7 @@ mod eviction;
 mod fixtures;
 mod holds;
 mod last_quota;
+mod leases;
 #[cfg(test)]
 mod limit_change_tests;
 mod preview;
@@ -22,15 +23,18 @@ mod shard;
 mod shares;
 mod slots;
 mod snapshot;
+mod stats;
 mod text_arena;
 
 pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
 pub use charge_request::{ChargeRequest, KeyText};
 pub use cold_start::{ColdStart, SlotOrigin};
 pub use holds::HeldHits;
+pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
 pub use savepoint::Savepoint;
 pub use settle::{Cost, Part, SettleError, SettleOutcome, release, settle};
-pub use shard::{Bounds, Shard, Slot, Stats, StoreFullError};
+pub use shard::{Bounds, Shard, Slot, StoreFullError};
 pub use slots::FULL;
 pub use snapshot::{HoldSnapshot, InvalidShardError, ShardSnapshot, SlotSnapshot};
+pub use stats::Stats;

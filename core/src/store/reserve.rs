@@ -32,7 +32,7 @@ impl Shard {
         let quota = Quota { counts_refused: false, ..*request.quota };
         let request = ChargeRequest { quota: &quota, charge: Charge::Hits(hits), ..request };
         let now = self.advance_clock(now);
-        let held = self.holds.current(request.key, now.log);
+        let held = self.current_holds(request.key, now);
         let mut copy = self.copy_bucket(request.key, &quota, now);
         let peeked = held.charge(&mut copy, &quota, Charge::Hits(0), now);
         if hits == 0 {
@@ -49,12 +49,16 @@ impl Shard {
         Ok(outcome)
     }
 
-    /// What is held of `key` at `now`, or at the latest time that the shard has seen.
+    /// What is held or leased of `key` at `now`, or at the latest time that the shard has seen.
     pub fn held(&self, key: Key, now: Now) -> HeldHits {
-        if self.holds.is_empty() {
-            return HeldHits::NOTHING;
-        }
-        self.holds.view(key, self.latest().log.max(now.log))
+        let Now { log, epoch } = self.latest();
+        let now = Now { log: log.max(now.log), epoch: epoch.max(now.epoch) };
+        self.leases.add_to(self.holds.view(key, now.log), key, now)
+    }
+
+    /// The same at the shard's own time; drops expired holds.
+    pub(super) fn current_holds(&mut self, key: Key, now: Now) -> HeldHits {
+        self.leases.add_to(self.holds.current(key, now.log), key, now)
     }
 
     /// Hits that one reservation holds of `key` at `now`, changing nothing.
@@ -89,7 +93,7 @@ impl Shard {
     /// own.
     pub(super) fn available(&mut self, part: &Part, own: u64, now: Now) -> u64 {
         let now = self.advance_clock(now);
-        let others = self.holds.current(part.key, now.log).without(own).total();
+        let others = self.current_holds(part.key, now).without(own).total();
         let mut copy = self.copy_bucket(part.key, &part.quota, now);
         let peeked = copy.charge(&part.quota, Charge::Hits(0), now);
         let no_penalty = Quota { penalty_max: None, ..part.quota };
@@ -117,7 +121,7 @@ impl Shard {
     /// for lack of capacity nor evict it.
     pub(super) fn peek(&mut self, key: Key, quota: &Quota, now: Now) -> Outcome {
         let now = self.advance_clock(now);
-        let held = self.holds.current(key, now.log);
+        let held = self.current_holds(key, now);
         let mut copy = self.copy_bucket(key, quota, now);
         let outcome = held.charge(&mut copy, quota, Charge::Hits(0), now);
         self.set_fill(key, quota, &outcome);

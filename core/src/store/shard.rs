@@ -6,18 +6,18 @@
 //! **Eviction** happens only when the shard is full: see `eviction.rs`. A bucket that exists and
 //! need not grow is always charged.
 
-use std::ops::AddAssign;
-
 use hashbrown::HashTable;
 
 use super::charge_request::{ChargeRequest, apply};
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::eviction::Demand;
 use super::holds::{HeldHits, Holds};
+use super::leases::Leases;
 use super::rollback::frees_capacity;
 use super::savepoint::State;
 use super::shares::{ShareId, Shares};
 use super::slots::{self, FULL, SLOTS_MAX, Slots};
+use super::stats::Stats;
 use super::text_arena::{self, TextArena};
 use crate::bucket::{Bucket, Outcome};
 use crate::key::{DomainTag, Key};
@@ -47,29 +47,6 @@ pub struct Bounds {
     pub bytes_max: usize,
 }
 
-/// Lifetime counts of expiries, evictions and refusals.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stats {
-    /// Freed after expiry.
-    pub expired: u64,
-    /// Evicted while still live.
-    pub evicted_live: u64,
-    /// Evicted although spent, to make room for a smaller limit.
-    pub evicted_over_limit: u64,
-    /// Operations refused because nothing was evictable.
-    pub refused: u64,
-}
-
-/// Sums over shards.
-impl AddAssign for Stats {
-    fn add_assign(&mut self, more: Self) {
-        self.expired += more.expired;
-        self.evicted_live += more.evicted_live;
-        self.evicted_over_limit += more.evicted_over_limit;
-        self.refused += more.refused;
-    }
-}
-
 /// The shard is full and the scan found nothing to evict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger is full and no scanned key may be evicted")]
@@ -96,6 +73,7 @@ pub struct Shard {
     index: HashTable<u16>,
     pub(super) slots: Slots,
     pub(super) holds: Holds,
+    pub(super) leases: Leases,
     pub(super) bytes: usize,
     pub(super) hand: u16,
     pub(super) texts: TextArena,
@@ -122,6 +100,7 @@ impl Shard {
             index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
             slots: Slots::default(),
             holds: Holds::default(),
+            leases: Leases::default(),
             bytes: 0,
             hand: 0,
             texts: TextArena::default(),
@@ -153,11 +132,24 @@ impl Shard {
     ) -> Result<Outcome, StoreFullError> {
         let request = &request.into();
         let now = self.advance_clock(now);
-        // Most shards have no holds and pay only this branch.
-        let held = (!self.holds.is_empty()).then(|| self.holds.current(request.key, now.log));
+        // Most shards have neither holds nor leases, and pay only this branch.
+        let is_plain = self.holds.is_empty() && self.leases.by_key.is_empty();
+        let held = (!is_plain).then(|| self.current_holds(request.key, now));
+        self.charge_with(request, pinned, held.as_ref(), now)
+    }
+
+    /// Charges the bucket as if exactly `held` was held of it.
+    #[inline]
+    pub(super) fn charge_with(
+        &mut self,
+        request: &ChargeRequest<'_>,
+        pinned: &[Key],
+        held: Option<&HeldHits>,
+        now: Now,
+    ) -> Result<Outcome, StoreFullError> {
         match self.find(request.key) {
-            Some(at) => self.charge_existing(at, request, pinned, held.as_ref(), now),
-            None => self.charge_new(request, pinned, held.as_ref(), now),
+            Some(at) => self.charge_existing(at, request, pinned, held, now),
+            None => self.charge_new(request, pinned, held, now),
         }
     }
 

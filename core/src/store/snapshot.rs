@@ -6,9 +6,11 @@
 
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::holds::Holds;
-use super::shard::{Bounds, Shard, Stats};
+use super::leases::Leases;
+use super::shard::{Bounds, Shard};
 use super::shares::Shares;
 use super::slots::{SLOTS_MAX, Slot};
+use super::stats::Stats;
 use super::text_arena::TEXT_MAX;
 use crate::bucket::{Bucket, BucketSnapshot, InvalidBucketError};
 use crate::key::{DomainTag, Key, ReservationId};
@@ -37,6 +39,8 @@ pub struct ShardSnapshot {
     pub free: Vec<u16>,
     /// Sorted by key and expiry.
     pub holds: Vec<HoldSnapshot>,
+    /// Its leases.
+    pub leases: Leases,
 }
 
 /// A slot's complete state.
@@ -124,6 +128,7 @@ impl Shard {
             cells: (0..self.slots.cell_count()).map(|at| self.slots.at(at).map(slot)).collect(),
             free: self.slots.free(),
             holds: self.holds.iter().map(hold).collect(),
+            leases: self.leases.clone(),
         }
     }
 
@@ -155,6 +160,7 @@ impl Shard {
         }
         let holds = snapshot.holds.iter().map(|hold| (hold.key, hold.expiry, hold.id, hold.hits));
         shard.holds = Holds::from_sorted(holds).ok_or(InvalidShardError::Holds)?;
+        shard.leases = snapshot.leases;
         shard.hand = snapshot.hand;
         shard.stats = snapshot.stats;
         shard.last_refund = snapshot.last_refund;

@@ -159,8 +159,19 @@ impl Service {
     /// # Errors
     /// Why the last one that was tried takes no connection.
     pub async fn dial(&self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
+        self.dial_from(self.live().dials.fetch_add(1, Relaxed)).await
+    }
+
+    /// The same, starting at the endpoint of this number, counted round.
+    ///
+    /// # Errors
+    /// As of [`Self::dial`].
+    pub async fn dial_from(
+        &self,
+        first: usize,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
         let members = self.members().clone();
-        let first = self.live().dials.fetch_add(1, Relaxed);
+        let first = first % members.endpoints.len().max(1);
         let endpoints = members.endpoints.iter();
         let mut endpoints: Vec<_> =
             endpoints.cycle().skip(first).take(members.endpoints.len()).collect();

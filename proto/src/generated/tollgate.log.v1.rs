@@ -28,7 +28,7 @@ pub struct Session {
 pub struct Call {
     #[prost(message, optional, tag = "1")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    #[prost(oneof = "call::Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "call::Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub command: ::core::option::Option<call::Command>,
 }
 /// Nested message and enum types in `Call`.
@@ -57,6 +57,8 @@ pub mod call {
         SetBounds(super::Bounds),
         #[prost(message, tag = "12")]
         Tick(super::Tick),
+        #[prost(message, tag = "13")]
+        Renew(super::Renew),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -261,6 +263,23 @@ pub struct Bounds {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}
+/// From feature level 6 on.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Renew {
+    #[prost(message, repeated, tag = "1")]
+    pub leases: ::prost::alloc::vec::Vec<LeaseOp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaseOp {
+    #[prost(message, optional, tag = "1")]
+    pub op: ::core::option::Option<ChargeOp>,
+    #[prost(enumeration = "LeaseMode", tag = "2")]
+    pub mode: i32,
+    #[prost(string, tag = "3")]
+    pub holder: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub renewal: ::core::option::Option<super::super::v1::LeaseRenewal>,
+}
 /// The replies to a batch, one per call, in order.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Replies {
@@ -278,7 +297,7 @@ pub struct Reply {
     /// Replayed from an earlier call with the same idempotency key; this one was not executed.
     #[prost(bool, tag = "10")]
     pub is_repeated: bool,
-    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 11")]
     pub reply: ::core::option::Option<reply::Reply>,
 }
 /// Nested message and enum types in `Reply`.
@@ -301,6 +320,8 @@ pub mod reply {
         Done(super::Done),
         #[prost(enumeration = "super::CommandError", tag = "9")]
         Failed(i32),
+        #[prost(message, tag = "11")]
+        Granted(super::Granted),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -405,6 +426,17 @@ pub struct PreviousBucket {
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Granted {
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<LeaseResult>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaseResult {
+    /// Absent: the renewal was overtaken.
+    #[prost(message, optional, tag = "1")]
+    pub grant: ::core::option::Option<super::super::v1::LeaseGrant>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Done {}
 /// The live state of a limit for a key.
@@ -498,6 +530,35 @@ impl Algorithm {
             "ALGORITHM_FIXED_WINDOW" => Some(Self::FixedWindow),
             "ALGORITHM_SLIDING_WINDOW" => Some(Self::SlidingWindow),
             "ALGORITHM_TOKEN_BUCKET" => Some(Self::TokenBucket),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LeaseMode {
+    Exact = 0,
+    Leased = 1,
+    Auto = 2,
+}
+impl LeaseMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Exact => "LEASE_MODE_EXACT",
+            Self::Leased => "LEASE_MODE_LEASED",
+            Self::Auto => "LEASE_MODE_AUTO",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LEASE_MODE_EXACT" => Some(Self::Exact),
+            "LEASE_MODE_LEASED" => Some(Self::Leased),
+            "LEASE_MODE_AUTO" => Some(Self::Auto),
             _ => None,
         }
     }
@@ -609,7 +670,7 @@ pub struct Head {
     pub calls: u64,
 }
 /// A shard's header; its slots and holds follow.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Shard {
     #[prost(uint64, tag = "1")]
     pub keys_max: u64,
@@ -642,6 +703,72 @@ pub struct Shard {
     pub cold_start_at: ::core::option::Option<Now>,
     #[prost(fixed64, tag = "14")]
     pub cold_start_counts_until: u64,
+    /// Absent if it never had any.
+    #[prost(message, optional, tag = "15")]
+    pub leases: ::core::option::Option<Leases>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Leases {
+    #[prost(message, repeated, tag = "1")]
+    pub buckets: ::prost::alloc::vec::Vec<LeasedBucket>,
+    #[prost(message, repeated, tag = "2")]
+    pub totals: ::prost::alloc::vec::Vec<LeaseTotals>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LeasedBucket {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+    #[prost(message, optional, tag = "2")]
+    pub quota: ::core::option::Option<Quota>,
+    #[prost(fixed32, tag = "3")]
+    pub domain: u32,
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+    /// Of a fixed window.
+    #[prost(fixed64, optional, tag = "5")]
+    pub window_end: ::core::option::Option<u64>,
+    /// Spent hits that are not in the bucket yet.
+    #[prost(uint64, tag = "6")]
+    pub unsettled: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub leases: ::prost::alloc::vec::Vec<Lease>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lease {
+    #[prost(fixed64, tag = "1")]
+    pub holder: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub seq: u64,
+    #[prost(uint64, tag = "5")]
+    pub held: u64,
+    #[prost(uint64, tag = "6")]
+    pub spent: u64,
+    #[prost(uint64, tag = "7")]
+    pub returned: u64,
+    #[prost(fixed64, tag = "8")]
+    pub renewed_at: u64,
+    #[prost(fixed64, tag = "9")]
+    pub expires_at: u64,
+}
+/// What became of the leased hits of one limit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaseTotals {
+    #[prost(fixed32, tag = "1")]
+    pub domain: u32,
+    #[prost(uint64, tag = "2")]
+    pub granted: u64,
+    #[prost(uint64, tag = "3")]
+    pub spent: u64,
+    #[prost(uint64, tag = "4")]
+    pub returned: u64,
+    #[prost(uint64, tag = "5")]
+    pub expired: u64,
+    #[prost(uint64, tag = "6")]
+    pub lapsed: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Slot {

@@ -89,6 +89,9 @@ impl From<&Command> for Kind {
                 quotas: quotas.iter().map(|(key, quota)| key_quota(key, quota)).collect(),
             }),
             Command::Release { id } => Self::Release((*id).into()),
+            Command::Renew { leases } => Self::Renew(wire::Renew {
+                leases: leases.iter().map(wire::LeaseOp::from).collect(),
+            }),
             Command::Reset { keys } => {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
@@ -132,6 +135,9 @@ impl TryFrom<Kind> for Command {
                 }
             }
             Kind::Release(id) => Self::Release { id: id.into() },
+            Kind::Renew(message) => {
+                Self::Renew { leases: read_all(CHARGES_MAX, "leases", message.leases)? }
+            }
             Kind::Reset(message) => {
                 MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
                 Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }

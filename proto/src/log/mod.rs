@@ -10,6 +10,7 @@ mod bucket;
 mod call;
 mod charge_op;
 mod error;
+mod lease;
 mod primitives;
 mod reply;
 mod reservation;
@@ -22,6 +23,11 @@ pub use bounds::{BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, 
 pub use error::MalformedError;
 pub use reply::{decode_replies, encode_replies};
 pub use snapshot::{Builder, CHUNK_BYTES, CHUNK_BYTES_MAX, Chunks, SnapshotError, chunks};
+
+/// Where the generated code of other packages looks for this one's messages.
+pub(crate) mod v1 {
+    pub(crate) use super::generated::{Now, Quota};
+}
 
 #[expect(unreachable_pub, reason = "written by a program")]
 mod generated {

@@ -6,6 +6,7 @@ use prost::Message as _;
 use prost::bytes::Bytes;
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::command::{CommandError, Reply};
+use tollgate_core::lease::Grant;
 use tollgate_core::replica::CallResult;
 use tollgate_core::store::SettleOutcome;
 use tollgate_core::time::{Now, saturating_nanos};
@@ -78,6 +79,11 @@ impl From<&Reply> for Kind {
             Reply::Reset(all) => {
                 Self::Reset(wire::ResetResult { buckets: all.iter().map(write_bucket).collect() })
             }
+            Reply::Granted(all) => {
+                let result =
+                    |grant: &Option<Grant>| wire::LeaseResult { grant: grant.map(Into::into) };
+                Self::Granted(wire::Granted { results: all.iter().map(result).collect() })
+            }
             Reply::Done => Self::Done(wire::Done {}),
             Reply::Failed(error) => Self::Failed(write_error(*error).into()),
         }
@@ -116,6 +122,10 @@ impl TryFrom<Kind> for Reply {
             Kind::Reset(all) => {
                 MalformedError::check_max(RESET_MAX, "buckets", all.buckets.len())?;
                 Self::Reset(all.buckets.into_iter().map(read_bucket).collect::<Result<_, _>>()?)
+            }
+            Kind::Granted(wire::Granted { results }) => {
+                MalformedError::check_max(CHARGES_MAX, "grants", results.len())?;
+                Self::Granted(results.into_iter().map(|one| one.grant.map(Grant::from)).collect())
             }
             Kind::Done(wire::Done {}) => Self::Done,
             Kind::Failed(error) => Self::Failed(read_error(error)?),

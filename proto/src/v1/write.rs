@@ -40,14 +40,15 @@ pub fn batch_error(error: CheckError) -> CheckResult {
 fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
     LimitStatus {
         verdict: verdict(status.code).into(),
-        limit: status.current.as_ref().map(|current| limit(current, inline)),
+        limit: status.current.as_ref().map(|current| counted_limit(current, inline)),
         remaining: status.available,
         reset_after: status.current.as_ref().map(|current| to_duration(current.reset_after)),
         quota_mode: status.quota_mode,
     }
 }
 
-fn limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
+/// The numbers of a limit; `inline` is the name of one that has none.
+pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
     let CurrentLimit { quota, name, .. } = current;
     let window = std::time::Duration::from_nanos(quota.window.nanos());
     CountedLimit {

@@ -17,6 +17,7 @@ pub mod group_handle;
 mod in_flight;
 mod leader_term;
 mod leaderless;
+mod leases;
 mod multi_group;
 mod proposer;
 mod queue;
@@ -235,6 +236,7 @@ impl Gateway {
             Command::Describe { id } => self.describe(&call, *id, timing).await,
             Command::Settle { id, hits, .. } => self.settle(&call, *id, *hits, timing).await,
             Command::Release { id } => self.settle(&call, *id, 0, timing).await,
+            Command::Renew { leases } => self.renew(&call, leases, timing).await,
             Command::Reset { keys } => self.forget(&call, keys, timing).await,
             // Only a group's leader sets its bounds and time.
             Command::SetBounds(_) | Command::Tick => Err(CommandError::Malformed.into()),

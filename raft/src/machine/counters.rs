@@ -42,8 +42,8 @@ pub(crate) fn collect_invalidated(
     }
 }
 
-/// Collects the keys that a call may have refunded or reset: an extra cache miss is cheaper than a
-/// stale denial.
+/// Collects the keys that a call may have refunded, reset or returned hits to: an extra cache miss
+/// is cheaper than a stale denial.
 fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Key>) {
     match &call.command {
         Command::Charge { charges, .. } => {
@@ -54,6 +54,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         Command::RollBack { charges, .. } => {
             invalidated.extend(charges.iter().map(|charging| charging.key));
         }
+        Command::Renew { leases } => invalidated.extend(leases.iter().map(|lease| lease.op.key)),
         Command::Reset { keys } => invalidated.extend(keys),
         Command::Settle { .. } | Command::Release { .. } => {
             if let Reply::Settled { reservation, .. } = &response.reply {

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot};
+use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot, LeaseOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::lease::{LeaseId, Renewal};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Mode, Quota, Window};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::{decode_batch, encode_batch};
@@ -19,8 +20,8 @@ use tollgate_proto::log::{decode_batch, encode_batch};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
-    ClusterId, LEVEL_MAX, LEVEL_OF_COLD_STARTS, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_RECORDS,
-    META_GROUP, MetaState, Precondition, RecordWrite,
+    ClusterId, LEVEL_MAX, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
+    LEVEL_OF_RECORDS, META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -75,6 +76,18 @@ fn batches(level: u32) -> Vec<Batch> {
         let mut spent = leveled(7, Charge::Hits(1));
         spent.quota.cold_start = ColdStartMode::Spent;
         commands.push(each(vec![spent]));
+    }
+    if level >= LEVEL_OF_LEASES {
+        let lease = |number, seq, spent| {
+            let mut op = leveled(number, Charge::Hits(0));
+            op.quota.limit = 100;
+            let renewal =
+                Renewal { id: LeaseId { holder: 8, number }, seq, spent, returned: 0, want: 6 };
+            LeaseOp { op, mode: Mode::Auto, holder: "a".into(), renewal }
+        };
+        commands
+            .push(Command::Renew { leases: (9..12).map(|number| lease(number, 1, 0)).collect() });
+        commands.push(Command::Renew { leases: vec![lease(9, 2, 4)] });
     }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;

@@ -13,7 +13,8 @@
 /// | 3 | records of group 0 |
 /// | 4 | some more records, for what must be written even when they are full |
 /// | 5 | noted requests; shares of limits in a full ledger; changes that name their sender |
-pub const LEVEL_MAX: u32 = 5;
+/// | 6 | leases |
+pub const LEVEL_MAX: u32 = 6;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -33,3 +34,5 @@ pub const LEVEL_OF_NOTED_REQUESTS: u32 = 5;
 
 /// From here on a cluster change request names the sender's incarnation.
 pub(crate) const LEVEL_OF_CHANGE_SENDERS: u32 = 5;
+/// From here on counter groups grant leases.
+pub const LEVEL_OF_LEASES: u32 = 6;

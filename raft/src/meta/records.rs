@@ -49,7 +49,8 @@ pub struct Record {
 }
 
 impl Record {
-    fn new(key: &[u8], value: &[u8], revision: u64) -> Self {
+    /// A record outside any store, such as a copy. The key is at most 65,535 bytes long.
+    pub fn new(key: &[u8], value: &[u8], revision: u64) -> Self {
         // A key is far shorter than 64 KiB: see `RecordWrite::are_valid`.
         Self { bytes: [key, value].concat().into(), key_len: key.len() as u16, revision }
     }

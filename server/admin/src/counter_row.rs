@@ -3,18 +3,24 @@
 //! A counter keeps neither its limit nor its number, so that a reload keeps counts:
 //! [`ActiveConfig::with_operation`] finds them anew.
 
-use tollgate_api::view::{CounterRow, EntryView, LimitRow};
+use std::cmp::Reverse;
+
+use tollgate_api::view::{CounterRow, EntryView, LeaseRow, LimitRow};
 use tollgate_core::bucket::{Bucket, FixedWindow, Kind, Outcome, PlainBucket};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
+use tollgate_core::lease::Lease;
 use tollgate_core::limit::{Domain, Quota, Unit};
 use tollgate_core::plan::Label;
-use tollgate_core::store::{FULL, Slot};
+use tollgate_core::store::{FULL, LeasedBucket, Slot};
 use tollgate_core::time::Now;
-use tollgate_service::decide::ActiveConfig;
+use tollgate_service::decide::{ActiveConfig, is_silent};
 use tollgate_telemetry::time_format;
 
 use super::{limits, quotas};
+
+/// The most leases listed in a counter's row.
+const LEASES_MAX: usize = 10;
 
 /// A counter's current row; reservations hold `held` hits, and `quotas` are its candidates: see
 /// [`quotas::candidates`].
@@ -51,9 +57,31 @@ pub(super) fn row(
         }),
         held,
         reservations: Vec::new(),
+        leased: 0,
+        stranded: 0,
+        leases: Vec::new(),
         reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.reset_after)),
         fill_percent: percent(slot.fill),
     }
+}
+
+/// Adds a counter's leases to its row.
+pub(super) fn with_leases(row: CounterRow, bucket: &LeasedBucket, now: Now) -> CounterRow {
+    let leased = bucket.held(now);
+    let open = if leased > 0 { bucket.book.leases() } else { &[] };
+    let lease_row = |lease: &Lease| LeaseRow {
+        holder: lease.holder.to_string(),
+        hits: lease.held,
+        spent: lease.spent,
+        silent: is_silent(lease, now),
+        ends_after_seconds: time_format::seconds(lease.expires_at.since(now.log)),
+    };
+    let mut leases: Vec<_> = open.iter().map(lease_row).collect();
+    let stranded = leases.iter().filter(|lease| lease.silent).map(|lease| lease.hits).sum();
+    leases.sort_by_key(|lease| Reverse(lease.hits));
+    leases.truncate(LEASES_MAX);
+    let unleased = |left: u32| left.saturating_sub(u32::try_from(leased).unwrap_or(u32::MAX));
+    CounterRow { remaining: row.remaining.map(unleased), leased, stranded, leases, ..row }
 }
 
 /// The current hits. A fixed window needs no limit for this, which saves matching during scans;

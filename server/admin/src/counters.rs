@@ -5,7 +5,7 @@
 //! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
 
 use std::cmp::Ordering;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::LazyLock;
 
 use tollgate_api::view::{CounterRow, Counters};
@@ -140,13 +140,24 @@ fn rows(
     let (active, now) = (decider.active(), decider.clock().wall());
     let labels = copies.iter().map(|copy| &*copy.text);
     let numbers = quotas::candidates(&active, registry, now, tier, labels);
+    let keys: BTreeSet<_> = copies.iter().map(|copy| copy.key).collect();
+    let mut leased = BTreeMap::new();
+    decider.ledger().visit_leases(decider.now(), &mut |leases, _| {
+        let shown = leases.by_key.iter().filter(|(key, _)| keys.contains(key));
+        leased.extend(shown.map(|(key, bucket)| (*key, bucket.clone())));
+    });
     let row = |(copy, numbers): (&SlotCopy, Vec<_>)| {
         let (ledger, now) = (decider.ledger(), copy.now);
         let held = ledger.held(copy.key, now);
         let row = counter_row::row(&active, &copy.slot(), held, numbers.as_slice(), now);
         let max = if held > 0 { HOLDERS_MAX } else { 0 };
         let holders = ledger.holders(copy.key, max, now);
-        CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row }
+        let row =
+            CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row };
+        match leased.get(&copy.key) {
+            Some(bucket) => counter_row::with_leases(row, bucket, now),
+            None => row,
+        }
     };
     copies.iter().zip(numbers).map(row).collect()
 }

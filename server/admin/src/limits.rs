@@ -45,6 +45,7 @@ pub(super) fn row(domain: &str, limit: &Limit) -> LimitRow {
         unlimited: quota.is_none(),
         named: limit.named.as_ref().map(|named| named.name.to_string()),
         on_unavailable: quota.map(|_| limit.on_unavailable.name().to_owned()),
+        mode: quota.map(|_| limit.mode.name().to_owned()),
         cold_start: quota.map(|quota| quota.cold_start.name().to_owned()),
     }
 }

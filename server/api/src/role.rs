@@ -58,11 +58,16 @@ pub enum Permission {
     Reset,
     /// Be an edge of these nodes: hear how rollouts stand, and tell how they do.
     Edge,
+    /// Hold leases.
+    Lease,
+    /// Be a sidecar of these nodes: hold leases, and read API keys' digests and revocations.
+    Agent,
 }
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Self; 4] = [Self::InlineLimits, Self::Refund, Self::Reset, Self::Edge];
+    pub const ALL: [Self; 6] =
+        [Self::InlineLimits, Self::Refund, Self::Reset, Self::Edge, Self::Lease, Self::Agent];
 
     /// Its name in configuration, APIs and logs.
     pub const fn name(self) -> &'static str {
@@ -71,6 +76,8 @@ impl Permission {
             Self::Refund => "refund",
             Self::Reset => "reset",
             Self::Edge => "edge",
+            Self::Lease => "lease",
+            Self::Agent => "agent",
         }
     }
 
@@ -80,6 +87,8 @@ impl Permission {
             Self::Refund => 2,
             Self::Reset => 4,
             Self::Edge => 8,
+            Self::Lease => 16,
+            Self::Agent => 32,
         }
     }
 }
@@ -103,7 +112,9 @@ impl PermissionSet {
         Permission::InlineLimits.bit()
             | Permission::Refund.bit()
             | Permission::Reset.bit()
-            | Permission::Edge.bit(),
+            | Permission::Edge.bit()
+            | Permission::Lease.bit()
+            | Permission::Agent.bit(),
     );
 
     /// Whether `permission` is one of them.

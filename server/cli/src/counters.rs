@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use tollgate_api::query::{encode, parse_key};
-use tollgate_api::view::{CounterRow, Counters, Reset};
+use tollgate_api::view::{CounterRow, Counters, LeaseRow, Reset};
 
 use super::client::{AdminClient, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
@@ -211,8 +211,8 @@ pub(super) fn key(text: &str) -> Result<String, String> {
 
 fn list(page: &Counters, style: &Style) -> String {
     let mut table = Table::new(&[
-        "=KEY", "LABEL", "+DOMAIN", "+PATH", "~>LIMIT", "+>PER", ">HITS", "+>HELD", ">LEFT",
-        ">RESET", "~>FILL",
+        "=KEY", "LABEL", "+DOMAIN", "+PATH", "~>LIMIT", "+>PER", ">HITS", "+>HELD", "+>LEASED",
+        ">LEFT", ">RESET", "~>FILL",
     ]);
     for row in &page.counters {
         let limit = row.limit.as_ref();
@@ -226,6 +226,7 @@ fn list(page: &Counters, style: &Style) -> String {
             cell(limit.and_then(|limit| limit.window_seconds).map(human_time)).into(),
             cell(row.hits).into(),
             row.held.to_string().into(),
+            row.leased.to_string().into(),
             Cell::toned(cell(row.remaining), over),
             cell(row.reset_after_seconds.map(human_time)).into(),
             Cell::toned(format!("{}%", row.fill_percent), over),
@@ -260,6 +261,20 @@ fn show(row: &CounterRow, style: &Style) -> String {
     for id in &row.reservations {
         line("", format!("by {}", sanitize(id)));
     }
+    if row.leased > 0 {
+        line("leased", row.leased.to_string());
+    }
+    for LeaseRow { holder, hits, spent, silent, ends_after_seconds } in &row.leases {
+        let (holder, ends) = (sanitize(holder), human_time(*ends_after_seconds));
+        let state = match silent {
+            true => style.tone(Tone::Bad, format!("silent, they count as spent in {ends}")),
+            false => format!("{spent} spent so far"),
+        };
+        line("", format!("{hits} by {holder}: {state}"));
+    }
+    if row.stranded > 0 {
+        line("", format!("{} are stranded at holders that stopped renewing", row.stranded));
+    }
     line(
         "left",
         match row.remaining {
@@ -279,9 +294,11 @@ fn show(row: &CounterRow, style: &Style) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn counter_without_limit_is_explained() {
-        let row = CounterRow {
+    fn row() -> CounterRow {
+        CounterRow {
+            leased: 0,
+            stranded: 0,
+            leases: Vec::new(),
             key: "0".repeat(32),
             label: "d a=b".into(),
             domain: Some("d".into()),
@@ -293,7 +310,12 @@ mod tests {
             reservations: Vec::new(),
             reset_after_seconds: None,
             fill_percent: 10,
-        };
+        }
+    }
+
+    #[test]
+    fn counter_without_limit_is_explained() {
+        let row = row();
         assert!(show(&row, &Style::default()).contains("the caller's own, or its label was cut"));
         let page = |counters| Counters { counters, next: None };
         assert!(
@@ -301,5 +323,27 @@ mod tests {
                 .contains("the caller's own, or its label was cut")
         );
         assert_eq!(list(&page(Vec::new()), &Style::default()), "no counter fits\n");
+    }
+
+    #[test]
+    fn counter_shows_holders_and_stranded_hits() {
+        let lease = |holder: &str, hits, silent| LeaseRow {
+            holder: holder.into(),
+            hits,
+            spent: 7,
+            silent,
+            ends_after_seconds: 1.0,
+        };
+        let leases = vec![lease("node a", 30, false), lease("gone\x1b", 12, true)];
+        let text =
+            show(&CounterRow { leased: 42, stranded: 12, leases, ..row() }, &Style::default());
+        for line in [
+            "leased  42",
+            "30 by node a: 7 spent",
+            "silent, they count as spent in 1s",
+            "12 are stranded",
+        ] {
+            assert!(text.contains(line) && !text.contains('\x1b'), "{line}: {text}");
+        }
     }
 }

@@ -138,6 +138,7 @@ fn printing_commands_have_output_flags() {
         "tollgate",
         "tollgate serve",
         "tollgate edge",
+        "tollgate agent",
         "tollgate schema",
         "tollgate openapi",
         "tollgate import",

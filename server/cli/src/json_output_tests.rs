@@ -45,6 +45,7 @@ pub(super) fn some() -> Option<String> {
 
 fn limit() -> LimitRow {
     LimitRow {
+        mode: None,
         domain: text(),
         path: text(),
         name: some(),
@@ -66,6 +67,9 @@ fn limit() -> LimitRow {
 /// Without the fields of its limit, which have a test of their own.
 fn counter() -> CounterRow {
     CounterRow {
+        leased: 0,
+        stranded: 0,
+        leases: Vec::new(),
         key: text(),
         label: text(),
         domain: some(),
@@ -100,8 +104,8 @@ fn limits_have_their_fields() {
 
 #[test]
 fn counters_have_their_fields() {
-    let own = "domain entries entries[].key entries[].value fill_percent held hits key label limit \
-               remaining reservations reset_after_seconds";
+    let own = "domain entries entries[].key entries[].value fill_percent held hits key label leased \
+               limit remaining reservations reset_after_seconds stranded";
     assert_eq!(fields(&counter()), own);
     let under = |path: &str| {
         let own = own.split(' ').map(|field| format!("{path}.{field}"));

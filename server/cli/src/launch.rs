@@ -31,6 +31,11 @@ pub enum Launch {
         /// Hot restart: take the sockets of the running edge.
         take_over: bool,
     },
+    /// `tollgate agent`.
+    Agent {
+        /// The configuration file.
+        config: PathBuf,
+    },
 }
 
 /// Where the embedded defaults listen; a file has its own `listeners` section.

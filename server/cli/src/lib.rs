@@ -79,6 +79,16 @@ Examples:
   tollgate edge --config tollgate.yaml    ask the members of the file's cluster
   tollgate edge --config tollgate.yaml --take-over    another version, without a refused connection";
 
+const AGENT_HELP: &str = "\
+The file names the nodes, and has the same limits and routes as theirs:
+  agent:
+    nodes: [tollgate-0:8081, tollgate-1:8081, tollgate-2:8081]
+    token: ${file:agent.token}
+
+Examples:
+  tollgate agent --config tollgate.yaml    beside a service or an Envoy
+  tollgate admin token create --name sidecars --role caller --permission agent";
+
 const CHECK_HELP: &str = "\
 Examples:
   tollgate check tollgate.yaml            a configuration, with the files that it names
@@ -144,6 +154,14 @@ enum Command {
         /// answering is answered. Where none runs, it starts as always
         #[arg(long)]
         take_over: bool,
+    },
+    /// Run a sidecar: it decides from leases on loopback, and calls the nodes for the rest
+    #[command(after_help = AGENT_HELP)]
+    Agent {
+        /// The configuration, which may be the one of the nodes: the agent needs `agent`, and the
+        /// limits, providers and routes
+        #[arg(short, long, value_name = "FILE")]
+        config: PathBuf,
     },
     /// Check tollgate.yaml and rate-limit files: every error at once, as FILE:LINE:COLUMN: KEY: WHY
     #[command(after_help = CHECK_HELP)]
@@ -257,6 +275,7 @@ pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> 
             launch(Launch::ServeWithoutFile { is_ratelimit: is_ratelimit_alias(&program_name()) })
         }
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
+        Some(Command::Agent { config }) => launch(Launch::Agent { config }),
         Some(Command::Check { env: true, output, .. }) => environment::check(output),
         Some(Command::Check { files, output, .. }) => check::run(&files, output),
         Some(Command::Schema) => print_document(SCHEMA),

@@ -165,13 +165,16 @@ fn show(limit: &LimitRow, style: &Style) -> String {
 }
 
 fn mode(limit: &LimitRow) -> String {
-    match (limit.shadow, limit.quota_mode) {
+    let enforcement = match (limit.shadow, limit.quota_mode) {
         (false, false) => "enforced",
         (true, false) => "shadow",
         (false, true) => "quota",
         (true, true) => "shadow, quota",
+    };
+    match limit.mode.as_deref() {
+        None | Some("exact") => enforcement.to_owned(),
+        Some(mode) => format!("{enforcement}, {mode}"),
     }
-    .to_owned()
 }
 
 #[cfg(test)]
@@ -180,6 +183,7 @@ mod tests {
 
     fn row(algorithm: &str) -> LimitRow {
         LimitRow {
+            mode: None,
             domain: "d".into(),
             path: "d.a".into(),
             name: None,

@@ -8,17 +8,18 @@ use futures_util::future::BoxFuture;
 use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_api::view::ClusterView;
 use tollgate_core::bucket::Bucket;
-use tollgate_core::command::{Call, ChargeOp, Command, HashSlot};
+use tollgate_core::command::{Call, ChargeOp, Command, HashSlot, Reply};
 use tollgate_core::key::{Key, KeySecret, ReservationId};
+use tollgate_core::lease::Grant;
 use tollgate_core::limit::{ColdStartMode, Quota};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_core::replica::{self, Replica};
-use tollgate_core::store::Slot;
+use tollgate_core::store::{Leases, Slot};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{LEVEL_OF_COLD_STARTS, LEVEL_OF_NOTED_REQUESTS};
+use tollgate_raft::meta::{LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::decide::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
@@ -183,6 +184,14 @@ impl ReplicatedStore for ReplicatedLedger {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
         let level = self.level.load(Ordering::Relaxed);
+        if let Command::Renew { leases } = &call.command
+            && level < LEVEL_OF_LEASES
+        {
+            // An older member could not read the entry, so all hits stay exact.
+            let response = Reply::Granted(vec![Some(Grant::NONE); leases.len()]);
+            let reply = LedgerReply { response, at: self.now(), is_replay: false };
+            return Box::pin(std::future::ready(Ok(reply)));
+        }
         if level < LEVEL_OF_NOTED_REQUESTS {
             downgrade(level, &self.secret, &mut call.command);
         }
@@ -224,13 +233,22 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn held(&self, key: Key, _: Now) -> u64 {
-        self.find(|replica| Some(replica.held(key).total()).filter(|held| *held > 0)).unwrap_or(0)
+        self.find(|replica| Some(replica.held(key).reserved()).filter(|held| *held > 0))
+            .unwrap_or(0)
     }
 
     fn holders(&self, key: Key, max: usize) -> Vec<ReservationId> {
         let holders = |replica: &Replica| replica.holders(key).take(max).collect::<Vec<_>>();
         self.find(|replica| Some(holders(replica)).filter(|all| !all.is_empty()))
             .unwrap_or_default()
+    }
+
+    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now)) {
+        for group in &self.groups {
+            with_replica(group, |replica| {
+                replica.leases().for_each(|it| visit(it, replica.latest()));
+            });
+        }
     }
 
     fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>)) {

@@ -162,6 +162,12 @@ fn exposure_warnings(document: &Document, config: &Config) -> Vec<Issue> {
         let issue = |warning| document.issue(&edge.key("decided_by"), warning);
         return nodes.and_then(nodes_without_tls).map(issue).into_iter().collect();
     }
+    if document.root.entry("listeners").is_none() && !config.agent.nodes.endpoints.is_empty() {
+        // The file of an agent, likewise.
+        let agent = KeyPath::Root.key("agent");
+        let issue = |warning| document.issue(&agent.key("nodes"), warning);
+        return config.agent.warning().map(issue).into_iter().collect();
+    }
     let defaults = &config.listeners;
     let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());
     let mut nodes: Vec<_> = members.map(|member| member.listeners(defaults)).collect();

@@ -36,6 +36,7 @@ fn find_limit<'a>(config: &'a Config, entries: &[(&str, &str)]) -> Option<&'a Li
 fn an_empty_file_is_every_default() {
     let config = valid("");
     let expected = Listeners {
+        lease_from: Vec::new(),
         decide: "[::]:8081".parse().ok(),
         decide_allow_from: Vec::new(),
         decide_socket: None,

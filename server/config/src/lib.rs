@@ -5,7 +5,9 @@
 //! `FILE:LINE:COLUMN: KEY.PATH: what is wrong`. Nothing here applies a configuration or watches a
 //! file for changes.
 
+mod agent;
 pub mod authorization;
+mod bearer_token;
 mod cardinality;
 mod check;
 pub mod cluster;
@@ -35,7 +37,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderValue;
 use ipnet::IpNet;
 use tollgate_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
@@ -43,7 +44,9 @@ use tollgate_edge::{HttpsRedirect, TrustedProxies};
 use tollgate_listen::drain::ConnectionAge;
 use tollgate_listen::tls::Tls;
 
+pub use self::agent::Agent;
 pub use self::authorization::Authorization;
+pub use self::bearer_token::BearerToken;
 pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
@@ -78,6 +81,8 @@ pub struct Config {
     pub listeners: Listeners,
     /// The cluster that the node belongs to.
     pub cluster: Option<Cluster>,
+    /// The settings of a sidecar.
+    pub agent: Agent,
     /// The newest feature level in which a single node writes its records; all that it knows, if
     /// absent.
     pub feature_level_max: Option<u32>,
@@ -126,6 +131,8 @@ pub struct Listeners {
     pub decide_permissions: PermissionSet,
     /// The gRPC listener's allowlist; empty allows all.
     pub decide_allow_from: Vec<IpNet>,
+    /// Networks whose callers may hold leases without a token.
+    pub lease_from: Vec<IpNet>,
     /// HTTP; nothing, if it is off.
     pub http: Option<SocketAddr>,
     /// TLS of the HTTP listener.
@@ -147,7 +154,7 @@ pub struct Listeners {
     /// Connection settings for all edge addresses.
     pub edge_connection: EdgeConnectionConfig,
     /// The token that a standalone edge presents to its nodes.
-    pub edge_token: Option<EdgeToken>,
+    pub edge_token: Option<BearerToken>,
     /// For operators.
     pub admin: SocketAddr,
     /// The admin listener's allowlist.
@@ -175,23 +182,6 @@ pub struct EdgeListenerConfig {
     pub trusted_proxies: Option<TrustedProxies>,
     /// The redirect to HTTPS, if any.
     pub to_https: Option<HttpsRedirect>,
-}
-
-/// An `authorization` value, redacted in debug output.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EdgeToken(HeaderValue);
-
-impl EdgeToken {
-    fn new(bearer: &[u8]) -> Option<Self> {
-        let mut value = HeaderValue::from_bytes(bearer).ok()?;
-        value.set_sensitive(true);
-        Some(Self(value))
-    }
-
-    /// The value of the `Authorization` header.
-    pub fn header(&self) -> HeaderValue {
-        self.0.clone()
-    }
 }
 
 /// Connection settings shared by all edge addresses.
@@ -385,6 +375,8 @@ mod cluster_tests;
 mod compose_tests;
 #[cfg(test)]
 mod hostile_tests;
+#[cfg(test)]
+mod lease_tests;
 #[cfg(test)]
 mod listeners_tests;
 #[cfg(test)]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
-    Bound, DuplicateKeyError, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, OnUnavailable,
-    Quota, Rules,
+    Bound, DuplicateKeyError, Limit, Mode, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node,
+    OnUnavailable, Quota, Rules,
 };
 
 /// A named limit's options beside its quota.
@@ -16,6 +16,7 @@ use tollgate_core::limit::{
 pub(super) struct LimitOptions {
     pub(super) shadow: bool,
     pub(super) on_unavailable: OnUnavailable,
+    pub(super) mode: Mode,
 }
 
 /// Adds the limit `name`, which counts by the keys `by`, to the domain's rules.
@@ -27,7 +28,7 @@ pub(super) fn add(
     name: &str,
     by: &[String],
     quota: Quota,
-    LimitOptions { shadow, on_unavailable }: LimitOptions,
+    LimitOptions { shadow, on_unavailable, mode }: LimitOptions,
 ) -> Result<(), DuplicateKeyError> {
     let mut path = format!("{NAMED_DOMAIN}.{NAMED_KEY}_{name}");
     for key in by {
@@ -38,6 +39,7 @@ pub(super) fn add(
         name: Some(name.into()),
         shadow,
         on_unavailable,
+        mode,
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };
     let keys = by.iter().map(|key| (key.as_str(), ""));

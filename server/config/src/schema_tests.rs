@@ -109,8 +109,9 @@ fn example_lists_every_property_with_default() {
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
     for path in &all {
-        if let Some(key) = path.strip_prefix(".cluster.members.*.") {
-            // Members need a secret, which no example has: it shows them in a comment.
+        let commented = [".cluster.members.*.", ".agent.tls"];
+        if let Some(key) = commented.iter().find_map(|prefix| path.strip_prefix(prefix)) {
+            // Members need a secret, and TLS has no value that means off: comments show them.
             let (_, key) = key.rsplit_once('.').unwrap_or(("", key));
             assert!(EXAMPLE.contains(&format!("{key}: ")), "the example lacks `{path}`");
             continue;

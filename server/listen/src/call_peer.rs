@@ -1,6 +1,6 @@
-//! The current call's peer address as a task-local, for refusal and audit logs.
+//! The current call's peer address as a task-local, for logs and `lease_from`.
 //!
-//! Connections set it once, so no handler can forget to pass it on. No decision depends on it.
+//! Connections set it once, so no handler can forget to pass it on. No verdict depends on it.
 
 use std::future::Future;
 

@@ -17,6 +17,7 @@ mod index;
 mod key_cache;
 mod key_spec;
 mod keys;
+mod record_cache;
 mod record_key;
 mod revocations;
 mod rollouts;
@@ -35,7 +36,7 @@ use tokio::sync::watch;
 use tollgate_auth::{ApiKeyStore, CachedKey, SecretHash};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{RecordWrite, Records};
+use tollgate_raft::meta::{Record, RecordWrite, Records};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
@@ -44,6 +45,7 @@ use self::index::Index;
 use self::key_cache::KeyCache;
 pub use self::key_spec::{KeySpec, KeyUpdate};
 pub use self::keys::{ExternalKey, ImportSummary, IssuedKey, KeyError};
+pub use self::record_cache::RecordCache;
 use self::record_key::RecordKind;
 pub use self::revocations::{RevocationRecord, Subject};
 pub use self::rollouts::{EdgeReport, RolloutRecord, RolloutsVersion, decode_stats, encode_stats};
@@ -66,6 +68,8 @@ const NEVER: u64 = 0;
 /// This node's view of the records. Without a group 0 it is empty and rejects writes.
 pub struct Registry {
     index: Index,
+    /// In an agent, requests read this instead of the index.
+    record_cache: Option<RecordCache>,
     key_cache: KeyCache,
     /// The record store, once this node is a member.
     store: OnceLock<Box<dyn RecordStore>>,
@@ -84,6 +88,7 @@ impl Registry {
     pub fn new(clock: Arc<dyn Clock>, is_durable: bool) -> Self {
         Self {
             index: Index::default(),
+            record_cache: None,
             key_cache: KeyCache::default(),
             store: OnceLock::new(),
             clock,
@@ -91,6 +96,28 @@ impl Registry {
             is_durable,
             rollouts: watch::Sender::new(None),
         }
+    }
+
+    /// An agent's registry, which has only the records in `cache`.
+    pub fn cached(clock: Arc<dyn Clock>, cache: RecordCache) -> Self {
+        Self { record_cache: Some(cache), ..Self::new(clock, false) }
+    }
+
+    /// An agent's cache.
+    pub const fn record_cache(&self) -> Option<&RecordCache> {
+        self.record_cache.as_ref()
+    }
+
+    /// The record of a key, for a request.
+    fn find_record(&self, key: &[u8]) -> Option<Record> {
+        self.record_cache.as_ref().map_or_else(|| self.index.find(key), |cache| cache.find(key))
+    }
+
+    /// Whether a request has to look for records of this kind.
+    fn may_have(&self, kind: RecordKind) -> bool {
+        self.record_cache
+            .as_ref()
+            .map_or_else(|| self.index.count(kind) > 0, |it| it.may_have(kind))
     }
 
     /// A registry that stays empty.
@@ -146,10 +173,14 @@ impl Registry {
 
     fn update_age(&self) {
         if let Some(age) = self.store.get().and_then(|store| store.age()) {
-            let now = self.clock.monotonic().as_nanos();
-            let complete = now.saturating_sub(saturating_nanos(age));
-            self.synced_at.store(complete.saturating_add(1), Ordering::Relaxed);
+            self.set_synced(self.clock.monotonic(), age);
         }
+    }
+
+    /// Records that it had every entry `age` before `at`.
+    pub fn set_synced(&self, at: Monotonic, age: Duration) {
+        let complete = at.as_nanos().saturating_sub(saturating_nanos(age));
+        self.synced_at.store(complete.saturating_add(1), Ordering::Relaxed);
     }
 
     /// Whether it has ever had every entry. Until then, a missing record may exist.
@@ -219,20 +250,20 @@ impl ApiKeyStore for Registry {
     }
 
     fn find(&self, id: &str) -> Option<Arc<CachedKey>> {
-        self.key_cache.read(id, &self.index.find(&record_key::api_key(id))?)
+        self.key_cache.read(id, &self.find_record(&record_key::api_key(id))?)
     }
 
     fn cache(&self, id: &str) {
-        self.key_cache.remember(id, || self.index.find(&record_key::api_key(id)));
+        self.key_cache.remember(id, || self.find_record(&record_key::api_key(id)));
     }
 
     fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
-        let record = self.index.find(&record_key::imported(sealed))?;
+        let record = self.find_record(&record_key::imported(sealed))?;
         self.find(std::str::from_utf8(record.value()).ok()?)
     }
 
     fn has_imported(&self) -> bool {
-        self.index.count(RecordKind::Imported) > 0
+        self.may_have(RecordKind::Imported)
     }
 
     fn age(&self, now: Monotonic) -> Option<Duration> {
@@ -243,6 +274,7 @@ impl ApiKeyStore for Registry {
     }
 
     fn is_older_than(&self, max: Option<Duration>, now: Monotonic) -> bool {
+        let max = self.record_cache.as_ref().map_or(max, |cache| cache.staleness_max);
         let is_old = |max| self.age(now).is_none_or(|age| age > max);
         self.is_removed() || max.is_some_and(is_old)
     }

@@ -195,10 +195,10 @@ impl Registry {
 
 impl Revocations for Registry {
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
-        if self.index.count(RecordKind::Revocation) == 0 {
+        if !self.may_have(RecordKind::Revocation) {
             return false;
         }
-        let find = |target| self.index.find(&record_key::revocation(token.issuer, target));
+        let find = |target| self.find_record(&record_key::revocation(token.issuer, target));
         let is_one = || token.id.is_some_and(|id| find(RevocationTarget::Token(id)).is_some());
         let valid_from = || {
             let record = find(RevocationTarget::User(token.user?))?;

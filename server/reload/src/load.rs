@@ -38,6 +38,26 @@ pub enum Role {
         /// Whether to hot restart: take the running edge's sockets and shut it down.
         takes_over: bool,
     },
+    /// A sidecar, which decides from leases and calls nodes for the rest.
+    Agent,
+}
+
+impl Role {
+    /// Whether it is a standalone edge.
+    pub const fn is_edge(self) -> bool {
+        matches!(self, Self::Edge { .. })
+    }
+}
+
+/// Why a configuration cannot run an agent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AgentConfigError {
+    /// It has no node to call.
+    #[error("agent.nodes is not set: list the nodes' decide listeners, as HOST:PORT")]
+    NoNodes,
+    /// Its token cannot be read.
+    #[error("agent.token: {0}")]
+    Token(String),
 }
 
 /// Why a configuration cannot run a standalone edge.
@@ -143,6 +163,18 @@ impl LoadedConfig {
         }
         self.role = Role::Edge { takes_over };
         Ok(self)
+    }
+
+    /// Selects the agent role, whatever else the file configures.
+    ///
+    /// # Errors
+    /// [`AgentConfigError`].
+    pub fn as_agent(self) -> Result<Self, AgentConfigError> {
+        if self.config.agent.nodes.endpoints.is_empty() {
+            return Err(AgentConfigError::NoNodes);
+        }
+        self.config.agent.token.clone().map_err(AgentConfigError::Token)?;
+        Ok(Self { role: Role::Agent, ..self })
     }
 
     /// Loads the embedded `config`, which the command line may have extended.

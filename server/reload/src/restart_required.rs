@@ -24,6 +24,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "listeners.http.address": listeners.http,
         "listeners.admin.address": listeners.admin,
         "listeners.decide.allow_from": listeners.decide_allow_from,
+        "listeners.decide.lease_from": listeners.lease_from,
         "listeners.http.allow_from": listeners.http_allow_from,
         "listeners.admin.allow_from": listeners.admin_allow_from,
         "listeners.admin.hosts": listeners.admin_hosts,
@@ -67,13 +68,14 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
 }
 
 /// Whether each section differs.
-fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 6] {
+fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 7] {
     [
         ("node", started.node != new.node),
         ("listeners", differ(&started.listeners, &new.listeners)),
         ("bounds", started.bounds != new.bounds),
         ("ledger", started.ledger != new.ledger),
         ("cluster", started.cluster != new.cluster),
+        ("agent", started.agent != new.agent),
         ("telemetry", started.telemetry != new.telemetry),
     ]
 }

@@ -1,5 +1,6 @@
 //! Decides requests: rate limits, authorization, and their gRPC and HTTP adapters.
 
+pub mod agent;
 mod attached_edges;
 mod auth_config;
 pub mod authorize;

@@ -120,10 +120,10 @@ impl Listeners {
         let native = native(config, &parts.decider, &parts.access);
         let edges = edge_control_service(config, &parts);
         let api = admin_api(config, &parts);
-        let ListenerDeps { decider, health, metrics, state, access, .. } = parts;
+        let ListenerDeps { decider, health, metrics, state, access, registry, .. } = parts;
         let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
-        let services = DecideServices { health, native: native.clone(), edges, budget };
-        let decide = decide(config, &decider, services, decide_tls, callers.clone());
+        let services = DecideServices { health, native: native.clone(), edges, budget, registry };
+        let decide = decide(config, &decider, &access, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http_native = native.for_listener(at.http_access());
         let http = HttpServer {

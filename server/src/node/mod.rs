@@ -4,6 +4,7 @@ mod acceptors;
 mod access;
 mod banner;
 mod cold_start;
+mod decider;
 mod early_exit;
 mod fd_limits;
 mod hot_restart;
@@ -27,18 +28,18 @@ use tollgate_api::socket::AdminSocket;
 use tollgate_cluster::ClusterHandle;
 use tollgate_config::{Config, Domains};
 use tollgate_core::key::KeySecret;
-use tollgate_core::store::Bounds;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
-use tollgate_registry::{Registry, SingleNode};
+use tollgate_registry::{RecordCache, Registry, SingleNode};
 use tollgate_reload::{LoadedConfig, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::{SharedAuthState, authorization};
-use tollgate_service::decide::{ActiveConfig, Decider};
+use tollgate_service::decide::ActiveConfig;
 use tollgate_telemetry::activity::EventQueue;
 use tollgate_telemetry::metrics;
 
 use self::access::open_access;
+use self::decider::Counters;
 use self::early_exit::EarlyExit;
 use self::fd_limits::{FdShares, ListenerSet};
 use self::hot_restart::InheritedSockets;
@@ -81,8 +82,8 @@ pub(crate) fn run(
     let mut inherited = inherit_sockets(role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
     let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
-    let registry = Arc::new(Registry::new(Arc::clone(&any_clock), persists_records(&config)));
-    let admin_socket = if role == Role::Node { sockets::bind_admin_socket() } else { None };
+    let registry = Arc::new(registry(&config, role, Arc::clone(&any_clock)));
+    let admin_socket = (!role.is_edge()).then(sockets::bind_admin_socket).flatten();
     let early = StartupAdmin {
         admin: &admin,
         socket: admin_socket.as_ref(),
@@ -98,10 +99,10 @@ pub(crate) fn run(
     let secret = joined.as_ref().map_or_else(fresh_secret, |joined| Ok(joined.key_secret()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
-    let domains = origin.is_loaded().then_some(domains);
-    let active = initial_config(domains, &config, &sources, &secret);
-    let decider = Arc::new(decider(&config, active, secret, joined.as_ref(), &clock));
+    let active = initial_config(origin.is_loaded().then_some(domains), &config, &sources, &secret);
     let name = node_name(&config, member);
+    let counters = Counters::new(&config, role, joined.as_ref(), &runtime)?;
+    let decider = Arc::new(decider::build(&config, &name, active, secret, counters, any_clock)?);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
@@ -154,7 +155,7 @@ fn bind_sockets(
     runtime: &tokio::runtime::Runtime,
 ) -> anyhow::Result<Sockets> {
     match role {
-        Role::Node => Sockets::for_node(config, admin, admin_socket),
+        Role::Node | Role::Agent => Sockets::for_node(config, admin, admin_socket),
         Role::Edge { .. } => runtime.block_on(Sockets::for_edge(config, admin, inherited)),
     }
 }
@@ -166,7 +167,7 @@ fn auth_sources(
     role: Role,
 ) -> Arc<SharedAuthState> {
     let sources = SharedAuthState::new(Arc::clone(registry), runtime.handle().clone());
-    Arc::new(if role == Role::Node { sources } else { sources.without_fetching() })
+    Arc::new(if role.is_edge() { sources.without_fetching() } else { sources })
 }
 
 /// The initial configuration; unloaded if there are no domains.
@@ -188,10 +189,18 @@ fn initial_config(
 fn shares(config: &Config, role: Role) -> FdShares {
     let listeners = match (role, config.listeners.edge) {
         (Role::Edge { .. }, _) => ListenerSet::Edge,
-        (Role::Node, Some(_)) => ListenerSet::Both,
-        (Role::Node, None) => ListenerSet::Callers,
+        (_, Some(_)) => ListenerSet::Both,
+        (_, None) => ListenerSet::Callers,
     };
     FdShares::allocate(listeners::runtimes(config), listeners)
+}
+
+/// The API keys and revocations: an agent caches those of its nodes.
+fn registry(config: &Config, role: Role, clock: Arc<dyn Clock>) -> Registry {
+    match role {
+        Role::Agent => Registry::cached(clock, RecordCache::new(config.agent.staleness_max)),
+        Role::Node | Role::Edge { .. } => Registry::new(clock, persists_records(config)),
+    }
 }
 
 /// Whether API keys and revocations survive a restart of this node, and of all nodes.
@@ -202,11 +211,13 @@ fn persists_records(config: &Config) -> bool {
     }
 }
 
-/// The configuration for this process: with this member's listeners, or without the cluster for a
-/// standalone edge.
+/// The configuration for this process: with this member's or the agent's listeners, or without the
+/// cluster for a standalone edge.
 fn local_config(file: &Config, member: Option<&str>, role: Role) -> Config {
-    if role != Role::Node {
-        return Config { cluster: None, ..file.clone() };
+    match role {
+        Role::Agent => return file.for_agent(),
+        Role::Edge { .. } => return Config { cluster: None, ..file.clone() },
+        Role::Node => {}
     }
     let own = file.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
     match own {
@@ -228,29 +239,4 @@ fn fresh_secret() -> anyhow::Result<KeySecret> {
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).context("no random bytes for the hash key")?;
     Ok(KeySecret::new(secret))
-}
-
-/// Decides by the cluster's counters, or by the node's own. Warns of limits with which a client can
-/// fill them.
-fn decider(
-    config: &Config,
-    active: ActiveConfig,
-    secret: KeySecret,
-    joined: Option<&ClusterHandle>,
-    clock: &Arc<SystemClock>,
-) -> Decider {
-    for chosen in config.unbounded_limits() {
-        tracing::warn!(event = "limit_key_chosen_by_clients", limit = %chosen.limit, "{chosen}");
-    }
-    let tollgate_config::Ledger { keys_max, bytes_max, reservations_max, anonymous } =
-        config.ledger;
-    let (bounds, clock) = (Bounds { keys_max, bytes_max }, Arc::clone(clock) as _);
-    let decider = match joined {
-        Some(joined) => Decider::replicated(active, secret, joined.ledger(), bounds, clock),
-        None => {
-            let decider = Decider::new(active, secret, bounds, clock);
-            decider.with_reservations_max(reservations_max)
-        }
-    };
-    decider.with_origin_bounds(reservations_max, anonymous)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tollgate_config::cluster::PeerSecret;
-use tollgate_config::{Config, EdgeToken};
+use tollgate_config::{BearerToken, Config};
 use tollgate_registry::Registry;
 use tollgate_reload::Role;
 use tollgate_service::decide::Decider;
@@ -17,15 +17,20 @@ pub(super) enum RolloutRole {
     Node(String),
     /// As a standalone edge, with its credentials for the nodes.
     Edge(Option<PeerSecret>, Option<HeaderValue>),
+    /// Not at all: an agent forwards no requests.
+    None,
 }
 
 impl RolloutRole {
     pub(super) fn new(file: &Config, member: Option<&str>, role: Role) -> Self {
-        if role == Role::Node {
-            return Self::Node(member.unwrap_or("alone").to_owned());
+        match role {
+            Role::Node => Self::Node(member.unwrap_or("alone").to_owned()),
+            Role::Edge { .. } => {
+                let token = file.listeners.edge_token.as_ref().map(BearerToken::header);
+                Self::Edge(file.cluster.as_ref().map(|cluster| cluster.secret.clone()), token)
+            }
+            Role::Agent => Self::None,
         }
-        let token = file.listeners.edge_token.as_ref().map(EdgeToken::header);
-        Self::Edge(file.cluster.as_ref().map(|cluster| cluster.secret.clone()), token)
     }
 
     /// Never ends.
@@ -44,6 +49,7 @@ impl RolloutRole {
             Self::Edge(secret, token) => {
                 ControlClient::new(decider, tollgate_proxy::host_name(), secret, token).run().await;
             }
+            Self::None => std::future::pending().await,
         }
     }
 }

@@ -9,6 +9,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::{Config, HealthPolicy};
+use tollgate_edge::RouteTable;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls;
@@ -17,6 +18,7 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::{Reload, Role};
 use tollgate_runtime::drain::{DrainSignal, Signals};
+use tollgate_service::agent::RecordFollower;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::AttachedEdges;
@@ -100,7 +102,8 @@ pub(super) async fn serve(
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
-    start.sources.first_fetch().await;
+    let mut records = RecordFollower::new(Arc::clone(&decider), Arc::clone(&start.registry));
+    tokio::join!(start.sources.first_fetch(), records.poll());
     announce(&state, &addresses);
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
@@ -122,19 +125,23 @@ pub(super) async fn serve(
         served = serve_demo(demo, &addresses, &api) => served?,
         () = start.rollouts.run(&decider, &start.registry, &attached) => {}
         () = maintain_upstreams(&decider) => {}
+        () = decider.renew_leases() => {}
+        () = records.run() => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(&shutdown, &mut signals, operators, telemetry).await
+    finish(&shutdown, &mut signals, &decider, operators, telemetry).await
 }
 
-/// Closes the admin listener, which outlasts the others' drain, and then telemetry.
+/// Returns the leases, closes the admin listener, which outlasts the others' drain, and then telemetry.
 async fn finish(
     shutdown: &Shutdown,
     signals: &mut Signals,
+    decider: &Decider,
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
+    decider.return_leases().await;
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await?;
@@ -161,9 +168,13 @@ fn start_telemetry(
     Telemetry::start(config, page, parts)
 }
 
-/// Maintains the active configuration's upstream endpoints. Never returns.
+/// Maintains the active configuration's upstream endpoints, or an agent's nodes. Never returns.
 async fn maintain_upstreams(decider: &Decider) {
-    let table = || Arc::clone(&decider.active().authorization.table);
+    let decided_by = decider.nodes().map(|nodes| Arc::clone(nodes.service()));
+    let nodes =
+        decided_by.is_some().then(|| Arc::new(RouteTable { decided_by, ..RouteTable::default() }));
+    let table =
+        || nodes.clone().unwrap_or_else(|| Arc::clone(&decider.active().authorization.table));
     tollgate_edge::maintain(table, Arc::clone(decider.clock())).await;
 }
 

@@ -6,9 +6,11 @@ use tollgate_config::Config;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::TlsAcceptor;
+use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_service::agent::AgentService;
 use tollgate_service::authorize::{AuthzService, HttpAuthz};
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control;
@@ -16,7 +18,7 @@ use tollgate_service::grpc::{
     ExtAuthz, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
 };
 use tollgate_service::http::{DecideHttp, NativeHttp};
-use tollgate_service::native::{self, NativeApi};
+use tollgate_service::native::{self, LeaseService, NativeApi};
 use tollgate_telemetry::activity::Api;
 
 fn rate_limit(config: &Config, decider: &Arc<Decider>, api: Api) -> RateLimit {
@@ -29,9 +31,12 @@ pub(super) fn native(
     decider: &Arc<Decider>,
     access: &Arc<AccessControl>,
 ) -> NativeApi {
+    NativeApi::new(shared(config, decider, access), config.listeners.decide_access())
+}
+
+fn shared(config: &Config, decider: &Arc<Decider>, access: &Arc<AccessControl>) -> native::Shared {
     let (decider, access) = (Arc::clone(decider), Arc::clone(access));
-    let parts = native::Shared { decider, access, bounds: config.bounds.request_bounds() };
-    NativeApi::new(parts, config.listeners.decide_access())
+    native::Shared { decider, access, bounds: config.bounds.request_bounds() }
 }
 
 /// The http listener's handler.
@@ -59,20 +64,26 @@ pub(super) struct DecideServices {
     pub(super) native: NativeApi,
     pub(super) edges: edge_control::ControlService,
     pub(super) budget: MemoryBudget,
+    pub(super) registry: Arc<Registry>,
 }
 
 /// Returns the factory of each decide core's gRPC server.
 pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
-    DecideServices { health, native, edges, budget }: DecideServices,
+    access: &Arc<AccessControl>,
+    DecideServices { health, native, edges, budget, registry }: DecideServices,
     acceptor: TlsAcceptor,
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
     let (rate_limit, health) = (rate_limit(config, decider, Api::Rls), health.service());
-    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(decider), Api::ExtAuthz));
-    let services = Services { rate_limit, authorization, native, edges, health };
+    let authorization = AuthzService::new(Arc::clone(decider), Api::ExtAuthz);
+    let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
+    let leases = LeaseService::new(native.clone(), config.listeners.lease_from.clone().into());
+    let listener = config.listeners.decide_access();
+    let agents = AgentService::new(shared(config, decider, access), registry, listener);
+    let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
     move |_| {
         let stopwatches = Stopwatches {

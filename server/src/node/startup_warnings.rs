@@ -11,6 +11,12 @@ pub(super) fn log(config: &Config, origin: &Origin, role: Role, greeting: &Greet
     if let Some(warning) = at.warning() {
         tracing::warn!(event = "admin_without_tls", "{warning}");
     }
+    if role == Role::Agent {
+        if let Some(warning) = config.agent.warning() {
+            tracing::warn!(event = "nodes_without_tls", "{warning}");
+        }
+        return;
+    }
     if role != Role::Node {
         let nodes = config.authorization.table.decided_by.as_deref();
         if let Some(warning) = nodes.and_then(tollgate_config::nodes_without_tls) {

@@ -4,6 +4,7 @@
 mod authorization;
 mod connections;
 mod edge;
+mod leases;
 mod node;
 mod process;
 pub mod ratelimit;
@@ -21,6 +22,9 @@ pub use self::authorization::{AuthCounters, count_unevaluated, set_registry};
 pub use self::connections::{refused_peers, set_connections, set_connections_max};
 pub use self::edge::{
     count_lost_lines, count_retries, count_undecided, edge_leg_requests, edge_requests,
+};
+pub use self::leases::{
+    LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,
 };
 pub use self::node::{count_exports, set_dropped, set_ledger_info, set_time};
 pub(crate) use self::process::process;
@@ -339,6 +343,7 @@ fn describe() {
     authorization::describe();
     connections::describe();
     edge::describe();
+    leases::describe();
     node::describe();
     traffic::describe();
     describe_counter!(DECISIONS, "Requests decided, by API and verdict.");

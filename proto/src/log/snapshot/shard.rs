@@ -10,6 +10,7 @@ use tollgate_core::time::{LogTime, Now};
 use super::SnapshotError;
 use crate::log::error::MalformedError;
 use crate::log::generated as wire;
+use crate::log::lease::{read_leases, write_leases};
 use crate::log::primitives::{read_size, read_text, required};
 use wire::record::Record as Kind;
 
@@ -32,6 +33,7 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
         free: snapshot.free.iter().map(|at| u32::from(*at)).collect(),
         cold_start_at: Some(snapshot.cold_start.at.into()),
         cold_start_counts_until: snapshot.cold_start.counts_until.as_nanos(),
+        leases: write_leases(&snapshot.leases),
     }));
     for slot in snapshot.cells.into_iter().flatten() {
         push(Kind::Slot(wire::Slot {
@@ -95,6 +97,7 @@ impl ShardBuilder {
             cells: vec![None; cells],
             free,
             holds: Vec::new(),
+            leases: record.leases.map(read_leases).transpose()?.unwrap_or_default(),
         };
         Ok(Self { snapshot, is_free, next: 0 })
     }

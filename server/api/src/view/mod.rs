@@ -5,6 +5,7 @@
 mod activity;
 mod authorization;
 mod cluster;
+mod counters;
 mod keys;
 mod reservations;
 mod tokens;
@@ -21,6 +22,7 @@ pub use self::authorization::{
     ProviderSays,
 };
 pub use self::cluster::{ClusterChanged, ClusterView, GatewayView, GroupView, MemberView};
+pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
 pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
     Revocations, SecretRow, Usage, UsageRow,
@@ -64,6 +66,9 @@ pub struct LimitRow {
     pub named: Option<String>,
     /// While a cluster cannot agree: `error`, `deny`, `allow` or `local`. Absent where unlimited.
     pub on_unavailable: Option<String>,
+    /// Where its hits are decided: `exact`, `leased` or `auto`. Absent where it is unlimited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<String>,
     /// What a counter begins with after a start with empty ones: `fresh` or `spent`. Absent where
     /// unlimited.
     pub cold_start: Option<String>,
@@ -91,62 +96,6 @@ impl From<tollgate_core::descriptor::Entry<'_>> for EntryView {
     fn from(entry: tollgate_core::descriptor::Entry<'_>) -> Self {
         Self { key: entry.key.to_owned(), value: entry.value.to_owned() }
     }
-}
-
-/// One live counter.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct CounterRow {
-    /// Its key, as 32 hexadecimal digits.
-    pub key: String,
-    /// What it stands for, in words.
-    pub label: String,
-    /// Its domain; absent where neither the label nor a configured domain tells it.
-    pub domain: Option<String>,
-    /// The entries it counts; absent where the label was too long to keep them whole.
-    pub entries: Option<Vec<EntryView>>,
-    /// The configured limit that leads to it, with the numbers that decide whom it counts: those of their API
-    /// key, of their tier or of all. Absent where none does any more.
-    pub limit: Option<LimitRow>,
-    /// Hits that count now; absent without a limit.
-    pub hits: Option<u64>,
-    /// Hits left now, neither spent nor held; absent without a limit.
-    pub remaining: Option<u32>,
-    /// Hits that reservations hold now.
-    #[serde(default)]
-    pub held: u64,
-    /// The reservations that hold them: the first ten to end.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reservations: Vec<String>,
-    /// Time until nothing is spent any more; absent without a limit.
-    pub reset_after_seconds: Option<f64>,
-    /// The part of the limit that was spent after the last charge; 100 only if nothing was left.
-    pub fill_percent: u8,
-}
-
-/// The answer of `GET /v1/counters` and `GET /v1/counters/top`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Counters {
-    /// By key where they were searched, the greatest first where the top was asked for.
-    pub counters: Vec<CounterRow>,
-    /// Where the next page starts (`after=`); absent on the last one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-}
-
-/// The answer of `DELETE /v1/counters/KEY`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CounterReset"))]
-pub struct Reset {
-    /// The counter as it was.
-    pub reset: CounterRow,
-    /// Nothing was forgotten: this is what would be.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub dry_run: bool,
-    /// Reservations that were released with it, or would be.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub released: Vec<ReservationRow>,
 }
 
 /// The answer of `POST /v1/explain`.

@@ -221,6 +221,7 @@ rate_limit: {unit: day, penalty: 5m} => 3:45: descriptors[0].rate_limit.penalty:
 rate_limit: {unit: day, on_unavailable: pass} => 3:52: descriptors[0].rate_limit.on_unavailable: expected `error`, `deny`, `allow` or `local`, found text "pass"
 rate_limit: {unlimited: true, on_unavailable: deny} => 3:58: descriptors[0].rate_limit.on_unavailable: should not specify rate limit on_unavailable when unlimited
 rate_limit: {unit: day, cold_start: warm} => 3:48: descriptors[0].rate_limit.cold_start: expected `fresh` or `spent`, found text "warm"
+rate_limit: {unit: day, mode: auto, algorithm: sliding_window, cold_start: spent} => 3:42: descriptors[0].rate_limit.mode: with `cold_start: spent`, only a fixed window can be leased: other leases outlast the restart that empties the counters
 rate_limit: {unlimited: true, cold_start: spent} => 3:54: descriptors[0].rate_limit.cold_start: should not specify rate limit cold_start when unlimited
 on_unavailable: deny => 3:12: descriptors[0].on_unavailable: `on_unavailable` has no place here
 rate_limit: {unlimited: true, window: 1s} => 3:50: descriptors[0].rate_limit.window: should not specify rate limit window when unlimited

@@ -28,13 +28,14 @@ const REFERENCE_KEYS: [&str; 16] = [
 ];
 
 /// Keys that the reference does not have.
-pub(super) const EXTENSION_KEYS: [&str; 12] = [
+pub(super) const EXTENSION_KEYS: [&str; 13] = [
     "algorithm",
     "atomic",
     "burst",
     "cold_start",
     "limit",
     "max",
+    "mode",
     "on_unavailable",
     "penalty",
     "rate_limits",

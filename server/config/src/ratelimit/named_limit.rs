@@ -51,6 +51,7 @@ impl FileParser<'_> {
             name: limit.name.clone(),
             shadow: limit.shadow,
             on_unavailable: limit.on_unavailable,
+            mode: limit.mode,
             named: Some(named),
             ..Limit::new(limit.bound, Arc::from(""))
         })

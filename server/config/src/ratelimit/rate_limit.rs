@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::limit::{Bound, Limit, Quota, Unit};
+use tollgate_core::limit::{Bound, Limit, Mode, Quota, Unit};
 
 use super::rules::{Ancestry, FileParser};
 use crate::document::{KeyPath, Kind, Node, Position};
 use crate::quantity::HumanDuration;
 use crate::quota::{QuotaField, QuotaSpec};
-use crate::raw::{RawAlgorithm, RawColdStart, RawOnUnavailable, RawPenalty};
+use crate::raw::{RawAlgorithm, RawColdStart, RawMode, RawOnUnavailable, RawPenalty};
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 
@@ -30,12 +30,21 @@ const RATE_LIMIT_KEYS: &[&str] = &[
     "penalty",
     "on_unavailable",
     "cold_start",
+    "mode",
 ];
 const REPLACES_KEYS: &[&str] = &["name"];
 
 /// Keys that configure counting, and so conflict with `check_unlimited`.
-const COUNTING_KEYS: [&str; 7] =
-    ["algorithm", "burst", "window", "unit_multiplier", "penalty", "on_unavailable", "cold_start"];
+const COUNTING_KEYS: [&str; 8] = [
+    "algorithm",
+    "burst",
+    "window",
+    "unit_multiplier",
+    "penalty",
+    "on_unavailable",
+    "cold_start",
+    "mode",
+];
 
 /// Limits of one descriptor: each is a bucket to charge with every request.
 const LIMITS_MAX: usize = 16;
@@ -129,7 +138,14 @@ impl FileParser<'_> {
         let given: Option<RawOnUnavailable> =
             self.extension(node, key_path, "on_unavailable").ok().flatten();
         let on_unavailable = given.map(Into::into).unwrap_or_default();
-        Some(Limit { name, replaces, on_unavailable, ..Limit::new(bound, Arc::from("")) })
+        let given: Option<RawMode> = self.extension(node, key_path, "mode").ok().flatten();
+        let mode = given.map(Mode::from).unwrap_or_default();
+        if let Bound::Limited(quota) = &bound
+            && let Some(message) = mode.conflict(quota)
+        {
+            self.report_entry(node, key_path, "mode", message);
+        }
+        Some(Limit { name, replaces, on_unavailable, mode, ..Limit::new(bound, Arc::from("")) })
     }
 
     /// Rejects keys that conflict with `check_unlimited`.

@@ -57,7 +57,7 @@ pub(crate) struct RawCluster {
     pub(crate) data_dir: String,
     /// The newest feature level that this node agrees to: what all members agree to is used, and never
     /// taken back. Hold it at the old one while a new version is tried that may have to go; for a node
-    /// alone with node.data_dir, too. Default: 0, all that it knows. Range: 0 to 5.
+    /// alone with node.data_dir, too. Default: 0, all that it knows. Range: 0 to 6.
     #[cfg_attr(test, schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max)))]
     pub(crate) feature_level_max: u64,
     /// How often a leader tells its followers that it is there. Default: 30ms. Range: 10ms to 5s.

@@ -1,7 +1,7 @@
 //! Raw named limits, and the limit settings shared with rate-limit files.
 
 use serde::{Deserialize, Serialize};
-use tollgate_core::limit::{ColdStartMode, OnUnavailable};
+use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
 use crate::quantity::{HumanDuration, Rate};
 
@@ -63,6 +63,34 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawColdStart"))]
     pub(crate) cold_start: Option<RawColdStart>,
+    /// Whether nodes, agents and clients may decide its hits from leases, without a call. No mode
+    /// exceeds the limit. Default: `exact`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawMode"))]
+    pub(crate) mode: Option<RawMode>,
+}
+
+/// Where a limit's hits are decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawMode {
+    /// The counters decide each hit.
+    Exact,
+    /// Every key is leased from its first hit. For few, busy keys.
+    Leased,
+    /// A key is leased from five requests a second, until the last 5 % of its budget.
+    Auto,
+}
+
+impl From<RawMode> for Mode {
+    fn from(raw: RawMode) -> Self {
+        match raw {
+            RawMode::Exact => Self::Exact,
+            RawMode::Leased => Self::Leased,
+            RawMode::Auto => Self::Auto,
+        }
+    }
 }
 
 /// What a client begins with after a start at which the counters were empty.

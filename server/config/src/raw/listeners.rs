@@ -169,8 +169,12 @@ pub(crate) struct RawDecideListener {
     /// TLS, on the address or the socket. Default: none.
     pub(crate) tls: RawTls,
     /// What everybody may do who reaches this listener, beside asking for decisions: any of
-    /// `inline_limits`, `refund` and `reset`. Others need a token with the permission. Default: none.
+    /// `inline_limits`, `refund`, `reset`, `edge`, `lease` and `agent`. Others need a token with the
+    /// permission. Default: none.
     pub(crate) permissions: Vec<Permission>,
+    /// Addresses and networks whose callers may hold leases without a token, as `10.0.0.0/8`.
+    /// Default: none. At most 1000.
+    pub(crate) lease_from: Vec<String>,
     /// How old a connection may become; a tenth more or less, by chance, so that connections do not
     /// end together. Then it takes no new calls, those in flight are answered, and its peer
     /// connects anew. Default: 1d. 0s: for ever. Range: 0s to 365d.
@@ -187,6 +191,7 @@ impl Default for RawDecideListener {
             allow_from: Vec::new(),
             socket: String::new(),
             tls: RawTls::default(),
+            lease_from: Vec::new(),
             permissions: Vec::new(),
             max_connection_age: HumanDuration(Duration::from_secs(24 * 60 * 60)),
             max_connection_age_grace: HumanDuration(Duration::from_secs(60 * 60)),

@@ -4,6 +4,7 @@
 //! unit, the default, the range and what zero means. Nothing here is valid yet beyond its type.
 
 mod action;
+mod agent;
 mod cluster;
 mod compose;
 mod limit;
@@ -26,6 +27,7 @@ pub(super) use self::action::{
     BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCors, RawDeprecated, RawForward, RawHeaderEdits,
     RawRedirect, RawReply, STATUSES,
 };
+pub(super) use self::agent::RawAgent;
 pub(super) use self::cluster::{
     ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, RawCluster, RawClusterTls, RawDurability,
     RawMember, SECRET_BYTES,
@@ -34,7 +36,9 @@ pub(super) use self::compose::{
     COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawNonJson, RawQueryEdits,
     TRANSFORM_BYTES,
 };
-pub(super) use self::limit::{RawAlgorithm, RawColdStart, RawLimit, RawOnUnavailable, RawPenalty};
+pub(super) use self::limit::{
+    RawAlgorithm, RawColdStart, RawLimit, RawMode, RawOnUnavailable, RawPenalty,
+};
 pub(super) use self::listeners::{
     ALLOW_FROM_MAX, EXTRA_ADDRESSES_MAX, HEAD_BYTES, HTTPS_PORT, OFF, RawAdminListener,
     RawClientAuth, RawClientIpSource, RawEdgeAddress, RawEdgeListener, RawListeners, RawTls,
@@ -110,6 +114,8 @@ pub(super) struct RawConfig {
     pub(super) bounds: RawBounds,
     /// The nodes that count as one. Default: none.
     pub(super) cluster: RawCluster,
+    /// Settings of `tollgate agent`, a sidecar; nodes ignore them.
+    pub(super) agent: RawAgent,
     /// How many buckets are kept. Where the ledger is full, ended buckets go first, then the
     /// emptiest ones of the limit that holds the most. In a cluster, its first start decides.
     pub(super) ledger: RawLedger,

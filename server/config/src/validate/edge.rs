@@ -9,11 +9,11 @@ use tollgate_edge::{HttpsRedirect, TrustedProxies};
 
 use super::Validator;
 use super::route_table::client_from;
-use super::secret::resolve_secret;
+use super::secret::resolve_token;
 use crate::document::KeyPath;
 use crate::raw::{self, RawEdgeAddress, RawEdgeListener, RawTls};
 use crate::report::excerpt;
-use crate::{EdgeConnectionConfig, EdgeListenerConfig, EdgeToken, LogTarget};
+use crate::{BearerToken, EdgeConnectionConfig, EdgeListenerConfig, LogTarget};
 
 /// The per-address settings.
 struct AddressOptions<'a> {
@@ -185,16 +185,11 @@ impl Validator<'_> {
         listener: &KeyPath<'_>,
         raw: &RawEdgeListener,
         base_dir: &Path,
-    ) -> Option<EdgeToken> {
+    ) -> Option<BearerToken> {
         if raw.decided_by_token.is_empty() {
             return None;
         }
-        let token = resolve_secret(&raw.decided_by_token, base_dir).and_then(|token| {
-            let bearer = [b"Bearer ", &*token].concat();
-            EdgeToken::new(&bearer)
-                .ok_or_else(|| "is no token: it has control characters".to_owned())
-        });
-        token
+        resolve_token(&raw.decided_by_token, base_dir)
             .map_err(|error| {
                 let key_path = listener.key("decided_by_token");
                 self.issues.push(self.document.issue(&key_path, error));

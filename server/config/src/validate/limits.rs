@@ -32,7 +32,11 @@ impl Validator<'_> {
             let options = LimitOptions {
                 shadow: limit.shadow,
                 on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
+                mode: limit.mode.map(Into::into).unwrap_or_default(),
             };
+            if let Some(message) = options.mode.conflict(&quota) {
+                self.issues.push(self.document.issue(&key_path.key("mode"), message));
+            }
             if named_limits::add(&mut rules, name, &limit.by, quota, options).is_err() {
                 let message = "another limit is matched by the same descriptors";
                 self.issues.push(self.document.issue(&key_path, message));

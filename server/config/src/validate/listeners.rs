@@ -58,6 +58,8 @@ impl Validator<'_> {
             decide_age: self.connection_age(&section.key("decide"), raw),
             decide_permissions: raw.decide.permissions.iter().copied().collect(),
             decide_allow_from: self.allow_from(&section.key("decide"), &raw.decide.allow_from),
+            lease_from: self
+                .bounded_networks(&section.key("decide").key("lease_from"), &raw.decide.lease_from),
             http,
             http_tls: self.tls(&section.key("http"), &raw.http.tls, base_dir),
             http_permissions: raw.http.permissions.iter().copied().collect(),
@@ -85,9 +87,12 @@ impl Validator<'_> {
 
     /// Networks that a listener accepts connections from; empty allows all.
     pub(super) fn allow_from(&mut self, listener: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
-        let section = listener.key("allow_from");
-        let fits = self.check_len(&section, raw.len(), raw::ALLOW_FROM_MAX);
-        if fits { self.networks(&section, raw) } else { Vec::new() }
+        self.bounded_networks(&listener.key("allow_from"), raw)
+    }
+
+    fn bounded_networks(&mut self, section: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
+        let fits = self.check_len(section, raw.len(), raw::ALLOW_FROM_MAX);
+        if fits { self.networks(section, raw) } else { Vec::new() }
     }
 
     /// DNS names, without ports or wildcards.
@@ -188,7 +193,12 @@ impl Validator<'_> {
         self.issues.push(issue.with_help("give each listener a port of its own"));
     }
 
-    fn socket(&mut self, listener: &KeyPath<'_>, text: &str, base_dir: &Path) -> Option<PathBuf> {
+    pub(super) fn socket(
+        &mut self,
+        listener: &KeyPath<'_>,
+        text: &str,
+        base_dir: &Path,
+    ) -> Option<PathBuf> {
         if text.is_empty() {
             return None;
         }

@@ -4,6 +4,7 @@
 //! Checks across parts are skipped if one of them is invalid.
 
 mod actions;
+mod agent;
 mod authorization;
 mod cluster;
 mod compose;
@@ -95,6 +96,7 @@ impl Validator<'_> {
             telemetry: self.telemetry(&raw.telemetry, &listeners),
             listeners,
             cluster: self.cluster(&raw.cluster, base_dir),
+            agent: self.agent(&raw.agent, base_dir),
             feature_level_max: cluster::level_max(&raw.cluster),
             ratelimit_files: self.ratelimit_files(&raw.ratelimit_files, base_dir),
             merge_domains: raw.ratelimit.merge_domains,

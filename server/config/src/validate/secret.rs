@@ -8,10 +8,24 @@ use tollgate_api::placeholder::Placeholder;
 use tollgate_listen::secret_permissions;
 use tollgate_runtime::files::open_regular;
 
+use crate::BearerToken;
 use crate::report::excerpt;
 
 /// Bytes of a secret.
 const BYTES_MAX: u64 = 4 << 10;
+
+const EXPECTED: &str = "expected `${file:PATH}` or `${env:NAME}`";
+
+/// Checks the form of a reference without reading it.
+pub(super) fn check_reference(text: &str) -> Result<(), &'static str> {
+    if matches!(parse_reference(text), Some(("file" | "env", _))) { Ok(()) } else { Err(EXPECTED) }
+}
+
+/// Reads the referenced bearer token.
+pub(super) fn resolve_token(text: &str, base_dir: &Path) -> Result<BearerToken, String> {
+    let bearer = [b"Bearer ", &*resolve_secret(text, base_dir)?].concat();
+    BearerToken::new(&bearer).ok_or_else(|| "is no token: it has control characters".to_owned())
+}
 
 /// Reads the referenced secret without trailing newlines; relative paths start at `base_dir`.
 ///
@@ -23,7 +37,7 @@ pub(super) fn resolve_secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, Str
         Some(("env", name)) => std::env::var(name)
             .map(String::into_bytes)
             .map_err(|_| format!("the variable {} is not set", excerpt(name))),
-        _ => Err("expected `${file:PATH}` or `${env:NAME}`".to_owned()),
+        _ => Err(EXPECTED.to_owned()),
     }?;
     // An unfilled placeholder is known to anyone who reads the template.
     match std::str::from_utf8(&secret).ok().and_then(Placeholder::in_secret) {

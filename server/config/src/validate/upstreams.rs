@@ -90,7 +90,7 @@ impl Validator<'_> {
         service
     }
 
-    fn endpoints(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<Arc<str>> {
+    pub(super) fn endpoints(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<Arc<str>> {
         if raw.is_empty() {
             self.report_section(key_path, "expected one at least, as `HOST:PORT`");
         }
@@ -150,7 +150,7 @@ impl Validator<'_> {
         }
     }
 
-    fn upstream_tls(
+    pub(super) fn upstream_tls(
         &mut self,
         key_path: &KeyPath<'_>,
         raw: &RawUpstreamTls,

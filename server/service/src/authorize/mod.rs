@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod attacks_tests;
 mod build;
+mod cached_records;
 mod decision_log;
 mod envoy;
 mod forward_auth;
@@ -26,6 +27,7 @@ use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
 use tollgate_core::limit::headers::RETRY_AFTER;
 use tollgate_core::time::Monotonic;
 use tollgate_core::trace::TraceContext;
+use tollgate_registry::Registry;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
 use tollgate_telemetry::trace::Tracer;
@@ -72,6 +74,8 @@ pub struct AuthzService {
     passthrough: Passthrough,
     /// How long a denial may be delayed.
     delay_policy: DelayPolicy,
+    /// In an agent, its cache of records is filled as requests need them.
+    registry: Option<Arc<Registry>>,
 }
 
 /// Identifies a decision in the log and in responses to proxies.
@@ -105,7 +109,13 @@ impl AuthzService {
             log,
             passthrough: Passthrough::Nothing,
             delay_policy: DelayPolicy::WithinDeadline,
+            registry: None,
         }
+    }
+
+    /// For an agent, which fetches records into this registry.
+    pub fn with_registry(self, registry: Arc<Registry>) -> Self {
+        Self { registry: Some(registry), ..self }
     }
 
     /// For callers that wait or fail closed while there is no response.
@@ -183,7 +193,14 @@ impl AuthzService {
             _ => {
                 let newest = &active.authorization.authorizer;
                 let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
-                let verdict = routes.authorize_with(newest, request, now).await;
+                let verdict = match self.decider.nodes() {
+                    None => routes.authorize_with(newest, request, now).await,
+                    // Boxed, so that a node's future stays small.
+                    Some(nodes) => {
+                        Box::pin(self.authorize_cached(nodes, routes, newest, request, deadline))
+                            .await
+                    }
+                };
                 limits.after_auth(self.passthrough.enforce(request, verdict)).await
             }
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tollgate_core::bucket::Bucket;
 use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::store::Slot;
+use tollgate_core::store::{Leases, Slot};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
@@ -31,6 +31,14 @@ impl Ledger {
         match self {
             Self::Local(ledger) => ledger.visit(|slot| visit(slot, local_now)),
             Self::Replicated(ledger) => ledger.visit(&mut visit),
+        }
+    }
+
+    /// Visits the leases of each shard, likewise.
+    pub fn visit_leases(&self, local_now: Now, visit: &mut dyn FnMut(&Leases, Now)) {
+        match self {
+            Self::Local(ledger) => ledger.visit_leases(|leases| visit(leases, local_now)),
+            Self::Replicated(ledger) => ledger.visit_leases(visit),
         }
     }
 

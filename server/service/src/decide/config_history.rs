@@ -87,6 +87,8 @@ impl Decider {
         // Before the swap, so that every route can be found at all times.
         self.history.push(&last, &active, &self.secret, now);
         self.active.store(Arc::new(active));
+        // Slices of changed limits would strand until they are idle.
+        self.holder.iter().for_each(|holder| holder.release_all(&*self.clock));
     }
 
     /// The last configuration of the past minute whose route of this name has this hash.

@@ -20,6 +20,9 @@ pub enum DecideError {
     /// The replicated ledger has no reachable leader. Nothing was executed.
     #[error("the cluster has no leader")]
     NoLeader,
+    /// An agent reaches no node that serves it. Nothing was executed.
+    #[error("the agent reaches no node")]
+    NoNode,
     /// The deadline passed before the call was sent. Nothing was executed.
     #[error("the deadline passed before the call was sent to the cluster")]
     NotSent,
@@ -44,7 +47,10 @@ pub enum DecideError {
 impl DecideError {
     /// Whether the replicated ledger is unavailable, so that `on_unavailable` applies.
     pub(super) fn is_unavailable(self) -> bool {
-        matches!(self, Self::Overloaded | Self::NoLeader | Self::NotSent | Self::TimedOut)
+        matches!(
+            self,
+            Self::Overloaded | Self::NoLeader | Self::NoNode | Self::NotSent | Self::TimedOut
+        )
     }
 
     /// Whether something may have been executed, as far as the error alone can tell.
@@ -58,7 +64,8 @@ impl DecideError {
             Self::LedgerFull => "ledger_full",
             Self::NotLoaded => "not_loaded",
             Self::Overloaded => "overloaded",
-            Self::NoLeader => "no_leader",
+            // Clients of earlier versions know that this reason is an outage.
+            Self::NoLeader | Self::NoNode => "no_leader",
             Self::NotSent => "deadline_exceeded",
             Self::Removed => "removed",
             Self::TimedOut => "timed_out",

@@ -6,12 +6,14 @@
 use crossbeam_utils::CachePadded;
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::bucket::{Bucket, Outcome};
+use tollgate_core::command::LeaseOp;
 use tollgate_core::key::{HoldKey, Key, ReservationId};
+use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::Operation;
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{
-    self, Bounds, HeldHits, SettleError, SettleOutcome, Shard, Shards, Slot, StoreFullError,
+    self, Bounds, HeldHits, Leases, SettleError, SettleOutcome, Shard, Shards, Slot, StoreFullError,
 };
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
@@ -112,6 +114,16 @@ impl LocalLedger {
         store::release(&mut shards, &reservation.parts, reservation.hold_key(), now)
     }
 
+    /// Opens, renews or returns a lease: see [`Shard::renew_lease`].
+    pub(super) fn renew_lease(&self, lease: &LeaseOp, now: Now) -> Option<Grant> {
+        self.shard(lease.op.key)?.lock().renew_lease(lease, now)
+    }
+
+    /// Visits the leases of each shard.
+    pub(super) fn visit_leases(&self, mut visit: impl FnMut(&Leases)) {
+        self.shards.iter().for_each(|shard| visit(shard.lock().leases()));
+    }
+
     /// A copy of the bucket that a charge would use, and its holds.
     pub(super) fn peek(&self, key: Key, quota: &Quota, now: Now) -> (Bucket, HeldHits) {
         let fresh = || (Bucket::new(quota, now), HeldHits::NOTHING);
@@ -120,7 +132,7 @@ impl LocalLedger {
 
     /// Hits that reservations hold of a key.
     pub fn held(&self, key: Key, now: Now) -> u64 {
-        self.shard(key).map_or(0, |shard| shard.lock().held(key, now).total())
+        self.shard(key).map_or(0, |shard| shard.lock().held(key, now).reserved())
     }
 
     /// Hits that one reservation holds of a key.
@@ -170,12 +182,14 @@ impl LocalLedger {
         LockedShards { ledger: self, shards: indexes.into_iter().filter_map(lock).collect() }
     }
 
-    /// Frees expired buckets in a part of every shard, so that an idle ledger empties too.
+    /// Settles expired leases, and frees expired buckets in a part of every shard, so that an idle
+    /// ledger empties too.
     pub fn sweep(&self, now: Now) {
         for shard in &self.shards {
             let mut shard = shard.lock();
             let steps = shard.cell_count().div_ceil(SWEEP_TICKS);
             shard.sweep(steps, now);
+            shard.expire_leases(now);
         }
     }
 

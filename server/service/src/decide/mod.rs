@@ -3,14 +3,17 @@
 //! [`Decider::check`] plans against the active limits, charges the ledger and combines the
 //! outcomes. On a local ledger it reads the clock once, is ready on the first poll, and holds one
 //! shard lock at a time (those of all its buckets in an atomic domain). On a replicated ledger it
-//! makes one call and awaits it.
+//! makes one call and awaits it, unless its leases cover the request. An agent calls a node instead.
 
 mod active_config;
 mod any_ledger;
 mod config_history;
 mod error;
 mod fallback;
+mod forward;
+mod leases;
 mod local_ledger;
+mod node_client;
 mod observe;
 mod open_reservations;
 mod origins;
@@ -43,12 +46,17 @@ use tollgate_telemetry::trace::Tracer;
 
 use self::config_history::ConfigHistory;
 use self::fallback::Fallback;
+use self::leases::LeaseHolder;
 use self::origins::OriginLimiter;
 pub use crate::origin::Origin;
 pub use active_config::{ActiveConfig, UnavailableDomains};
 pub use any_ledger::Ledger;
 pub use error::DecideError;
+pub(crate) use leases::LeaseRequest;
+pub use leases::is_silent;
 pub use local_ledger::LocalLedger;
+pub use node_client::NodeClient;
+pub(crate) use node_client::transport_error;
 pub(crate) use observe::Observation;
 pub use observe::{CallSource, Tightest};
 pub use open_reservations::OpenReservation;
@@ -113,6 +121,10 @@ pub struct Decider {
     origins: OriginLimiter,
     /// Decides while a replicated ledger is unavailable.
     fallback: Fallback,
+    /// This process's leases, if its counters are elsewhere.
+    holder: Option<Box<LeaseHolder>>,
+    /// In an agent: the nodes that have the counters. Its own ledger stays empty.
+    nodes: Option<NodeClient>,
 }
 
 impl Decider {
@@ -142,6 +154,28 @@ impl Decider {
         Self::with_ledger(|_| Ledger::Replicated(ledger), active, secret, fallback, clock)
     }
 
+    /// An agent's decider. The given bounds apply to the local counters used while it reaches no
+    /// node.
+    pub fn agent(
+        active: ActiveConfig,
+        secret: KeySecret,
+        nodes: NodeClient,
+        fallback: Bounds,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        metrics::init_unavailable_answers();
+        let empty =
+            |now| Ledger::Local(LocalLedger::new(Bounds { keys_max: 0, bytes_max: 0 }, now));
+        Self { nodes: Some(nodes), ..Self::with_ledger(empty, active, secret, fallback, clock) }
+    }
+
+    /// Lets it hold leases under this name, if its counters are elsewhere. `id` must be random, and
+    /// [`Self::renew_leases`] must run.
+    pub fn with_leases(self, id: u64, name: &str) -> Self {
+        let holder = || Box::new(LeaseHolder::new(id, name, self.secret, &*self.clock));
+        Self { holder: self.may_wait().then(holder), ..self }
+    }
+
     fn with_ledger(
         ledger: impl FnOnce(Now) -> Ledger,
         active: ActiveConfig,
@@ -164,6 +198,8 @@ impl Decider {
             reservations: Mutex::new(Reservations::new(RESERVATIONS_MAX)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
             fallback: Fallback::new(fallback),
+            holder: None,
+            nodes: None,
         }
     }
 
@@ -181,11 +217,23 @@ impl Decider {
 
     /// The active configuration. Take it once per request and pass it to [`Self::check`].
     pub fn active(&self) -> Guard<Arc<ActiveConfig>> {
-        match self.ledger {
-            Ledger::Local(_) => self.active.load(),
+        match self.may_wait() {
+            false => self.active.load(),
             // Held across an await while other calls run, and a thread has only a few borrow slots.
-            Ledger::Replicated(_) => Guard::from_inner(self.active.load_full()),
+            true => Guard::from_inner(self.active.load_full()),
         }
+    }
+
+    /// Whether a decision may have to wait for another process.
+    #[inline]
+    pub fn may_wait(&self) -> bool {
+        self.ledger.is_replicated() || self.nodes.is_some()
+    }
+
+    /// The nodes of an agent.
+    #[inline]
+    pub const fn nodes(&self) -> Option<&NodeClient> {
+        self.nodes.as_ref()
     }
 
     /// The active configuration, to hold for a whole request.
@@ -240,13 +288,19 @@ impl Decider {
         options: CallOptions,
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.map(|source| self.begin(source));
-        let plan = Plan::new(&active.limits, request);
-        let charged = match &self.ledger {
+        let mut plan = Plan::new(&active.limits, request);
+        let charged = match (&self.ledger, &self.nodes) {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
-            Ledger::Local(ledger) => charge(ledger, &plan, active, self.local_now()),
+            (Ledger::Local(ledger), None) => charge(ledger, &plan, active, self.local_now()),
+            _ if let Some(leased) = self.charge_leases(request, &mut plan, active, &options) => {
+                Ok(leased)
+            }
             // Boxed, so that a single node's future stays small.
-            Ledger::Replicated(ledger) => {
+            (Ledger::Replicated(ledger), _) => {
                 Box::pin(self.charge_replicated(ledger, &plan, active, options)).await
+            }
+            (_, Some(nodes)) => {
+                Box::pin(self.charge_at_node(nodes, request, &plan, active, options.deadline)).await
             }
         };
         let charged = match charged {
@@ -284,6 +338,7 @@ impl Decider {
         }
         self.fallback.sweep(now);
         self.history.sweep(monotonic);
+        self.measure_leases();
         self.activity.tick(&self.statistics, monotonic);
     }
 

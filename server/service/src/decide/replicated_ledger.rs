@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, CommandError, HashSlot, Reply};
 use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::store::Slot;
+use tollgate_core::store::{Leases, Slot};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_telemetry::statistics::Totals;
 
@@ -44,6 +44,9 @@ pub trait ReplicatedStore: Send + Sync {
     /// Up to the given number of reservations that hold hits of a key in this node's replica,
     /// earliest expiry first.
     fn holders(&self, key: Key, max: usize) -> Vec<ReservationId>;
+
+    /// Visits the leases of each shard on this node, with its current time.
+    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now));
 
     /// Visits every reservation that this node knows to be open. One that several parts of the
     /// ledger hold comes once for each.

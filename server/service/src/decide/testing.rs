@@ -12,7 +12,7 @@ use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{self, Call, Command, HashSlot, Reply};
 use tollgate_core::key::{Key, KeySecret, ReservationId};
 use tollgate_core::replica::{self, Batch, Replica};
-use tollgate_core::store::{self, Slot};
+use tollgate_core::store::{self, Leases, Slot};
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -199,11 +199,16 @@ impl ReplicatedStore for FakeLedger {
     }
 
     fn held(&self, key: Key, _: Now) -> u64 {
-        self.replica.lock().held(key).total()
+        self.replica.lock().held(key).reserved()
     }
 
     fn holders(&self, key: Key, max: usize) -> Vec<ReservationId> {
         self.replica.lock().holders(key).take(max).collect()
+    }
+
+    fn visit_leases(&self, visit: &mut dyn FnMut(&Leases, Now)) {
+        let replica = self.replica.lock();
+        replica.leases().for_each(|leases| visit(leases, replica.latest()));
     }
 
     fn reservations(&self, visit: &mut dyn FnMut(&OpenReservation<'_>)) {

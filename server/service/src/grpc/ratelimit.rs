@@ -57,7 +57,7 @@ impl RateLimit {
 
     /// Whether an answer may have to wait for other nodes.
     pub(super) fn waits(&self) -> bool {
-        self.decider.ledger().is_replicated()
+        self.decider.may_wait()
     }
 
     /// Counts a message that is refused before it is one.

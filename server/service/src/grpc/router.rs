@@ -7,10 +7,12 @@ use std::task::{Context, Poll, ready};
 
 use http::{Request, Response};
 use http_body::Body as HttpBody;
+use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
+use tollgate_proto::v1::leases_server::LeasesServer;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
@@ -24,10 +26,13 @@ use super::drain_body::DrainBody;
 use super::fail_closed::{AUTHORIZATION, deny_on_error};
 use super::timeout_body::TimeoutBody;
 use super::{ExtAuthz, GrpcServer, RateLimit, deadline};
+use crate::agent::AgentService;
 use crate::call_info::Deadline;
 use crate::edge_control;
-use crate::native::{self, NativeApi};
+use crate::native::{self, LeaseService, NativeApi};
 
+/// The packages of Tollgate's own services.
+const OWN: &str = "/tollgate.";
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
 /// The one call of Envoy's service, which is measured.
@@ -39,6 +44,7 @@ const EDGES: &str = "/tollgate.edge.v1.Edges/";
 /// Maximum size of an edge's report: a hundred rollouts.
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
+const AGENTS: &str = "/tollgate.agent.v1.Agents/";
 /// The native API.
 const NATIVE: &str = "/tollgate.v1.Decisions/";
 
@@ -51,6 +57,8 @@ pub struct Router {
     rate_limit: RateLimitServiceServer<RateLimit>,
     authorization: AuthorizationServer<ExtAuthz>,
     native: DecisionsServer<native::Service>,
+    leases: LeasesServer<LeaseService>,
+    agents: AgentsServer<AgentService>,
     edges: EdgesServer<edge_control::ControlService>,
     health: HealthServer<HealthService>,
     draining: DrainSignal,
@@ -79,6 +87,10 @@ pub struct Services {
     pub authorization: ExtAuthz,
     /// The native API.
     pub native: NativeApi,
+    /// Leases for clients.
+    pub leases: LeaseService,
+    /// What sidecars call.
+    pub agents: AgentService,
     /// The control channel of standalone edges.
     pub edges: edge_control::ControlService,
     /// Health.
@@ -94,7 +106,8 @@ impl Router {
         draining: DrainSignal,
         stopwatches: Stopwatches,
     ) -> Self {
-        let Services { rate_limit, authorization, native, edges, health } = services;
+        let Services { rate_limit, authorization, native, leases, agents, edges, health } =
+            services;
         let is_replicated = rate_limit.waits();
         let authorization =
             AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
@@ -102,18 +115,37 @@ impl Router {
             RateLimitServiceServer::new(rate_limit).max_decoding_message_size(message_bytes_max);
         let native = DecisionsServer::new(native::Service::new(native, draining.clone()))
             .max_decoding_message_size(message_bytes_max);
+        let leases = LeasesServer::new(leases).max_decoding_message_size(message_bytes_max);
+        let agents = AgentsServer::new(agents).max_decoding_message_size(message_bytes_max);
         let edges = EdgesServer::new(edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let health = health.max_decoding_message_size(message_bytes_max);
         Self {
             rate_limit,
             authorization,
             native,
+            leases,
+            agents,
             edges,
             health,
             draining,
             stopwatches,
             is_replicated,
         }
+    }
+
+    fn call_own<B>(&mut self, request: Request<B>) -> RouterFuture
+    where
+        B: HttpBody + Send + Unpin + 'static,
+        B::Error: Into<StdError> + Send,
+    {
+        let call = match request.uri().path() {
+            path if path.starts_with(NATIVE) => return self.call_native(request),
+            path if path.starts_with(EDGES) => self.edges.call(request),
+            path if path.starts_with(AGENTS) => self.agents.call(request.map(TimeoutBody::new)),
+            // A path of no service is answered UNIMPLEMENTED by the generated code.
+            _ => self.leases.call(request.map(TimeoutBody::new)),
+        };
+        RouterFuture { call, timer: None }
     }
 
     fn call_native<B>(&mut self, mut request: Request<B>) -> RouterFuture
@@ -157,11 +189,8 @@ where
             };
             return RouterFuture { call: Box::pin(call), timer: None };
         }
-        if request.uri().path().starts_with(NATIVE) {
-            return self.call_native(request);
-        }
-        if request.uri().path().starts_with(EDGES) {
-            return RouterFuture { call: self.edges.call(request), timer: None };
+        if request.uri().path().starts_with(OWN) {
+            return self.call_own(request);
         }
         if request.uri().path().starts_with(AUTHORIZATION) {
             let timer =

@@ -78,8 +78,11 @@ async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
         clock,
         draining: draining.clone(),
     });
-    let native = NativeApi::new(Shared { decider, access, bounds: BOUNDS }, listener);
-    let services = Services { rate_limit, authorization, native, edges, health };
+    let shared = Shared { decider, access, bounds: BOUNDS };
+    let agents = AgentService::new(shared.clone(), Registry::none(), listener);
+    let native = NativeApi::new(shared, listener);
+    let leases = LeaseService::new(native.clone(), Arc::default());
+    let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
     Router::new(services, 1_000, draining, stopwatches)
 }
 

@@ -25,7 +25,7 @@ impl NativeApi {
         let started = self.shared.decider.clock().monotonic();
         let mut results = Vec::with_capacity(message.checks.len());
         // Only created if checks can wait: even an empty queue allocates for one check.
-        let mut waiting = self.is_replicated().then(FuturesOrdered::new);
+        let mut waiting = self.may_wait().then(FuturesOrdered::new);
         let mut decisions = 0;
         for check in &message.checks {
             let more = decision_count(check.subject.as_ref());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tollgate_core::idempotency::RETENTION;
 use tollgate_listen::budget::BudgetError;
-use tollgate_proto::v1::{CheckError, FieldError, RequestError, to_duration};
+use tollgate_proto::v1::{CheckError, FieldError, RequestError, duration, to_duration};
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
@@ -82,6 +82,9 @@ pub enum NativeError {
     /// The node ended the stream; no request was at fault.
     #[error("the stream has ended: the node is draining, or it was idle for too long")]
     StreamEnded,
+    /// A node's error, which an agent passes on.
+    #[error("{}", .0.message)]
+    Relayed(Box<CheckError>),
     /// A panic.
     #[error("internal error")]
     Internal,
@@ -107,6 +110,7 @@ impl NativeError {
             Self::Unavailable { error, .. } => error.reason(),
             Self::OverBudget(_) => "no_room",
             Self::StreamEnded => "stream_ended",
+            Self::Relayed(_) => "relayed",
             Self::Internal => "internal",
         }
     }
@@ -131,6 +135,7 @@ impl NativeError {
             | Self::OverBudget(_) => Code::ResourceExhausted,
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::Unavailable { .. } | Self::StreamEnded => Code::Unavailable,
+            Self::Relayed(error) => Code::from_i32(error.code),
             Self::Internal => Code::Internal,
         }
     }
@@ -164,13 +169,20 @@ impl NativeError {
 
     /// Whether it may have changed something.
     pub fn may_be_executed(&self) -> bool {
-        matches!(self, Self::Internal | Self::Unavailable { executed: true, .. })
+        match self {
+            Self::Relayed(error) => error.executed,
+            other => matches!(other, Self::Internal | Self::Unavailable { executed: true, .. }),
+        }
     }
 
     /// How long to wait before it is worth another try, where that is known.
     pub fn retry_after(&self) -> Option<Duration> {
-        // By then all current entries have expired.
-        matches!(self, Self::IdempotencyFull).then_some(RETENTION)
+        match self {
+            // By then all current entries have expired.
+            Self::IdempotencyFull => Some(RETENTION),
+            Self::Relayed(error) => duration(error.retry_after.as_ref()?).ok(),
+            _ => None,
+        }
     }
 
     /// The error as the result of one check in a batch or stream.
@@ -186,7 +198,10 @@ impl NativeError {
 
     /// `ErrorInfo.reason`.
     fn grpc_reason(&self) -> String {
-        self.reason().to_ascii_uppercase()
+        match self {
+            Self::Relayed(error) => error.reason.clone(),
+            other => other.reason().to_ascii_uppercase(),
+        }
     }
 }
 

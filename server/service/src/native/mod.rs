@@ -7,7 +7,9 @@ mod batch;
 mod error;
 mod grpc;
 mod idempotency;
+mod leases;
 mod operations;
+mod relay;
 mod stream;
 
 use std::sync::Arc;
@@ -33,6 +35,7 @@ pub use self::error::NativeError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
 use self::idempotency::ShardedCache;
+pub use self::leases::LeaseService;
 use crate::call_info::Deadline;
 use crate::decide::{ActiveConfig, CallOptions, CallSource, DecideError, Decider};
 use crate::error::CallError;
@@ -103,8 +106,8 @@ impl NativeApi {
     }
 
     /// Whether an answer may have to wait for other nodes.
-    fn is_replicated(&self) -> bool {
-        self.shared.decider.ledger().is_replicated()
+    fn may_wait(&self) -> bool {
+        self.shared.decider.may_wait()
     }
 
     /// One check of a batch or stream, whose own timeout runs from the given time.
@@ -146,6 +149,12 @@ impl NativeApi {
         message: &CheckRequest,
         call: CallContext<'_>,
     ) -> Result<CheckResponse, NativeError> {
+        if self.shared.decider.nodes().is_some()
+            && self.needs_node(message)
+            && let Some(relayed) = self.relay(message, call)
+        {
+            return relayed.await;
+        }
         let subject = message.subject.as_ref();
         self.authorize_inline(subject, call)?;
         // A retry has a shorter timeout but is the same request.
@@ -193,6 +202,9 @@ impl NativeApi {
         message: &PeekRequest,
         call: CallContext<'_>,
     ) -> Result<CheckResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         let subject = message.subject.as_ref();
         self.authorize_inline(subject, call)?;
         self.with_request(subject, message.hits, call, async |active, request| {

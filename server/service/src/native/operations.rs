@@ -36,6 +36,9 @@ impl NativeApi {
         message: &ReserveRequest,
         call: CallContext<'_>,
     ) -> Result<ReserveResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         self.authorize_inline(message.subject.as_ref(), call)?;
         if message.hits == Some(0) {
             let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
@@ -90,6 +93,9 @@ impl NativeApi {
         message: &CommitRequest,
         call: CallContext<'_>,
     ) -> Result<CommitResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         let (id, hits) = (parse_id(&message.reservation)?, message.hits);
         let max = tollgate_core::descriptor::HITS_ADDEND_MAX;
         if hits > max {
@@ -120,6 +126,9 @@ impl NativeApi {
         message: &CancelRequest,
         call: CallContext<'_>,
     ) -> Result<CancelResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         let id = parse_id(&message.reservation)?;
         let execute = |options| async {
             self.check_deadline(call)?;
@@ -144,6 +153,9 @@ impl NativeApi {
         message: &RefundRequest,
         call: CallContext<'_>,
     ) -> Result<CheckResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         let caller = self.authorize(Permission::Refund, call)?;
         self.authorize_inline(message.subject.as_ref(), call)?;
         let execute = |options| self.execute_refund(message, &caller, call, options);
@@ -190,6 +202,9 @@ impl NativeApi {
         message: &ResetRequest,
         call: CallContext<'_>,
     ) -> Result<ResetResponse, NativeError> {
+        if let Some(relayed) = self.relay(message, call) {
+            return relayed.await;
+        }
         let caller = self.authorize(Permission::Reset, call)?;
         let subject = message.subject.as_ref();
         self.authorize_inline(subject, call)?;

@@ -104,7 +104,7 @@ impl<S> ResponseStream<S> {
 
     /// Starts a check and returns its response if that is ready immediately.
     fn start_check(&mut self, request: CheckStreamRequest) -> Option<CheckStreamResponse> {
-        if !self.native.is_replicated() {
+        if !self.native.may_wait() {
             let id = request.id;
             let reply = run_check(&self.native, self.authorization.as_ref(), request);
             return Some(reply.now_or_never().unwrap_or_else(|| {

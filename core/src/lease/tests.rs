@@ -1,0 +1,187 @@
+//! Single steps of the protocol, on a shard and a slice.
+
+use std::time::Duration;
+
+use super::*;
+use crate::command::{ChargeOp, HashSlot, LeaseOp};
+use crate::descriptor::Charge;
+use crate::key::{DomainTag, Key};
+use crate::limit::{Mode, Unit};
+use crate::store::{Bounds, Shard};
+use crate::time::{LogTime, Monotonic, Now, Wall};
+
+const ALGORITHMS: [Algorithm; 3] =
+    [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 1_000 }];
+
+fn at(millis: u64) -> Now {
+    let nanos = millis * 1_000_000;
+    Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
+}
+
+fn local(millis: u64) -> Monotonic {
+    Monotonic::from_nanos(millis * 1_000_000)
+}
+
+/// A shard with one bucket of 1,000 hits a day.
+struct Ledger {
+    shard: Shard,
+    op: ChargeOp,
+    mode: Mode,
+}
+
+impl Ledger {
+    fn new(algorithm: Algorithm) -> Self {
+        let op = ChargeOp {
+            key: Key::from_halves(1, 1),
+            slot: HashSlot(0),
+            quota: Quota { algorithm, ..Quota::per_unit(1_000, Unit::Day) },
+            charge: Charge::Hits(0),
+            domain: DomainTag(1),
+            text: "key".into(),
+            shadow: false,
+            quota_mode: false,
+        };
+        let shard = Shard::new(Bounds { keys_max: 1, bytes_max: 1 << 20 });
+        Self { shard, op, mode: Mode::Leased }
+    }
+
+    fn renew(&mut self, renewal: Renewal, millis: u64) -> Option<Grant> {
+        let lease = LeaseOp { op: self.op.clone(), mode: self.mode, holder: "a".into(), renewal };
+        self.shard.renew_lease(&lease, at(millis))
+    }
+
+    /// Charges exactly, and returns what remains unless that is over.
+    fn charge(&mut self, hits: u64, millis: u64) -> Option<u32> {
+        let op = ChargeOp { charge: Charge::Hits(hits), ..self.op.clone() };
+        let outcome = self.shard.charge(&op, &[], at(millis)).unwrap();
+        (!outcome.over).then_some(outcome.remaining)
+    }
+
+    fn totals(&self) -> LeaseTotals {
+        self.shard.leases().totals[&self.op.domain]
+    }
+}
+
+fn wanting(want: u64) -> Renewal {
+    Renewal { id: LeaseId { holder: 1, number: 1 }, seq: 1, spent: 0, returned: 0, want }
+}
+
+#[test]
+fn leased_hits_count_until_returned() {
+    for algorithm in ALGORITHMS {
+        let mut ledger = Ledger::new(algorithm);
+        assert_eq!(ledger.renew(wanting(100), 0).unwrap().held, 100);
+        assert_eq!(ledger.charge(901, 1), None);
+        assert_eq!(ledger.charge(1, 1), Some(899));
+        let report = Renewal { seq: 2, spent: 30, returned: 70, ..wanting(0) };
+        for _repeated in 0..2 {
+            assert_eq!(ledger.renew(report, 2).unwrap().held, 0);
+            assert_eq!(ledger.charge(0, 2), Some(969));
+        }
+        let expected = LeaseTotals { granted: 100, spent: 30, returned: 70, expired: 0, lapsed: 0 };
+        assert_eq!(ledger.totals(), expected);
+    }
+}
+
+#[test]
+fn unreported_hits_count_as_spent() {
+    for algorithm in ALGORITHMS {
+        let mut ledger = Ledger::new(algorithm);
+        ledger.renew(wanting(100), 0);
+        ledger.shard.expire_leases(at(2_000));
+        assert!(ledger.shard.leases().by_key.is_empty());
+        ledger.renew(Renewal { seq: 2, returned: 100, ..wanting(0) }, 2_001);
+        assert_eq!((ledger.charge(0, 2_001), ledger.totals().expired), (Some(900), 100));
+    }
+}
+
+#[test]
+fn holder_gets_only_its_share() {
+    let mut ledger = Ledger::new(Algorithm::FixedWindow);
+    assert_eq!(ledger.renew(wanting(u64::MAX), 0).unwrap().held, 500);
+    let second = Renewal { id: LeaseId { holder: 2, number: 1 }, ..wanting(u64::MAX) };
+    assert_eq!(ledger.renew(second, 0).unwrap().held, 250);
+    let recalled = ledger.renew(wanting(u64::MAX), 1).unwrap();
+    assert_eq!((recalled.held, recalled.keep), (500, 250));
+}
+
+#[test]
+fn lowered_limit_recalls_and_counts() {
+    for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
+        let mut ledger = Ledger::new(algorithm);
+        ledger.renew(wanting(100), 0);
+        ledger.op.quota.limit = 10;
+        let grant = ledger.renew(Renewal { seq: 2, spent: 50, ..wanting(100) }, 1).unwrap();
+        assert!(grant.keep == 0 && grant.retry_after.is_some(), "{grant:?}");
+        ledger.op.quota.limit = 1_000;
+        assert_eq!(ledger.charge(0, 2), Some(900));
+    }
+}
+
+#[test]
+fn last_hits_are_not_leased() {
+    for (mode, left, is_leased) in
+        [(Mode::Auto, 50, true), (Mode::Auto, 49, false), (Mode::Leased, 16, true)]
+            .into_iter()
+            .chain([(Mode::Leased, 15, false), (Mode::Exact, 999, false)])
+    {
+        let mut ledger = Ledger { mode, ..Ledger::new(Algorithm::FixedWindow) };
+        ledger.charge(1_000 - left, 0);
+        assert_eq!(ledger.renew(wanting(5), 0).unwrap().keep > 0, is_leased, "{mode:?} {left}");
+    }
+}
+
+#[test]
+fn full_store_keeps_spent_hits() {
+    let mut ledger = Ledger::new(Algorithm::FixedWindow);
+    ledger.shard.set_bounds(Bounds { keys_max: 0, bytes_max: 0 });
+    ledger.renew(wanting(100), 0);
+    ledger.renew(Renewal { seq: 2, spent: 100, ..wanting(0) }, 1);
+    assert_eq!((ledger.shard.keys(), ledger.charge(0, 1)), (0, Some(900)));
+    ledger.shard.set_bounds(Bounds { keys_max: 1, bytes_max: 1 << 20 });
+    ledger.shard.expire_leases(at(2));
+    assert_eq!((ledger.shard.keys(), ledger.charge(0, 2)), (1, Some(900)));
+}
+
+/// A slice that was granted 100 hits, for a renewal sent at zero and answered after a second.
+fn granted_slice() -> Slice {
+    let mut slice = Slice::new(LeaseId::default(), local(0));
+    let seq = slice.renew(local(0)).seq;
+    let grant = Grant { held: 100, keep: 100, term: TERM, interval: INTERVAL_MAX, ..Grant::NONE };
+    slice.finish(seq, Some(&grant), local(1_000));
+    slice
+}
+
+#[test]
+fn term_counts_from_the_send() {
+    let mut slice = granted_slice();
+    assert_eq!(slice.spend(1, local(1_977)), Spend::Allowed { remaining: 99 });
+    assert_eq!(slice.spend(1, local(1_978)), Spend::Miss);
+}
+
+#[test]
+fn sublease_ends_with_its_slice() {
+    let mut slice = granted_slice();
+    let grant = slice.split(&wanting(80), "child", local(1_500)).unwrap();
+    assert_eq!((grant.held, grant.term), (50, Duration::from_millis(478)));
+    assert_eq!(slice.spend(51, local(1_500)), Spend::Miss);
+    assert_eq!(slice.renew(local(1_978)).spent, 50);
+}
+
+#[test]
+fn only_forward_steps_reach_holders() {
+    let wall = |millis: u64| Wall::from_nanos(millis * 1_000_000);
+    let clock = HolderClock::new(local(0), wall(9_000));
+    assert_eq!(clock.now(local(10), wall(10)), local(10));
+    assert_eq!(clock.now(local(20), wall(5_020)), local(5_020));
+    assert_eq!(clock.now(local(30), wall(30)), local(5_030));
+}
+
+#[test]
+fn only_frequent_keys_are_hot() {
+    let mut table = SliceTable::<()>::new(LeaseId::default(), 1);
+    assert!((0..10).all(|second| !table.is_hot(1, local(second * 1_000))));
+    assert!((0..100_000).all(|key| !table.is_hot(key << 32, local(20_000))));
+    let heat: Vec<_> = (0..6).map(|_| table.is_hot(1, local(30_000))).collect();
+    assert_eq!(heat, [false, false, false, false, true, true]);
+}

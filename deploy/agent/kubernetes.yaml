@@ -1,0 +1,69 @@
+# A service with an agent as its sidecar: see README.md.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: tollgate-agent}
+data:
+  tollgate.yaml: |
+    # Kubernetes ends a sidecar after the service, so nobody needs a notice.
+    node: {drain_notice: 0s}
+    agent:
+      # The headless Service: its name stands for all nodes that are ready.
+      nodes: ["tollgate.tollgate.svc:8081"]
+      token: "${file:/run/secrets/tollgate/token}"
+      # The kubelet and Prometheus come from outside.
+      admin: {address: "[::]:6070"}
+    # As at the nodes, whose numbers count.
+    limits:
+      per-ip: {by: [ip], rate: 600/m, burst: 60, mode: auto}
+    telemetry: {log_format: json}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: api}
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app.kubernetes.io/name: api}
+  template:
+    metadata:
+      # The nodes' NetworkPolicy admits callers.
+      labels: {app.kubernetes.io/name: api, tollgate-role: caller}
+    spec:
+      enableServiceLinks: false
+      securityContext: {fsGroup: 65532}
+      initContainers:
+        - name: tollgate-agent
+          image: tollgate:0.1.0
+          # A sidecar: it is ready before the service starts, and returns its leases after it ends.
+          restartPolicy: Always
+          args: [agent, --config, /etc/tollgate/tollgate.yaml]
+          ports:
+            - {name: agent-admin, containerPort: 6070}
+          startupProbe:
+            httpGet: {path: /readyz, port: agent-admin}
+            periodSeconds: 1
+          livenessProbe:
+            httpGet: {path: /livez, port: agent-admin}
+            periodSeconds: 10
+          resources:
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 65532
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: run, mountPath: /run/tollgate}
+            - {name: config, mountPath: /etc/tollgate, readOnly: true}
+            - {name: token, mountPath: /run/secrets/tollgate, readOnly: true}
+      containers:
+        # Your service, which calls 127.0.0.1:8081.
+        - name: api
+          image: caddy:2.11.2-alpine
+          command: [caddy, respond, --listen, ":8080", "the API"]
+      volumes:
+        - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+        - {name: config, configMap: {name: tollgate-agent}}
+        - {name: token, secret: {secretName: tollgate-agent, defaultMode: 0440}}

@@ -1,0 +1,126 @@
+//! The protocol between agents and nodes, package `tollgate.agent.v1`, and its messages to core
+//! types and back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use generated::*;
+use tollgate_core::decision::{self, Code, CurrentLimit, Decision};
+use tollgate_core::descriptor::{self as core, Charge, Entry, Override};
+use tollgate_core::limit::Quota;
+use tollgate_core::time::{Now, saturating_nanos};
+
+use self::descriptor::{Charge as WireCharge, LimitOverride};
+use crate::{Bounds, v1};
+
+#[expect(missing_docs, clippy::too_many_lines, reason = "the .proto file holds the words")]
+mod generated {
+    include!("generated/tollgate.agent.v1.rs");
+}
+
+/// Records in one call.
+pub const RECORDS_MAX: usize = 2_048;
+
+/// An inline limit has no form here: agents relay such calls as they are.
+impl From<&core::Descriptor<'_>> for Descriptor {
+    fn from(descriptor: &core::Descriptor<'_>) -> Self {
+        let entry =
+            |entry: &Entry<'_>| v1::Entry { key: entry.key.into(), value: entry.value.into() };
+        let limit_override = match descriptor.limit_override {
+            Some(Override::PerUnit { requests_per_unit, unit }) => {
+                Some(LimitOverride::PerUnit((&Quota::per_unit(requests_per_unit, unit)).into()))
+            }
+            Some(Override::Tier(quota)) => Some(LimitOverride::Tier((&quota).into())),
+            Some(Override::Inline(_)) | None => None,
+        };
+        let charge = descriptor.charge.map(|charge| match charge {
+            Charge::Hits(hits) => WireCharge::Hits(hits),
+            Charge::Refund(hits) => WireCharge::Refund(hits),
+        });
+        Self { entries: descriptor.entries.iter().map(entry).collect(), limit_override, charge }
+    }
+}
+
+impl Descriptor {
+    /// Its entries; `None` if they exceed the bounds.
+    pub fn read_entries(&self, bounds: &Bounds) -> Option<Vec<Entry<'_>>> {
+        let fits = |entry: &v1::Entry| {
+            entry.key.len() <= bounds.key_bytes_max && entry.value.len() <= bounds.value_bytes_max
+        };
+        let entries =
+            self.entries.iter().map(|entry| Entry { key: &entry.key, value: &entry.value });
+        let is_valid = self.entries.len() <= bounds.entries_max && self.entries.iter().all(fits);
+        is_valid.then(|| entries.collect())
+    }
+
+    /// The core's descriptor, with the result of [`Self::read_entries`]; `None` if it is invalid.
+    pub fn read<'a>(&self, entries: &'a [Entry<'a>]) -> Option<core::Descriptor<'a>> {
+        let limit_override = match self.limit_override {
+            Some(LimitOverride::PerUnit(quota)) => {
+                let Quota { limit, window, .. } = quota.try_into().ok()?;
+                Some(Override::PerUnit { requests_per_unit: limit, unit: window.whole_unit()? })
+            }
+            Some(LimitOverride::Tier(quota)) => Some(Override::Tier(quota.try_into().ok()?)),
+            None => None,
+        };
+        let charge = self.charge.map(|charge| match charge {
+            WireCharge::Hits(hits) => Charge::Hits(hits),
+            WireCharge::Refund(hits) => Charge::Refund(hits),
+        });
+        Some(core::Descriptor { entries, limit_override, charge })
+    }
+}
+
+impl DecideResponse {
+    /// The response for a decision taken at `at`.
+    pub fn new(decision: &Decision<'_>, at: Now) -> Self {
+        let status = |status: &decision::Status<'_>| Status {
+            allowed: status.code == Code::Ok,
+            quota: status.current.map(|current| (&current.quota).into()),
+            name: status
+                .current
+                .and_then(|it| it.name)
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            reset_after: status.current.map_or(0, |current| saturating_nanos(current.reset_after)),
+            remaining: status.remaining,
+            available: status.available,
+            quota_mode: status.quota_mode,
+        };
+        Self {
+            error: String::new(),
+            allowed: decision.overall == Code::Ok,
+            shadowed: decision.shadowed,
+            exceeds_limit: decision.exceeds_limit,
+            retry_after: decision.retry_after.map(saturating_nanos),
+            statuses: decision.statuses.iter().map(status).collect(),
+            at: Some(at.into()),
+        }
+    }
+
+    /// The decision and its time; `None` if it is invalid. Statuses borrow their names from the
+    /// reader's configuration, through `find_name`.
+    pub fn read<'a>(
+        &self,
+        find_name: impl Fn(&str) -> Option<&'a Arc<str>>,
+    ) -> Option<(Decision<'a>, Now)> {
+        let code = |allowed| if allowed { Code::Ok } else { Code::OverLimit };
+        let status = |status: &Status| {
+            let Status { remaining, available, quota_mode, .. } = *status;
+            let (name, reset_after) =
+                (find_name(&status.name), Duration::from_nanos(status.reset_after));
+            let quota = status.quota.map(Quota::try_from).transpose().ok()?;
+            let current = quota.map(|quota| CurrentLimit { quota, name, reset_after });
+            let code = code(status.allowed);
+            Some(decision::Status { code, current, remaining, available, quota_mode })
+        };
+        let decision = Decision {
+            overall: code(self.allowed),
+            shadowed: self.shadowed,
+            statuses: self.statuses.iter().map(status).collect::<Option<_>>()?,
+            retry_after: self.retry_after.map(Duration::from_nanos),
+            exceeds_limit: self.exceeds_limit,
+        };
+        Some((decision, self.at?.into()))
+    }
+}

@@ -1,0 +1,77 @@
+//! The settings of a sidecar, and the configuration that its process runs by.
+
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tollgate_api::role::Permission;
+use tollgate_edge::Service;
+
+use crate::{BearerToken, Config, Listeners, Node, nodes_without_tls};
+
+/// The settings of `tollgate agent`.
+#[derive(Clone, Debug)]
+pub struct Agent {
+    /// The nodes' decide listeners; without endpoints if the file is not for an agent.
+    pub nodes: Arc<Service>,
+    /// The token for the nodes, or why it could not be read, which matters only to an agent.
+    pub token: Result<Option<BearerToken>, String>,
+    /// Where it serves its callers.
+    pub address: SocketAddr,
+    /// A Unix socket that is served instead.
+    pub socket: Option<PathBuf>,
+    /// Where it serves probes and metrics.
+    pub admin: SocketAddr,
+    /// Whether its callers may lease.
+    pub grants_leases: bool,
+    /// How long cached records count without contact to a node; `None` for ever.
+    pub staleness_max: Option<Duration>,
+}
+
+impl Agent {
+    /// A warning if it calls remote nodes in plaintext.
+    pub fn warning(&self) -> Option<String> {
+        nodes_without_tls(&self.nodes).map(|_| {
+            "the agent calls nodes over the network without TLS: its token and its callers' \
+             descriptors travel in the clear; set agent.tls"
+                .to_owned()
+        })
+    }
+}
+
+impl PartialEq for Agent {
+    fn eq(&self, other: &Self) -> bool {
+        self.nodes.endpoints == other.nodes.endpoints
+            && self.nodes.tls.is_some() == other.nodes.tls.is_some()
+            && self.token == other.token
+            && (self.address, &self.socket, self.admin)
+                == (other.address, &other.socket, other.admin)
+            && (self.grants_leases, self.staleness_max)
+                == (other.grants_leases, other.staleness_max)
+    }
+}
+
+impl Config {
+    /// The configuration of an agent's process: this one's rules, with the agent's listeners, one
+    /// worker unless more are set, and neither a cluster nor stored state.
+    pub fn for_agent(&self) -> Self {
+        let agent = &self.agent;
+        let listeners = Listeners {
+            decide: Some(agent.address),
+            decide_socket: agent.socket.clone(),
+            decide_permissions: agent
+                .grants_leases
+                .then_some(Permission::Lease)
+                .into_iter()
+                .collect(),
+            http: None,
+            admin: agent.admin,
+            ..Self::empty().listeners
+        };
+        let workers = self.node.workers.or(Some(NonZeroUsize::MIN));
+        let node = Node { workers, data: None, ..self.node.clone() };
+        Self { node, listeners, cluster: None, ..self.clone() }
+    }
+}

@@ -1,0 +1,38 @@
+//! Tests of `mode` and of the section `agent`.
+
+use super::*;
+
+fn read(text: &str) -> Result<Config, String> {
+    Config::parse("t.yaml", text, Path::new("")).map_err(|report| report.to_string())
+}
+
+#[test]
+fn lease_errors_name_position_and_cause() {
+    for (text, expected) in [
+        ("limits: {a: {rate: 5/50ms, mode: auto}}", "1:34: limits.a.mode: leases need a window"),
+        ("limits: {a: {rate: 5/s, cold_start: spent, mode: leased}}", "only a fixed window"),
+        ("limits: {a: {rate: 5/s, mode: fast}}", "expected `exact`, `leased` or `auto`"),
+        ("agent: {address: '0.0.0.0:8081'}", "1:18: agent.address: an agent checks no caller's"),
+        ("agent: {nodes: [tollgate]}", "agent.nodes[0]"),
+        ("agent: {token: tg_secret}", "agent.token: expected `${file:PATH}` or `${env:NAME}`"),
+        ("listeners: {decide: {lease_from: [office]}}", "listeners.decide.lease_from[0]"),
+    ] {
+        let report = read(text).unwrap_err();
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
+fn only_agents_need_their_token() {
+    let config = read("agent: {nodes: ['a:1'], token: '${file:missing}'}").unwrap();
+    assert!(config.agent.token.is_err());
+}
+
+#[test]
+fn agent_ignores_the_nodes_listeners() {
+    let text = "listeners: {decide: {permissions: [reset]}, edge: {address: '[::]:8000'}}";
+    let listeners = read(text).unwrap().for_agent().listeners;
+    assert_eq!(listeners.decide, Some(([127, 0, 0, 1], 8081).into()));
+    assert_eq!((listeners.http, listeners.edge), (None, None));
+    assert_eq!(listeners.decide_permissions, PermissionSet::NONE);
+}

@@ -1,0 +1,139 @@
+//! An agent's cache of the records that its callers use: API keys and revocations.
+//!
+//! Lookups cannot wait, so one that misses is noted for its task, whose result is then void: the
+//! task fetches what it missed and starts again. A background task keeps the entries current.
+
+use std::cell::RefCell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quick_cache::sync::Cache;
+use tollgate_auth::ApiKeyStore as _;
+use tollgate_proto::agent::{self, KnownRecord, ReadRecordsRequest, ReadRecordsResponse};
+use tollgate_raft::meta::Record;
+
+use super::Registry;
+use super::record_key::RecordKind;
+
+/// Cached records, absent ones included: about 5 MiB.
+const RECORDS_MAX: usize = 16_384;
+
+tokio::task_local! {
+    static MISSES: RefCell<Vec<Bytes>>;
+}
+
+/// Records by key.
+pub struct RecordCache {
+    entries: Cache<Bytes, Entry>,
+    /// Both are true until a node has answered, so that no lookup is skipped.
+    has_imported_keys: AtomicBool,
+    has_revocations: AtomicBool,
+    /// Takes the place of the configured staleness bound.
+    pub(super) staleness_max: Option<Duration>,
+}
+
+#[derive(Clone)]
+struct Entry {
+    /// `None` if the node has no such record.
+    record: Option<Record>,
+    /// The revision of all records when the node last confirmed it.
+    confirmed: u64,
+}
+
+impl RecordCache {
+    /// An empty cache that counts for so long without a node.
+    pub fn new(staleness_max: Option<Duration>) -> Self {
+        let (has_imported_keys, has_revocations) = (true.into(), true.into());
+        Self { entries: Cache::new(RECORDS_MAX), has_imported_keys, has_revocations, staleness_max }
+    }
+
+    /// Runs `lookups`. Its result counts only if the returned request is empty.
+    pub async fn track_misses<T>(lookups: impl Future<Output = T>) -> (T, ReadRecordsRequest) {
+        let tracked = async { (lookups.await, MISSES.with(RefCell::take)) };
+        let (result, keys) = MISSES.scope(RefCell::default(), tracked).await;
+        let unknown = |key: Bytes| KnownRecord { key: key.into(), revision: 0 };
+        (result, ReadRecordsRequest { records: keys.into_iter().map(unknown).collect() })
+    }
+
+    /// The entries that were not confirmed at this revision.
+    pub fn unconfirmed(&self, revision: u64) -> Vec<KnownRecord> {
+        let unconfirmed = self.entries.iter().filter(|(_, entry)| entry.confirmed != revision);
+        let known = |(key, entry): (Bytes, Entry)| KnownRecord {
+            key: key.into(),
+            revision: entry.record.as_ref().map_or(0, Record::revision),
+        };
+        unconfirmed.map(known).collect()
+    }
+
+    /// Stores a node's response to `request`.
+    pub fn store(&self, request: &ReadRecordsRequest, response: &ReadRecordsResponse) {
+        self.has_imported_keys.store(response.has_imported_keys, Ordering::Relaxed);
+        self.has_revocations.store(response.has_revocations, Ordering::Relaxed);
+        for (known, found) in request.records.iter().zip(&response.records) {
+            let record = match found.revision {
+                0 => None,
+                revision if revision == known.revision => {
+                    let cached = self.entries.peek(&*known.key).and_then(|entry| entry.record);
+                    // It was evicted or replaced meanwhile.
+                    let Some(same) = cached.filter(|it| it.revision() == revision) else {
+                        continue;
+                    };
+                    Some(same)
+                }
+                revision => Some(Record::new(&known.key, &found.value, revision)),
+            };
+            self.entries
+                .insert(known.key.clone().into(), Entry { record, confirmed: response.revision });
+        }
+    }
+
+    pub(super) fn find(&self, key: &[u8]) -> Option<Record> {
+        let entry = self.entries.get(key);
+        if entry.is_none() {
+            // Outside a tracked task, as for `explain`, a miss reads as absent.
+            let _ = MISSES.try_with(|misses| misses.borrow_mut().push(Bytes::copy_from_slice(key)));
+        }
+        entry?.record
+    }
+
+    pub(super) fn may_have(&self, kind: RecordKind) -> bool {
+        match kind {
+            RecordKind::Imported => self.has_imported_keys.load(Ordering::Relaxed),
+            RecordKind::Revocation => self.has_revocations.load(Ordering::Relaxed),
+            _ => true,
+        }
+    }
+}
+
+impl Registry {
+    /// A node's response to an agent; `None` while this node may lack records. Records other than
+    /// API keys and revocations read as absent.
+    pub fn read_records(&self, request: &ReadRecordsRequest) -> Option<ReadRecordsResponse> {
+        use RecordKind::{ApiKey, Imported, Revocation};
+        // The age first, so that the records are at least that new. A node that is configured by
+        // the environment has no store, and never any records.
+        let age = match self.has_store() {
+            true => self.age(self.now()).filter(|_| !self.is_removed())?,
+            false => Duration::ZERO,
+        };
+        let records = self.records();
+        let read = |known: &KnownRecord| {
+            let is_shared =
+                matches!(RecordKind::from_key(&known.key), Some(ApiKey | Imported | Revocation));
+            let Some(record) = records.get(&known.key).filter(|_| is_shared) else {
+                return agent::Record::default();
+            };
+            let value = if record.revision() == known.revision { &[] } else { record.value() };
+            agent::Record { revision: record.revision(), value: value.to_vec() }
+        };
+        let has = |kind: RecordKind| records.with_prefix(kind.prefix()).next().is_some();
+        Some(ReadRecordsResponse {
+            records: request.records.iter().map(read).collect(),
+            revision: records.revision(),
+            age: tollgate_core::time::saturating_nanos(age),
+            has_imported_keys: has(Imported),
+            has_revocations: has(Revocation),
+        })
+    }
+}

@@ -1,0 +1,10 @@
+//! What nodes and agents (sidecars) exchange, beside decisions (`decide/forward.rs`).
+//!
+//! `server.rs` is the node's end of `tollgate.agent.v1`. `records.rs` keeps an agent's cache of API
+//! keys and revocations current, and checks the health of its node.
+
+mod records;
+mod server;
+
+pub use self::records::RecordFollower;
+pub use self::server::AgentService;

@@ -1,0 +1,151 @@
+//! The node's side of `tollgate.agent.v1`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::AUTHORIZATION;
+use tollgate_api::role::{ListenerPermissions, Permission};
+use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
+use tollgate_core::plan::Plan;
+use tollgate_proto::agent::agents_server::Agents;
+use tollgate_proto::agent::{
+    self, DecideRequest, DecideResponse, RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse,
+    RenewRequest, RenewResponse, RenewResult,
+};
+use tollgate_proto::v1::RENEWALS_MAX;
+use tollgate_registry::Registry;
+use tollgate_runtime::time_slice;
+use tollgate_telemetry::activity::Api;
+use tollgate_telemetry::catch_panic::catch_panic_async;
+use tonic::{Request, Response, Status};
+
+use crate::decide::{CallOptions, CallSource, DecideError, LeaseRequest};
+use crate::native::{NativeError, Shared};
+
+/// Serves agents.
+#[derive(Clone)]
+pub struct AgentService {
+    shared: Shared,
+    registry: Arc<Registry>,
+    listener: ListenerPermissions,
+}
+
+impl AgentService {
+    /// The service of one listener.
+    pub const fn new(
+        shared: Shared,
+        registry: Arc<Registry>,
+        listener: ListenerPermissions,
+    ) -> Self {
+        Self { shared, registry, listener }
+    }
+
+    fn authorize<M>(&self, request: &Request<M>) -> Result<(), NativeError> {
+        let credential = request.metadata().as_ref().get(AUTHORIZATION);
+        self.shared.access.authorize(Permission::Agent, credential, self.listener)?;
+        Ok(())
+    }
+
+    /// The entries of each descriptor; `None` beyond this node's bounds.
+    fn entries<'m>(
+        &self,
+        domain: &str,
+        descriptors: &'m [agent::Descriptor],
+    ) -> Option<Vec<Vec<Entry<'m>>>> {
+        let bounds = &self.shared.bounds;
+        let is_valid = domain != INLINE_DOMAIN
+            && domain.len() <= bounds.domain_bytes_max
+            && descriptors.len() <= bounds.descriptors_max;
+        descriptors.iter().map(|one| one.read_entries(bounds).filter(|_| is_valid)).collect()
+    }
+}
+
+fn descriptors<'e>(
+    descriptors: &[agent::Descriptor],
+    entries: &'e [Vec<Entry<'e>>],
+) -> Option<Vec<Descriptor<'e>>> {
+    descriptors.iter().zip(entries).map(|(one, entries)| one.read(entries)).collect()
+}
+
+fn malformed() -> Status {
+    Status::invalid_argument("the request is malformed, or beyond a bound of this node")
+}
+
+#[tonic::async_trait]
+impl Agents for AgentService {
+    async fn decide(
+        &self,
+        request: Request<DecideRequest>,
+    ) -> Result<Response<DecideResponse>, Status> {
+        self.authorize(&request)?;
+        let (message, decider) = (request.get_ref(), &self.shared.decider);
+        time_slice::wait_if_large(message.descriptors.len()).await;
+        let entries = self.entries(&message.domain, &message.descriptors).ok_or_else(malformed)?;
+        let descriptors = &descriptors(&message.descriptors, &entries).ok_or_else(malformed)?;
+        let request =
+            CoreRequest { domain: &message.domain, descriptors, hits_addend: message.hits_addend };
+        let deadline =
+            Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
+        let source = Some(CallSource { api: Api::Native, parent: None });
+        let (active, options) =
+            (decider.active(), CallOptions { deadline, idempotency_key: None, source });
+        let decide = async {
+            let checked = decider.check(&active, &request, options).await?;
+            Ok(DecideResponse::new(&checked.decision, checked.now))
+        };
+        // A broken call would look like a lost node, and `on_unavailable` would apply.
+        let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
+        let failed = |error: DecideError| DecideResponse {
+            error: error.reason().to_owned(),
+            ..Default::default()
+        };
+        Ok(Response::new(response.unwrap_or_else(failed)))
+    }
+
+    async fn renew(
+        &self,
+        request: Request<RenewRequest>,
+    ) -> Result<Response<RenewResponse>, Status> {
+        self.authorize(&request)?;
+        let RenewRequest { holder, leases } = request.get_ref();
+        if leases.len() > RENEWALS_MAX {
+            return Err(malformed());
+        }
+        // An invalid descriptor reads as none, and so gets no lease.
+        let own = |lease: &'_ agent::DescriptorRenewal| -> Vec<agent::Descriptor> {
+            lease.descriptor.iter().cloned().collect()
+        };
+        let wire: Vec<_> = leases.iter().map(own).collect();
+        let entries = leases.iter().zip(&wire).map(|(lease, one)| self.entries(&lease.domain, one));
+        let entries: Vec<_> = entries.map(Option::unwrap_or_default).collect();
+        let read = wire.iter().zip(&entries).map(|(one, entries)| descriptors(one, entries));
+        let read: Vec<_> = read.map(Option::unwrap_or_default).collect();
+        let active = self.shared.decider.snapshot();
+        let requests = leases.iter().zip(&read).map(|(lease, descriptors)| {
+            let request = CoreRequest { domain: &lease.domain, descriptors, hits_addend: 1 };
+            let plan = Plan::new(&active.limits, &request);
+            let index =
+                (plan.operations.len() == lease.count as usize).then_some(lease.index as usize);
+            LeaseRequest { request, plan, index, renewal: lease.renewal.unwrap_or_default().into() }
+        });
+        let mut requests: Vec<_> = requests.collect();
+        let grants = self.shared.decider.grant_leases(holder, &mut requests).await;
+        let results = grants.into_iter().zip(&requests).map(|(grant, request)| RenewResult {
+            grant: grant.map(Into::into),
+            quota: request.operation().map(|operation| (&operation.quota).into()),
+        });
+        Ok(Response::new(RenewResponse { results: results.collect() }))
+    }
+
+    async fn read_records(
+        &self,
+        request: Request<ReadRecordsRequest>,
+    ) -> Result<Response<ReadRecordsResponse>, Status> {
+        self.authorize(&request)?;
+        if request.get_ref().records.len() > RECORDS_MAX {
+            return Err(malformed());
+        }
+        let response = self.registry.read_records(request.get_ref()).map(Response::new);
+        response.ok_or_else(|| Status::unavailable("the node has no contact with its cluster"))
+    }
+}

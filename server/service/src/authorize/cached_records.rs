@@ -1,0 +1,39 @@
+//! Authorization in an agent, which has only the API keys and revocations that it has fetched.
+
+use tollgate_auth::{AuthRequest, Authorizer, Denial, DenialKind, Verdict};
+use tollgate_core::time::Monotonic;
+use tollgate_registry::RecordCache;
+
+use super::{AuthzService, early_denial};
+use crate::decide::NodeClient;
+
+/// Evaluations of one request. An imported key takes two fetches, and a token beside it one more.
+const ROUNDS_MAX: usize = 5;
+
+impl AuthzService {
+    /// Evaluates a request until no lookup misses the cache. A verdict that lacked a record is never
+    /// used, because a missing revocation would read as none.
+    pub(super) async fn authorize_cached<'a>(
+        &self,
+        nodes: &NodeClient,
+        routes: &'a Authorizer,
+        newest: &'a Authorizer,
+        request: &'a AuthRequest<'a>,
+        deadline: Option<Monotonic>,
+    ) -> Verdict<'a> {
+        for _ in 0..ROUNDS_MAX {
+            let evaluation = routes.authorize_with(newest, request, self.decider.clock().wall());
+            let (verdict, missing) = RecordCache::track_misses(evaluation).await;
+            if missing.records.is_empty() {
+                return verdict;
+            }
+            let fetched =
+                nodes.read_records(&missing, self.decider.forward_timeout(deadline)).await;
+            match fetched.ok().zip(self.registry.as_ref().and_then(|it| it.record_cache())) {
+                Some((response, cache)) => cache.store(&missing, &response),
+                None => break,
+            }
+        }
+        early_denial(Denial::new(DenialKind::Unavailable, "no_node"))
+    }
+}

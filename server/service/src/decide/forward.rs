@@ -1,0 +1,55 @@
+//! An agent's exact decisions: a node takes them, by its own limits.
+
+use std::time::Duration;
+
+use tollgate_core::descriptor::Request;
+use tollgate_core::plan::Plan;
+use tollgate_core::time::{Monotonic, saturating_nanos};
+use tollgate_proto::agent::DecideRequest;
+
+use super::node_client::TIMEOUT_DEFAULT;
+use super::{ActiveConfig, ChargeResult, DecideError, Decider, NodeClient};
+
+/// The part of a caller's time that is kept for answering it, so that `on_unavailable` applies and
+/// not its own failure mode.
+const MARGIN_DIVISOR: u32 = 8;
+
+impl Decider {
+    /// How long an agent may wait for a node.
+    pub(crate) fn forward_timeout(&self, deadline: Option<Monotonic>) -> Duration {
+        let left = deadline.map(|deadline| deadline.since(self.clock.monotonic()));
+        left.map_or(TIMEOUT_DEFAULT, |left| TIMEOUT_DEFAULT.min(left - left / MARGIN_DIVISOR))
+    }
+
+    /// Has a node decide. That node counts the decision in its statistics, so there are no outcomes.
+    pub(super) async fn charge_at_node<'a>(
+        &self,
+        nodes: &NodeClient,
+        request: &Request<'_>,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        deadline: Option<Monotonic>,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        let timeout = self.forward_timeout(deadline);
+        let message = DecideRequest {
+            domain: request.domain.to_owned(),
+            descriptors: request.descriptors.iter().map(Into::into).collect(),
+            hits_addend: request.hits_addend,
+            timeout: saturating_nanos(timeout),
+        };
+        match nodes.decide(message, timeout).await {
+            Ok(response) => {
+                let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
+                let read = response.read(|name| names().find(|own| ***own == *name));
+                let (decision, now) = read.ok_or(DecideError::Internal)?;
+                Ok(ChargeResult { outcomes: Vec::new(), decision, now, is_replay: false })
+            }
+            // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
+            Err(error) if error.is_unavailable() && plan.domain.is_some() => {
+                let voters = u32::try_from(nodes.service().endpoints.len()).unwrap_or(u32::MAX);
+                self.charge_fallback(plan, active, voters, error)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

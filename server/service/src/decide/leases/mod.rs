@@ -1,0 +1,15 @@
+//! Leases in a node or an agent: it holds slices for its own decisions, and grants them to others.
+//!
+//! `spend.rs` decides from the slices of `holder.rs`,
+//! `renewer.rs` keeps the slices filled, `grant.rs` serves other holders, and
+//! `report.rs` shows operators the ledger's leases. The protocol is [`tollgate_core::lease`].
+
+mod grant;
+mod holder;
+mod renewer;
+mod report;
+mod spend;
+
+pub(crate) use grant::LeaseRequest;
+pub(super) use holder::LeaseHolder;
+pub use report::is_silent;

@@ -1,0 +1,104 @@
+//! Renews this process's leases in the background, in batches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+use tollgate_core::command::LeaseOp;
+use tollgate_core::lease::{Grant, INTERVAL_MAX, Renewal, round_gap};
+use tollgate_core::limit::Quota;
+use tollgate_proto::agent::DescriptorRenewal;
+use tollgate_proto::v1::RENEWALS_MAX;
+use tollgate_telemetry::metrics;
+
+use super::holder::{LeaseHolder, LeaseTarget};
+use crate::decide::Decider;
+
+/// How long the renewer sleeps without slices; a new one wakes it.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// A renewal on its way.
+struct Pending {
+    shard: usize,
+    hash: u64,
+    target: Arc<LeaseTarget>,
+    renewal: Renewal,
+}
+
+impl Decider {
+    /// Keeps this process's leases renewed. Never ends.
+    pub async fn renew_leases(&self) {
+        let Some(holder) = &self.holder else { return std::future::pending().await };
+        loop {
+            self.renew_due(holder).await;
+            let tables = || holder.shards.iter().map(|shard| shard.lock());
+            sleep(round_gap(tables().map(|shard| shard.table.len()).sum())).await;
+            let next = tables().filter_map(|shard| shard.table.next_renewal()).min();
+            let wait = next.map_or(IDLE, |next| next.since(holder.now(&*self.clock)));
+            if !wait.is_zero() {
+                let _ = timeout(wait, holder.wake.notified()).await;
+            }
+        }
+    }
+
+    /// Returns all leases, for a process that has answered its last call.
+    pub async fn return_leases(&self) {
+        let Some(holder) = &self.holder else { return };
+        // The second round returns what a renewal in flight was granted.
+        for _ in 0..2 {
+            holder.release_all(&*self.clock);
+            self.renew_due(holder).await;
+        }
+    }
+
+    async fn renew_due(&self, holder: &LeaseHolder) {
+        let mut due = Vec::new();
+        for (at, shard) in holder.shards.iter().enumerate() {
+            shard.lock().table.renew_due(holder.now(&*self.clock), |hash, leased, renewal| {
+                due.push(Pending { shard: at, hash, target: Arc::clone(&leased.target), renewal });
+            });
+        }
+        join_all(due.chunks(RENEWALS_MAX).map(|batch| self.renew_batch(holder, batch))).await;
+    }
+
+    async fn renew_batch(&self, holder: &LeaseHolder, batch: &[Pending]) {
+        let results = self.send_renewals(holder, batch).await;
+        let answered = results.iter().flatten().count().min(batch.len());
+        metrics::count_renewals(true, answered);
+        metrics::count_renewals(false, batch.len() - answered);
+        let (now, mut results) = (holder.now(&*self.clock), results.into_iter());
+        for Pending { shard, hash, renewal, .. } in batch {
+            let (result, mut shard) = (results.next().flatten(), holder.shards[*shard].lock());
+            let Some(entry) = shard.table.find_lease(*hash, renewal.id) else { continue };
+            entry.slice.finish(renewal.seq, result.as_ref().map(|(grant, _)| grant), now);
+            entry.subject.quota =
+                result.and_then(|(_, quota)| quota).unwrap_or(entry.subject.quota);
+        }
+    }
+
+    /// The grant of each renewal, with the quota if a node has named it.
+    async fn send_renewals(
+        &self,
+        holder: &LeaseHolder,
+        batch: &[Pending],
+    ) -> Vec<Option<(Grant, Option<Quota>)>> {
+        if let Some(nodes) = &self.nodes {
+            let lease = |Pending { target, renewal, .. }: &Pending| DescriptorRenewal {
+                renewal: Some((*renewal).into()),
+                ..target.descriptor.clone()
+            };
+            return nodes
+                .renew(&holder.name, batch.iter().map(lease).collect(), INTERVAL_MAX)
+                .await;
+        }
+        let lease = |Pending { target, renewal, .. }: &Pending| LeaseOp {
+            op: target.op.clone(),
+            mode: target.mode,
+            holder: holder.name.clone(),
+            renewal: *renewal,
+        };
+        let grants = self.renew_at_ledger(batch.iter().map(lease).collect()).await;
+        grants.into_iter().map(|grant| Some((grant?, None))).collect()
+    }
+}

@@ -1,0 +1,46 @@
+//! Turns the ledger's leases into metrics.
+
+use std::collections::BTreeMap;
+
+use tollgate_core::key::DomainTag;
+use tollgate_core::lease::{INTERVAL_MAX, Lease};
+use tollgate_core::time::Now;
+use tollgate_telemetry::metrics::{self, LimitLeases};
+
+use crate::decide::Decider;
+
+/// Whether a holder has missed two renewals. Its hits are stranded, and will count as spent.
+pub fn is_silent(lease: &Lease, now: Now) -> bool {
+    now.log.since(lease.renewed_at) > INTERVAL_MAX * 3
+}
+
+impl Decider {
+    /// Updates the metrics of the ledger's leases, and of this process's.
+    pub(in crate::decide) fn measure_leases(&self) {
+        self.holder.iter().for_each(|holder| holder.measure());
+        let mut by_limit = BTreeMap::<DomainTag, LimitLeases>::new();
+        self.ledger.visit_leases(self.local_now(), &mut |leases, now| {
+            for (tag, totals) in &leases.totals {
+                by_limit.entry(*tag).or_default().totals += *totals;
+            }
+            for leased in leases.by_key.values().filter(|leased| leased.held(now) > 0) {
+                let limit = by_limit.entry(leased.domain).or_default();
+                for lease in leased.book.leases() {
+                    let sum =
+                        if is_silent(lease, now) { &mut limit.silent } else { &mut limit.active };
+                    *sum += lease.held;
+                }
+            }
+        });
+        let active = self.active();
+        // A rule that counts in a named limit has its tag.
+        for (domain, limit) in active.limits.limits().filter(|(_, limit)| limit.named.is_none()) {
+            if by_limit.is_empty() {
+                break;
+            }
+            if let Some(leases) = by_limit.remove(&active.limits.tag(limit)) {
+                metrics::set_limit_leases(domain.name(), &limit.path, &leases);
+            }
+        }
+    }
+}

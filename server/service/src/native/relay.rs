@@ -1,0 +1,96 @@
+//! In an agent, calls of the native API that need the ledger go to a node as they are.
+//!
+//! They carry their caller's credentials, not the agent's, so the node checks permissions.
+
+use futures_util::future::BoxFuture;
+use tollgate_proto::v1::decisions_client::DecisionsClient;
+use tollgate_proto::v1::subject::Kind;
+use tollgate_proto::v1::{
+    CancelRequest, CancelResponse, CheckError, CheckRequest, CheckResponse, CommitRequest,
+    CommitResponse, PeekRequest, RefundRequest, ReserveRequest, ReserveResponse, ResetRequest,
+    ResetResponse, to_duration,
+};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+use tonic_types::StatusExt as _;
+
+use super::{CallContext, NativeApi, NativeError};
+use crate::call_info::Deadline;
+use crate::decide::transport_error;
+
+type Sent<R> = BoxFuture<'static, Result<Response<R>, Status>>;
+
+/// A request that a node can be sent.
+pub(super) trait Relayed: Clone + Send + Sync + 'static {
+    type Response: Send;
+
+    fn send(channel: Channel, request: Request<Self>) -> Sent<Self::Response>;
+}
+
+macro_rules! relayed {
+    ($($method:ident: $request:ty => $response:ty,)+) => {$(
+        impl Relayed for $request {
+            type Response = $response;
+
+            fn send(channel: Channel, request: Request<Self>) -> Sent<$response> {
+                Box::pin(async move { DecisionsClient::new(channel).$method(request).await })
+            }
+        }
+    )+};
+}
+
+relayed! {
+    check: CheckRequest => CheckResponse,
+    peek: PeekRequest => CheckResponse,
+    reserve: ReserveRequest => ReserveResponse,
+    commit: CommitRequest => CommitResponse,
+    cancel: CancelRequest => CancelResponse,
+    refund: RefundRequest => CheckResponse,
+    reset: ResetRequest => ResetResponse,
+}
+
+impl NativeApi {
+    /// The relayed call, in an agent.
+    pub(super) fn relay<'a, M: Relayed>(
+        &'a self,
+        message: &'a M,
+        call: CallContext<'a>,
+    ) -> Option<BoxFuture<'a, Result<M::Response, NativeError>>> {
+        let decider = &self.shared.decider;
+        let nodes = decider.nodes()?;
+        let timeout = decider.forward_timeout(call.deadline.map(|Deadline(end)| end));
+        let send = move |channel, mut request: Request<M>| {
+            request.set_timeout(timeout);
+            M::send(channel, request)
+        };
+        Some(Box::pin(async move {
+            let response = nodes.call(message.clone(), call.authorization, timeout, send).await;
+            response.map_err(|status| relayed_error(&status))
+        }))
+    }
+
+    /// Whether only a node can take this check: it has an idempotency key, brings its own limit, or
+    /// names one that the agent's file lacks.
+    pub(super) fn needs_node(&self, message: &CheckRequest) -> bool {
+        !message.idempotency_key.is_empty()
+            || match message.subject.as_ref().and_then(|subject| subject.kind.as_ref()) {
+                Some(Kind::Inline(_)) => true,
+                Some(Kind::Limit(limit)) => {
+                    self.shared.decider.active().limits.named_limit_keys(&limit.name).is_none()
+                }
+                Some(Kind::Descriptors(_)) | None => false,
+            }
+    }
+}
+
+/// A node's own error, or why there is none.
+fn relayed_error(status: &Status) -> NativeError {
+    let Some(info) = status.get_details_error_info() else { return transport_error(status).into() };
+    NativeError::Relayed(Box::new(CheckError {
+        code: status.code() as i32,
+        reason: info.reason,
+        message: status.message().to_owned(),
+        executed: info.metadata.get("executed").is_none_or(|executed| executed != "no"),
+        retry_after: status.get_details_retry_info().and_then(|it| it.retry_delay).map(to_duration),
+    }))
+}

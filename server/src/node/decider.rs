@@ -1,0 +1,74 @@
+//! Builds a process's decider, on its own counters or on others'.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use tollgate_cluster::{ClusterHandle, ReplicatedLedger};
+use tollgate_config::{BearerToken, Config, Ledger};
+use tollgate_core::key::KeySecret;
+use tollgate_core::store::Bounds;
+use tollgate_core::time::Clock;
+use tollgate_reload::Role;
+use tollgate_service::decide::{ActiveConfig, Decider, NodeClient};
+
+/// Keys that an agent counts by itself for `on_unavailable: local`; a sidecar has little memory.
+const AGENT_KEYS_MAX: usize = 65_536;
+
+/// Where the counters are.
+pub(super) enum Counters {
+    Own,
+    Cluster(Arc<ReplicatedLedger>),
+    /// At the nodes of an agent.
+    Nodes(NodeClient),
+}
+
+impl Counters {
+    pub(super) fn new(
+        config: &Config,
+        role: Role,
+        joined: Option<&ClusterHandle>,
+        runtime: &tokio::runtime::Runtime,
+    ) -> anyhow::Result<Self> {
+        if role != Role::Agent {
+            return Ok(joined.map_or(Self::Own, |joined| Self::Cluster(joined.ledger())));
+        }
+        let token = config.agent.token.iter().flatten().next().map(BearerToken::header);
+        // Agents start at different nodes, so that their load spreads.
+        let first = getrandom::u32().context("no random bytes")? as usize;
+        let _entered = runtime.enter();
+        Ok(Self::Nodes(NodeClient::new(Arc::clone(&config.agent.nodes), token, first)))
+    }
+}
+
+/// The decider of the process `name`. Warns of limits with which a client can fill the counters.
+pub(super) fn build(
+    config: &Config,
+    name: &str,
+    active: ActiveConfig,
+    secret: KeySecret,
+    counters: Counters,
+    clock: Arc<dyn Clock>,
+) -> anyhow::Result<Decider> {
+    for chosen in config.unbounded_limits() {
+        tracing::warn!(event = "limit_key_chosen_by_clients", limit = %chosen.limit, "{chosen}");
+    }
+    let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
+    let bounds = Bounds { keys_max, bytes_max };
+    let (decider, kind) = match counters {
+        Counters::Own => (
+            Decider::new(active, secret, bounds, clock).with_reservations_max(reservations_max),
+            "node",
+        ),
+        Counters::Cluster(ledger) => {
+            (Decider::replicated(active, secret, ledger, bounds, clock), "node")
+        }
+        Counters::Nodes(nodes) => {
+            let bounds = Bounds { keys_max: keys_max.min(AGENT_KEYS_MAX), ..bounds };
+            (Decider::agent(active, secret, nodes, bounds, clock), "agent")
+        }
+    };
+    let id = getrandom::u64().context("no random bytes")?;
+    Ok(decider
+        .with_origin_bounds(reservations_max, anonymous)
+        .with_leases(id, &format!("{kind} {name}")))
+}
