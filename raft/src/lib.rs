@@ -17,6 +17,7 @@ pub mod snapshot;
 pub mod status;
 mod task;
 pub mod testing;
+pub mod tick_grid;
 mod transfer;
 pub mod types;
 

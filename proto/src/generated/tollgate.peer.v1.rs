@@ -759,7 +759,8 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Append"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Messages that must not queue behind entries: heartbeats, votes, leadership transfers.
+        /// Messages that must not queue behind entries: votes, leadership transfers, and the heartbeats of
+        /// older members. Newer ones send theirs through an `Append` on the same connection.
         pub async fn beat(
             &mut self,
             request: impl tonic::IntoRequest<super::BeatRequest>,
@@ -977,7 +978,8 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
         ) -> std::result::Result<tonic::Response<Self::AppendStream>, tonic::Status>;
-        /// Messages that must not queue behind entries: heartbeats, votes, leadership transfers.
+        /// Messages that must not queue behind entries: votes, leadership transfers, and the heartbeats of
+        /// older members. Newer ones send theirs through an `Append` on the same connection.
         async fn beat(
             &self,
             request: tonic::Request<super::BeatRequest>,

@@ -7,9 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{
-    Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
-};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -23,6 +21,7 @@ use tollgate_proto::peer::snapshot_request::Part;
 use super::append_stream::open_append_stream;
 use super::backoff::{BACKOFF_MAX, BACKOFF_MIN};
 use super::convert;
+use super::heartbeat_stream::HeartbeatStream;
 use super::peer::{Peer, PeerPool};
 use crate::codec::{self, MalformedError};
 use crate::meta::ClusterId;
@@ -52,7 +51,7 @@ impl NetworkFactory {
             route: message::Route { cluster, group, from: self.from, to },
             owner: GroupRef { cluster: self.cluster, group },
             executor: self.executor,
-            is_heartbeat,
+            heartbeats: is_heartbeat.then(HeartbeatStream::default),
         }
     }
 }
@@ -75,8 +74,8 @@ pub(crate) struct PeerNetwork {
     route: message::Route,
     owner: GroupRef,
     executor: BlockingExecutor,
-    /// Its requests do not wait behind entries.
-    is_heartbeat: bool,
+    /// Set in the client for heartbeats, which must not wait behind entries.
+    heartbeats: Option<HeartbeatStream>,
 }
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -148,13 +147,18 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        if self.is_heartbeat {
-            return stream_append_sequential(self, input, option);
+        if let Some(heartbeats) = &mut self.heartbeats {
+            let (client, route) = (&self.peer.control, &self.route);
+            let next = move |(mut input, heartbeats): (S, &'s mut HeartbeatStream)| async move {
+                let heartbeat = input.next().await?;
+                Some((heartbeats.send(client, route, &heartbeat).await, (input, heartbeats)))
+            };
+            return Box::pin(async move { Ok(stream::unfold((input, heartbeats), next).boxed()) });
         }
         let appends = open_append_stream(self.peer.bulk.clone(), self.route.clone(), input);
         Box::pin(async move {

@@ -12,6 +12,7 @@ pub(crate) mod convert;
 mod forward_client;
 mod forward_server;
 mod handler;
+mod heartbeat_stream;
 mod interceptor;
 mod peer;
 mod refusals;

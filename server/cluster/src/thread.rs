@@ -52,6 +52,7 @@ impl ClusterThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let until = shutdown.clone();
         let body = move || {
+            tollgate_raft::tick_grid::align_ticks(options.timers.heartbeat);
             runtime.block_on(run(options, peers, clock, registry, sender, progress, until));
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
