@@ -9,6 +9,7 @@
 //! 1. Leased hits count against the bucket from the grant on. They move into the bucket when they
 //!    are reported, which is after they were admitted, so they never count for too short a time.
 //! 2. The holder's term starts when it first sent the renewal, and ends before the grantor's.
+//!    A holder that splits its lease measures the two with different clocks.
 //! 3. What is not reported by the end of the term counts as spent.
 //! 4. A lease on a fixed window ends with the window.
 //!

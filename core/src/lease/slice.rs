@@ -171,9 +171,10 @@ impl Slice {
         self.renew_at
     }
 
-    /// Whether to renew it now. A slice that is almost due joins the others' batch.
+    /// Whether to renew it now. In the second half of its interval it joins the others' batch, so
+    /// that all slices of a holder soon share one.
     pub fn is_due(&self, now: Monotonic) -> bool {
-        self.renew_at <= now.plus(self.interval.min(INTERVAL_MAX) / 8)
+        self.renew_at <= now.plus(self.interval.min(INTERVAL_MAX) / 2)
     }
 
     /// Whether it can be dropped: it is idle, and returned or beyond its term.
@@ -184,7 +185,6 @@ impl Slice {
 
     /// Starts a renewal, and gives up what is recalled or not needed. [`Self::finish`] ends it.
     pub fn renew(&mut self, now: Monotonic) -> Renewal {
-        self.expire_subleases(now);
         let want = self.demand.estimate(self.interval.min(INTERVAL_MAX) * INTERVALS_COVERED, now);
         if self.keep > want.saturating_mul(2) {
             self.keep = want;
@@ -223,7 +223,6 @@ impl Slice {
         };
         #[cfg(test)]
         let sent_at = if defects::is_planted(Defect::DeadlineFromReceipt) { now } else { sent_at };
-        self.expire_subleases(now);
         let unreported = self.spent - self.sent.spent;
         self.held = grant.held.saturating_sub(unreported);
         self.keep = grant.keep.min(grant.held).saturating_sub(unreported);
@@ -244,15 +243,21 @@ impl Slice {
     }
 
     /// Grants a part of this slice to a further holder, by the same rules as the ledger. Its term
-    /// ends with this slice's. `None` if the renewal was overtaken.
-    pub fn split(&mut self, renewal: &Renewal, holder: &str, now: Monotonic) -> Option<Grant> {
-        self.expire_subleases(now);
+    /// ends with this slice's. `None` if the renewal was overtaken. For `log`, see
+    /// [`Self::expire_subleases`].
+    pub fn split(
+        &mut self,
+        renewal: &Renewal,
+        holder: &str,
+        now: Monotonic,
+        log: LogTime,
+    ) -> Option<Grant> {
+        self.expire_subleases(log);
         let settled = self.subleases.settle(renewal)?;
         self.record_spent(settled.spent);
         let term = self.deadline.since(now);
         let left = if term.is_zero() { 0 } else { self.keep };
-        let at = LogTime::from_nanos(now.as_nanos());
-        let keep = self.subleases.grant(renewal, holder, Offer { left, tail: 0, term }, at);
+        let keep = self.subleases.grant(renewal, holder, Offer { left, tail: 0, term }, log);
         self.subleased = self.subleases.held();
         if renewal.want > 0 {
             let shares = 2 * self.subleases.leases().len().max(1) as u64;
@@ -272,18 +277,22 @@ impl Slice {
         })
     }
 
+    /// Counts the hits of expired subleases as spent; a holder that splits calls it before it renews.
+    ///
+    /// It takes a grantor's time, which never steps. By the holder's, hits could be reported before
+    /// they are admitted, and would leave a sliding window too early.
+    pub fn expire_subleases(&mut self, now: LogTime) {
+        let expired = self.subleases.expire(now);
+        self.record_spent(expired);
+        self.subleased = self.subleases.held();
+    }
+
     #[inline]
     fn record_spent(&mut self, hits: u64) {
         self.spent = self.spent.saturating_add(hits);
         self.counted = self.counted.saturating_add(hits);
         self.held = self.held.saturating_sub(hits);
         self.keep = self.keep.saturating_sub(hits);
-    }
-
-    fn expire_subleases(&mut self, now: Monotonic) {
-        let expired = self.subleases.expire(LogTime::from_nanos(now.as_nanos()));
-        self.record_spent(expired);
-        self.subleased = self.subleases.held();
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hashbrown::HashTable;
 
 use super::{LeaseId, Renewal, Slice};
-use crate::time::Monotonic;
+use crate::time::{LogTime, Monotonic};
 
 /// A key is hot from this many requests in [`HEAT_PERIOD`]. Fewer cost less than their renewals.
 const HOT_REQUESTS: u8 = 5;
@@ -111,6 +111,11 @@ impl<T> SliceTable<T> {
             }
             true
         });
+    }
+
+    /// Ends the expired subleases of every slice: see [`Slice::expire_subleases`].
+    pub fn expire_subleases(&mut self, now: LogTime) {
+        self.entries.iter_mut().for_each(|entry| entry.slice.expire_subleases(now));
     }
 
     /// When the next renewal is due.

@@ -162,10 +162,21 @@ fn term_counts_from_the_send() {
 #[test]
 fn sublease_ends_with_its_slice() {
     let mut slice = granted_slice();
-    let grant = slice.split(&wanting(80), "child", local(1_500)).unwrap();
+    let grant = slice.split(&wanting(80), "child", local(1_500), at(1_500).log).unwrap();
     assert_eq!((grant.held, grant.term), (50, Duration::from_millis(478)));
     assert_eq!(slice.spend(51, local(1_500)), Spend::Miss);
+    slice.expire_subleases(at(1_978).log);
     assert_eq!(slice.renew(local(1_978)).spent, 50);
+}
+
+#[test]
+fn clock_step_ends_no_sublease() {
+    let mut slice = granted_slice();
+    slice.split(&wanting(80), "child", local(100), at(100).log).unwrap();
+    // The child may go on spending, so its hits are neither reported nor returned.
+    slice.expire_subleases(at(200).log);
+    let renewal = slice.renew(local(60_200));
+    assert_eq!((renewal.spent, renewal.returned), (0, 50));
 }
 
 #[test]

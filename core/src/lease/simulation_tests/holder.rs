@@ -2,7 +2,7 @@
 
 use super::rng::{Rng, SECOND};
 use crate::lease::{HolderClock, LeaseId, Slice};
-use crate::time::{Monotonic, Wall};
+use crate::time::{LogTime, Monotonic, Wall};
 
 pub(super) struct Holder {
     pub(super) slice: Slice,
@@ -48,9 +48,17 @@ impl Holder {
 
     /// Its time at the true time `now`.
     pub(super) fn now(&self, now: u64) -> Monotonic {
-        let own = |nanos: u64| nanos / 1_000 * self.speed_ppm / 1_000;
-        let wall = Wall::from_nanos(self.wall_origin + own(now));
-        self.clock.now(Monotonic::from_nanos(own(now - self.suspended)), wall)
+        let wall = Wall::from_nanos(self.wall_origin + self.with_drift(now));
+        self.clock.now(Monotonic::from_nanos(self.log_time(now).as_nanos()), wall)
+    }
+
+    /// Its time as a grantor.
+    pub(super) fn log_time(&self, now: u64) -> LogTime {
+        LogTime::from_nanos(self.with_drift(now - self.suspended))
+    }
+
+    fn with_drift(&self, nanos: u64) -> u64 {
+        nanos / 1_000 * self.speed_ppm / 1_000
     }
 
     pub(super) fn is_reachable(&self, now: u64) -> bool {

@@ -210,6 +210,7 @@ impl World {
         holder.wake_at = u64::MAX;
         if self.now >= holder.stopped_until {
             let now = holder.now(self.now);
+            holder.slice.expire_subleases(holder.log_time(self.now));
             if holder.slice.is_closed(now) {
                 let mut id = holder.slice.id();
                 id.number += 1;
@@ -244,8 +245,9 @@ impl World {
                 grant
             }
             Some(grantor) if self.holders[grantor].is_reachable(self.now) => {
-                let now = self.holders[grantor].now(self.now);
-                let grant = self.holders[grantor].slice.split(&renewal, "", now);
+                let holder = &mut self.holders[grantor];
+                let (now, log) = (holder.now(self.now), holder.log_time(self.now));
+                let grant = holder.slice.split(&renewal, "", now, log);
                 self.schedule_wake(grantor);
                 grant
             }

@@ -64,7 +64,7 @@ impl Decider {
         let Some(entry) = own.find_or_open(&mut shard.table, planned, is_wanted, now) else {
             return Some(Grant::NONE);
         };
-        let grant = entry.slice.split(&lease.renewal, name, now);
+        let grant = entry.slice.split(&lease.renewal, name, now, self.local_now().log);
         lease.plan.operations.get_mut(index)?.quota = entry.subject.quota;
         if entry.slice.expedite_if_low(now) {
             own.wake.notify_one();

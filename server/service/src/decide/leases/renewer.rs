@@ -55,7 +55,9 @@ impl Decider {
     async fn renew_due(&self, holder: &LeaseHolder) {
         let mut due = Vec::new();
         for (at, shard) in holder.shards.iter().enumerate() {
-            shard.lock().table.renew_due(holder.now(&*self.clock), |hash, leased, renewal| {
+            let table = &mut shard.lock().table;
+            table.expire_subleases(self.local_now().log);
+            table.renew_due(holder.now(&*self.clock), |hash, leased, renewal| {
                 due.push(Pending { shard: at, hash, target: Arc::clone(&leased.target), renewal });
             });
         }
