@@ -74,6 +74,15 @@ impl Agent {
         Ok(format!("{}{address}", if address.starts_with('/') { "unix:" } else { "http://" }))
     }
 
+    /// Runs `tollgate ARGUMENTS -o json` at its admin socket.
+    ///
+    /// # Errors
+    /// When the command fails, with its message.
+    pub fn run_json(&self, arguments: &[&str]) -> anyhow::Result<serde_json::Value> {
+        let socket = self.config.with_extension("admin");
+        binary::run_json(binary::command()?.env(ADMIN_SOCKET_VARIABLE, socket), arguments)
+    }
+
     fn listening(&self, listener: &str) -> anyhow::Result<String> {
         let events = startup::events(&self.process, "listening");
         let event = events.iter().find(|event| event["listener"] == listener);

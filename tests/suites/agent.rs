@@ -220,10 +220,27 @@ async fn refused_agent_logs_the_remedy() -> anyhow::Result<()> {
     let agent = Agent::start(node.dir(), "x", &[node.decide_addr()], "", LIMITS).await?;
     let events = startup::wait_events(&agent.process, "agent_disconnected", 1).await?;
     ensure!(events[0].to_string().contains("agent.token"), "{events:?}");
+    let status = agent.run_json(&["status"])?;
+    ensure!(status["troubles"][0].to_string().contains("agent.token"), "{status}");
     let client = builder(&[agent.address("decide")?]).attempts_max(1).build()?;
     ensure!(client.check(&Check::limit("open").value("user", "alice")).await?.allowed());
     let result = client.check(&Check::limit("few").value("user", "alice")).await;
     ensure!(result.as_ref().is_err_and(|it| it.executed() == Executed::No), "{result:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn agent_refuses_commands_for_nodes() -> anyhow::Result<()> {
+    let node = Tollgate::builder().decide("permissions: [agent]").sections(LIMITS).start().await?;
+    let agent = Agent::start(node.dir(), "x", &[node.decide_addr()], "", LIMITS).await?;
+    let status = agent.run_json(&["status"])?;
+    ensure!(status["agent_nodes"] == json!([node.decide_addr()]), "{status}");
+    ensure!(agent.run_json(&["limits", "list"])?.to_string().contains("plan"));
+    for command in ["counters top", "keys list", "keys create --client a", "cluster status"] {
+        let result = agent.run_json(&command.split(' ').collect::<Vec<_>>());
+        let is_refused = result.as_ref().is_err_and(|it| it.to_string().contains("is an agent"));
+        ensure!(is_refused, "{command}: {result:?}");
+    }
     Ok(())
 }
 

@@ -139,6 +139,7 @@ impl Api {
     ) -> FullResponse {
         let (id, actor) = (matched.param.as_str(), &caller.actor);
         let result = match matched.endpoint.op {
+            op if let Err(refusal) = self.refuse_at_agent(op) => Err(refusal),
             AdminOp::ListLimits => self.limits(query),
             AdminOp::FindCounters => self.find(query),
             AdminOp::TopCounters => self.top(query),

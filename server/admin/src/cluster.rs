@@ -71,9 +71,12 @@ impl Api {
         })
     }
 
-    /// Problems between this node and its cluster; none on a single node.
+    /// Problems between this node or agent and its cluster; none on a single node.
     pub(crate) fn problems(&self) -> Vec<String> {
-        self.cluster.as_deref().map_or_else(Vec::new, |cluster| cluster.view(false).troubles)
+        match &self.cluster {
+            Some(cluster) => cluster.view(false).troubles,
+            None => self.agent_problem().into_iter().collect(),
+        }
     }
 
     /// Refreshes at scrape time, so that alerts see current values.

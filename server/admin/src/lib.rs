@@ -5,6 +5,7 @@
 //! which needs no credentials. [`crate::listener::Admin`] also serves TCP.
 
 mod activity;
+mod agent;
 mod api;
 mod cluster;
 mod counter_row;

@@ -127,6 +127,7 @@ pub(super) fn status(api: &Api) -> Status {
             api.decider.clock().monotonic(),
         ),
         edges: api.attached.list().into_iter().map(edge).collect(),
+        agent_nodes: api.agent_nodes(),
         ledger: LedgerView {
             keys: totals.keys,
             keys_max: api.ledger.keys_max,

@@ -186,6 +186,9 @@ fn text(status: &Status, style: &Style) -> String {
         let line = format!("edge    {name}, version {version}, attached since {since}");
         text.push_str(&(sanitize(&line) + "\n"));
     }
+    if !status.agent_nodes.is_empty() {
+        return text + &format!("agent   of {}\n", sanitize(&status.agent_nodes.join(", ")));
+    }
     text.push_str(&format!(
         "ledger  {} of {} keys, {} of {} bytes; evicted {} live, {} over limit; refused {}\n",
         ledger.keys,

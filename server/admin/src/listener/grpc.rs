@@ -40,6 +40,9 @@ pub(super) async fn call(
     if let Err(forbidden) = caller.require_role(verb.role) {
         return refuse(forbidden.into());
     }
+    if let Err(refusal) = api.refuse_at_agent(verb.op) {
+        return Status::from(NativeError::from(refusal)).into_http();
+    }
     request.extensions_mut().insert(caller);
     let (auth, headers, role) = (Arc::clone(auth), request.headers().clone(), verb.role);
     let authorize = move || auth.caller_as(role, &headers).map(drop);

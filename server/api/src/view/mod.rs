@@ -206,6 +206,9 @@ pub struct Status {
     /// Edges that stand apart, and hear of this node how rollouts stand.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeView>,
+    /// The nodes that it calls, if it is an agent. Its own ledger is empty then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agent_nodes: Vec<String>,
     /// What it counts.
     pub ledger: LedgerView,
 }

@@ -40,6 +40,7 @@ impl RecordFollower {
         metrics::set_agent_connected(result.is_ok());
         let Err(status) = result else {
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
+                nodes.set_problem(None);
                 tracing::info!(event = "agent_connected");
             }
             return;
@@ -54,6 +55,7 @@ impl RecordFollower {
                 Code::Unimplemented => "the nodes run a version without agents",
                 _ => "leases end with their terms, then limits answer by on_unavailable",
             };
+            nodes.set_problem(Some(format!("no node serves it ({}): {advice}", status.message())));
             tracing::warn!(event = "agent_disconnected", error = status.message(), "{advice}");
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::{HeaderValue, Uri};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_edge::Service;
@@ -30,6 +31,7 @@ pub struct NodeClient {
     channel: ArcSwap<Channel>,
     /// Which node the next connection tries first.
     next: Arc<AtomicUsize>,
+    problem: Mutex<Option<String>>,
 }
 
 impl NodeClient {
@@ -38,12 +40,21 @@ impl NodeClient {
     pub fn new(nodes: Arc<Service>, token: Option<HeaderValue>, first: usize) -> Self {
         let next = Arc::new(AtomicUsize::new(first));
         let channel = ArcSwap::from_pointee(connect(&nodes, &next));
-        Self { nodes, token, channel, next }
+        Self { nodes, token, channel, next, problem: Mutex::default() }
     }
 
     /// The nodes.
     pub fn service(&self) -> &Arc<Service> {
         &self.nodes
+    }
+
+    /// Why no node answers, and what follows or helps.
+    pub fn problem(&self) -> Option<String> {
+        self.problem.lock().clone()
+    }
+
+    pub(crate) fn set_problem(&self, problem: Option<String>) {
+        *self.problem.lock() = problem;
     }
 
     /// Sends later calls over a new connection, to the next node.
