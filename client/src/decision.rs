@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use crate::{Algorithm, Error};
 
 /// The result of a check.
@@ -9,7 +11,7 @@ use crate::{Algorithm, Error};
 #[must_use = "a decision that nobody looks at limits nothing"]
 pub struct Decision {
     pub(crate) allowed: bool,
-    pub(crate) statuses: Vec<Status>,
+    pub(crate) statuses: SmallVec<[Status; 1]>,
     pub(crate) retry_after: Option<Duration>,
     pub(crate) shadowed: bool,
     pub(crate) exceeds_limit: bool,
@@ -66,7 +68,7 @@ impl Decision {
         let retry_after = error.retry_after().filter(|_| !allowed);
         Self {
             allowed,
-            statuses: Vec::new(),
+            statuses: SmallVec::new(),
             retry_after,
             shadowed: false,
             exceeds_limit: false,

@@ -55,7 +55,7 @@ pub fn cancel_request(ticket: &Ticket) -> v1::CancelRequest {
 pub fn decision(response: v1::CheckResponse) -> Result<Decision, Error> {
     Ok(Decision {
         allowed: is_allowed(response.verdict)?,
-        statuses: statuses(response.statuses)?,
+        statuses: statuses(response.statuses)?.into(),
         retry_after: duration(response.retry_after),
         shadowed: response.shadowed,
         exceeds_limit: response.exceeds_limit,

@@ -120,7 +120,7 @@ mod tests {
         let allowed = statuses.iter().all(|status| status.allowed);
         Decision {
             allowed,
-            statuses,
+            statuses: statuses.into(),
             retry_after: None,
             shadowed: false,
             exceeds_limit: false,

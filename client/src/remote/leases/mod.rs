@@ -46,7 +46,7 @@ pub enum TryCheck {
 #[derive(Debug)]
 pub(super) struct Leases {
     shards: [Shard; SHARDS],
-    hasher: RandomState,
+    hasher: foldhash::quality::RandomState,
     clock: LeaseClock,
     /// Wakes the renewer before its next scheduled round.
     wake: Notify,
@@ -69,12 +69,13 @@ struct LeasedSubject {
 impl Leases {
     pub(super) fn new() -> Self {
         // Its keys come from the operating system.
-        let hasher = RandomState::new();
+        let random = RandomState::new();
         let shard = |at: usize| {
-            let holder = hasher.hash_one((at, std::process::id()));
+            let holder = random.hash_one((at, std::process::id()));
             Shard(Mutex::new(SliceTable::new(LeaseId { holder, number: 0 }, SLICES_MAX / SHARDS)))
         };
         let (shards, clock) = (std::array::from_fn(shard), LeaseClock::start());
+        let hasher = foldhash::quality::RandomState::default();
         Self { shards, hasher, clock, wake: Notify::new(), error: Mutex::default() }
     }
 
@@ -95,7 +96,7 @@ impl Leases {
             let (allowed, limit) = (retry_after.is_none(), entry.subject.limit.clone());
             let reset_after = retry_after.unwrap_or_else(|| entry.slice.reset_after(now));
             let statuses =
-                vec![Status { allowed, limit, remaining, reset_after, quota_mode: false }];
+                [Status { allowed, limit, remaining, reset_after, quota_mode: false }].into();
             let (shadowed, exceeds_limit, local) = (false, false, None);
             Some(Decision { allowed, statuses, retry_after, shadowed, exceeds_limit, local })
         })?
