@@ -52,6 +52,7 @@ async fn measure(rounds: u32, length: Duration) -> anyhow::Result<Report> {
     let (machine, binary) = (Machine::read(), std::env::current_exe()?.with_file_name("tollgate"));
     let nodes = Nodes::start(&binary, NonZeroUsize::MIN, LIMITS).await?;
     let addresses: Vec<_> = nodes.cluster.iter().map(|node| node.process.address()).collect();
+    let idle_cluster_ms = idle_cpu(&nodes, rounds, length).await?;
     let in_process = in_process::measure(&addresses, rounds, length).await?;
     let files = tempfile::tempdir()?;
     let listed: Vec<_> = addresses.iter().map(ToString::to_string).collect();
@@ -71,13 +72,28 @@ async fn measure(rounds: u32, length: Duration) -> anyhow::Result<Report> {
     let rls = rls::measure(&nodes, &agent, rounds, length).await?;
     let (ready_ms, peak_bytes) =
         (Spread::from_values(ready_ms.into_iter()), usage::peak_bytes(agent.pid())?);
+    let private_bytes = usage::private_bytes(agent.pid())?;
     Ok(Report {
         machine,
         rounds,
+        idle_cluster_ms,
         in_process,
         rls,
-        agent: AgentCost { ready_ms, idle_bytes, peak_bytes },
+        agent: AgentCost { ready_ms, idle_bytes, peak_bytes, private_bytes },
     })
+}
+
+/// Milliseconds of CPU in a second that the cluster takes without calls, mostly for heartbeats.
+async fn idle_cpu(nodes: &Nodes, rounds: u32, length: Duration) -> anyhow::Result<Spread> {
+    let each = || nodes.cluster.iter().map(|node| usage::cpu_time(node.process.pid()));
+    let mut samples = Vec::new();
+    for _ in 0..rounds {
+        let before: Duration = each().sum::<Result<_, _>>()?;
+        tokio::time::sleep(length).await;
+        let used = each().sum::<Result<Duration, _>>()?.saturating_sub(before);
+        samples.push(used.div_duration_f64(length) * 1e3);
+    }
+    Ok(Spread::from_values(samples.into_iter()))
 }
 
 fn start_agent(binary: &Path, files: &Path) -> anyhow::Result<ServerProcess> {

@@ -20,6 +20,8 @@ use crate::cluster::status::ClusterViews;
 const SHAPE: Shape = Shape { connections: 8, streams: 16 };
 /// Each key is hot in both cases.
 const KEYS: [u32; 2] = [1, 100];
+/// Not measured: keys turn hot, and their slices grow to the demand.
+const RAMP_UP: RunLength = RunLength::Time(Duration::from_millis(500));
 
 /// Who gets the load, for which limit, and whose CPU counts.
 struct Side<'a> {
@@ -33,6 +35,7 @@ struct Side<'a> {
 struct Sample {
     per_second: f64,
     cpu_us: f64,
+    worker_us: f64,
     messages_per_thousand: f64,
 }
 
@@ -74,13 +77,17 @@ pub(super) async fn measure(
         }
         for (side, own) in sides.iter().zip(&samples) {
             let spread = |figure: fn(&Sample) -> f64| Spread::from_values(own.iter().map(figure));
-            let ratios = own.iter().zip(&samples[0]).map(|(own, alone)| own.cpu_us / alone.cpu_us);
+            let ratio = |figure: fn(&Sample) -> f64| {
+                let pairs = own.iter().zip(&samples[0]);
+                Spread::from_values(pairs.map(|(own, alone)| figure(own) / figure(alone)))
+            };
             rows.push(RlsRow {
                 keys,
                 name: side.name.clone(),
                 per_second: spread(|sample| sample.per_second),
                 cpu_us: spread(|sample| sample.cpu_us),
-                ratio: Spread::from_values(ratios),
+                ratio: ratio(|sample| sample.cpu_us),
+                worker_ratio: ratio(|sample| sample.worker_us),
                 messages_per_thousand: spread(|sample| sample.messages_per_thousand),
             });
         }
@@ -91,20 +98,28 @@ pub(super) async fn measure(
 async fn sample(nodes: &Nodes, side: &Side<'_>, load: &Measurement) -> anyhow::Result<Sample> {
     let cpu =
         || side.processes.iter().map(|one| usage::cpu_time(one.pid())).sum::<Result<Duration, _>>();
+    let worker = || {
+        let threads = usage::threads(side.target.pid(), "core-")?;
+        anyhow::Ok(threads.into_iter().map(|(_, time)| time).sum::<Duration>())
+    };
     // What the nodes have sent to a leader, themselves included.
     let batches = async || {
         anyhow::Ok(ClusterViews::fetch(&nodes.cluster).await?.gateway_total(|it| it.batches) as f64)
     };
-    let (pool, work) = load.warm_up(side.target, Code::Ok).await?;
-    let (messages, before) = (batches().await?, cpu()?);
+    let (pool, mut work) = load.warm_up(side.target, Code::Ok).await?;
+    let length = std::mem::replace(&mut work.length, RAMP_UP);
+    check(&pool.run(&work).await?, Code::Ok)?;
+    work.length = length;
+    let (messages, before, worker_before) = (batches().await?, cpu()?, worker()?);
     let outcome = pool.run(&work).await?;
-    let cpu = cpu()?.saturating_sub(before);
+    let (cpu, worker) = (cpu()?.saturating_sub(before), worker()?.saturating_sub(worker_before));
     let messages = batches().await? - messages;
     check(&outcome, Code::Ok)?;
     let (calls, is_alone) = (outcome.completed() as f64, side.processes.len() == 1);
     Ok(Sample {
         per_second: outcome.per_second(),
         cpu_us: cpu.as_secs_f64() * 1e6 / calls,
+        worker_us: worker.as_secs_f64() * 1e6 / calls,
         messages_per_thousand: if is_alone { 0.0 } else { messages * 1e3 / calls },
     })
 }

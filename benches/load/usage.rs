@@ -33,6 +33,11 @@ pub fn peak_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "VmHWM")
 }
 
+/// Resident bytes that no file backs, so that processes of one binary do not share them.
+pub fn private_bytes(pid: u32) -> io::Result<u64> {
+    bytes_of(pid, "RssAnon")
+}
+
 fn bytes_of(pid: u32, figure: &str) -> io::Result<u64> {
     let path = Path::new("/proc").join(pid.to_string()).join("status");
     let status = fs::read_to_string(path)?;
