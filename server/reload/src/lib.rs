@@ -27,7 +27,7 @@ use tollgate_telemetry::metrics;
 
 use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
-pub use self::load::{EdgeConfigError, LoadedConfig, Origin, Role, load};
+pub use self::load::{AgentConfigError, EdgeConfigError, LoadedConfig, Origin, Role, load};
 use self::reloader::{ReloadContext, ReloadOutcome, Reloader};
 use self::schedule::{Action, Schedule};
 pub use self::status::{ConfigStatus, FailedLoad, ServerState, StatusSnapshot};

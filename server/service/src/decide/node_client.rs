@@ -24,7 +24,7 @@ use super::DecideError;
 /// How long a call without a deadline waits: longer than a node waits for its cluster.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_millis(1_250);
 
-/// Calls the nodes. A failed health check moves it to the next one: see [`Self::reconnect`].
+/// Calls the nodes. A failed health check moves it to the next one.
 pub struct NodeClient {
     nodes: Arc<Service>,
     token: Option<HeaderValue>,
