@@ -177,12 +177,14 @@ fn check_status(status: StatusCode, body: Bytes, target: &str) -> Result<JsonOut
     if status.is_success() {
         return Ok(JsonOutput::from_wire(body));
     }
-    let message = match serde_json::from_slice::<ErrorBody>(&body) {
-        Ok(refusal) => sanitize(&refusal.message),
-        Err(_) => format!("the node answered {status}"),
+    let (message, is_agent) = match serde_json::from_slice::<ErrorBody>(&body) {
+        Ok(refusal) => (sanitize(&refusal.message), refusal.error == "agent"),
+        Err(_) => (format!("the node answered {status}"), false),
     };
     let list = LISTS.iter().find(|(path, _)| target.starts_with(path)).map(|(_, next)| *next);
     let next = match status {
+        // An agent refuses the listing commands, too.
+        _ if is_agent => next::ENDPOINT,
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => next::TOKEN,
         StatusCode::NOT_FOUND | StatusCode::CONFLICT => list.unwrap_or(next::STATUS),
         _ => next::STATUS,

@@ -148,6 +148,13 @@ fn error_status_suggests_next_command() {
 }
 
 #[test]
+fn agent_refusal_suggests_another_endpoint() {
+    let body = Bytes::from_static(br#"{"error":"agent","message":"no counters"}"#);
+    let failure = check_status(StatusCode::NOT_FOUND, body, "/v1/counters").unwrap_err();
+    assert_eq!(failure.to_string(), format!("error: no counters\nnext: {}", next::ENDPOINT));
+}
+
+#[test]
 fn absent_node_suggests_starting_one() {
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", held.local_addr().unwrap());
