@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let (rounds, length) = (arguments.rounds.get(), Duration::from_millis(arguments.millis));
-    let time_max = (length + Duration::from_secs(2)) * rounds * 30;
+    let time_max = (length + Duration::from_secs(2)) * rounds * 50;
     run::run(measure(rounds, length), time_max, arguments.json).await
 }
 

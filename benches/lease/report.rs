@@ -31,7 +31,7 @@ pub(super) struct RlsRow {
     pub(super) per_second: Spread,
     /// Of all processes that take part, idle members included.
     pub(super) cpu_us: Spread,
-    /// To the node alone, in the same round.
+    /// To the node alone, measured in turns with it.
     pub(super) ratio: Spread,
     /// The same for the thread that answers the calls, without heartbeats and renewals.
     pub(super) worker_ratio: Spread,

@@ -21,7 +21,10 @@ const SHAPE: Shape = Shape { connections: 8, streams: 16 };
 /// Each key is hot in both cases.
 const KEYS: [u32; 2] = [1, 100];
 /// Not measured: keys turn hot, and their slices grow to the demand.
-const RAMP_UP: RunLength = RunLength::Time(Duration::from_millis(500));
+const RAMP_UP: Duration = Duration::from_millis(500);
+/// A side and the node alone take turns of this length. The speed of a shared machine drifts by more
+/// within a second than the two differ.
+const TURN: Duration = Duration::from_millis(100);
 
 /// Who gets the load, for which limit, and whose CPU counts.
 struct Side<'a> {
@@ -31,12 +34,34 @@ struct Side<'a> {
     processes: Vec<&'a ServerProcess>,
 }
 
-#[derive(Clone, Copy)]
+impl Side<'_> {
+    fn cpu(&self) -> anyhow::Result<Duration> {
+        Ok(self.processes.iter().map(|one| usage::cpu_time(one.pid())).sum::<Result<_, _>>()?)
+    }
+
+    fn worker(&self) -> anyhow::Result<Duration> {
+        Ok(usage::threads(self.target.pid(), "core-")?.into_iter().map(|(_, time)| time).sum())
+    }
+}
+
+/// The sum of one side's turns.
+#[derive(Clone, Copy, Default)]
 struct Sample {
-    per_second: f64,
-    cpu_us: f64,
-    worker_us: f64,
-    messages_per_thousand: f64,
+    calls: f64,
+    seconds: f64,
+    cpu: Duration,
+    worker: Duration,
+    messages: f64,
+}
+
+impl Sample {
+    fn cpu_us(&self) -> f64 {
+        self.cpu.as_secs_f64() * 1e6 / self.calls
+    }
+
+    fn worker_us(&self) -> f64 {
+        self.worker.as_secs_f64() * 1e6 / self.calls
+    }
 }
 
 fn sides<'a>(nodes: &'a Nodes, agent: &'a ServerProcess) -> Vec<Side<'a>> {
@@ -66,60 +91,68 @@ pub(super) async fn measure(
         for round in 0..rounds {
             eprintln!("RLS, {keys} key(s): round {} of {rounds}", round + 1);
             for at in rotation(round, sides.len()) {
-                let one = |key| {
-                    request("tollgate", &[("limit", sides[at].limit), ("user", &format!("{key}"))])
-                };
-                let bodies = Arc::new(Bodies::encode((0..keys).map(one)));
-                let length = RunLength::Time(length);
-                let load = Measurement { method: RLS, bodies, shape: SHAPE, length, round };
-                samples[at].push(sample(nodes, &sides[at], &load).await?);
+                let pair = [&sides[at], &sides[0]].map(|side| (side, load(side, keys, round)));
+                samples[at].push(sample(nodes, &pair, length).await?);
             }
         }
         for (side, own) in sides.iter().zip(&samples) {
-            let spread = |figure: fn(&Sample) -> f64| Spread::from_values(own.iter().map(figure));
+            let spread = |figure: fn(&Sample) -> f64| {
+                Spread::from_values(own.iter().map(|[own, _]| figure(own)))
+            };
             let ratio = |figure: fn(&Sample) -> f64| {
-                let pairs = own.iter().zip(&samples[0]);
-                Spread::from_values(pairs.map(|(own, alone)| figure(own) / figure(alone)))
+                Spread::from_values(own.iter().map(|[own, alone]| figure(own) / figure(alone)))
             };
             rows.push(RlsRow {
                 keys,
                 name: side.name.clone(),
-                per_second: spread(|sample| sample.per_second),
-                cpu_us: spread(|sample| sample.cpu_us),
-                ratio: ratio(|sample| sample.cpu_us),
-                worker_ratio: ratio(|sample| sample.worker_us),
-                messages_per_thousand: spread(|sample| sample.messages_per_thousand),
+                per_second: spread(|sample| sample.calls / sample.seconds),
+                cpu_us: spread(Sample::cpu_us),
+                ratio: ratio(Sample::cpu_us),
+                worker_ratio: ratio(Sample::worker_us),
+                messages_per_thousand: spread(|sample| sample.messages * 1e3 / sample.calls),
             });
         }
     }
     Ok(rows)
 }
 
-async fn sample(nodes: &Nodes, side: &Side<'_>, load: &Measurement) -> anyhow::Result<Sample> {
-    let cpu =
-        || side.processes.iter().map(|one| usage::cpu_time(one.pid())).sum::<Result<Duration, _>>();
-    let worker = || {
-        let threads = usage::threads(side.target.pid(), "core-")?;
-        anyhow::Ok(threads.into_iter().map(|(_, time)| time).sum::<Duration>())
-    };
+fn load(side: &Side<'_>, keys: u32, round: u32) -> Measurement {
+    let one = |key| request("tollgate", &[("limit", side.limit), ("user", &format!("{key}"))]);
+    let bodies = Arc::new(Bodies::encode((0..keys).map(one)));
+    Measurement { method: RLS, bodies, shape: SHAPE, length: RunLength::Time(TURN), round }
+}
+
+/// Loads a side and the node alone in turns, for `length` each.
+async fn sample(
+    nodes: &Nodes,
+    pair: &[(&Side<'_>, Measurement); 2],
+    length: Duration,
+) -> anyhow::Result<[Sample; 2]> {
     // What the nodes have sent to a leader, themselves included.
     let batches = async || {
         anyhow::Ok(ClusterViews::fetch(&nodes.cluster).await?.gateway_total(|it| it.batches) as f64)
     };
-    let (pool, mut work) = load.warm_up(side.target, Code::Ok).await?;
-    let length = std::mem::replace(&mut work.length, RAMP_UP);
-    check(&pool.run(&work).await?, Code::Ok)?;
-    work.length = length;
-    let (messages, before, worker_before) = (batches().await?, cpu()?, worker()?);
-    let outcome = pool.run(&work).await?;
-    let (cpu, worker) = (cpu()?.saturating_sub(before), worker()?.saturating_sub(worker_before));
-    let messages = batches().await? - messages;
-    check(&outcome, Code::Ok)?;
-    let (calls, is_alone) = (outcome.completed() as f64, side.processes.len() == 1);
-    Ok(Sample {
-        per_second: outcome.per_second(),
-        cpu_us: cpu.as_secs_f64() * 1e6 / calls,
-        worker_us: worker.as_secs_f64() * 1e6 / calls,
-        messages_per_thousand: if is_alone { 0.0 } else { messages * 1e3 / calls },
-    })
+    let mut loads = Vec::new();
+    for (side, load) in pair {
+        loads.push(load.warm_up(side.target, Code::Ok).await?);
+    }
+    let (mut samples, mut messages) = ([Sample::default(); 2], 0.0);
+    for length in [RAMP_UP, length] {
+        (samples, messages) = ([Sample::default(); 2], batches().await?);
+        for _ in 0..length.as_millis().div_ceil(TURN.as_millis()) {
+            for (((side, _), (pool, work)), sum) in pair.iter().zip(&loads).zip(&mut samples) {
+                let (cpu, worker) = (side.cpu()?, side.worker()?);
+                let outcome = pool.run(work).await?;
+                sum.cpu += side.cpu()?.saturating_sub(cpu);
+                sum.worker += side.worker()?.saturating_sub(worker);
+                check(&outcome, Code::Ok)?;
+                sum.calls += outcome.completed() as f64;
+                sum.seconds += outcome.completed() as f64 / outcome.per_second();
+            }
+        }
+    }
+    if pair[0].0.processes.len() > 1 {
+        samples[0].messages = batches().await? - messages;
+    }
+    Ok(samples)
 }
