@@ -37,6 +37,8 @@ pub const TERM: Duration = Duration::from_secs(2);
 pub const INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// The shortest regular time between renewals.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// Slices of one holder, of about 700 bytes each. Further keys are decided exactly.
+pub const SLICES_MAX: usize = 8_192;
 /// Bytes of a holder's name.
 pub const NAME_BYTES_MAX: usize = 64;
 

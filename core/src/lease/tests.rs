@@ -7,7 +7,7 @@ use crate::command::{ChargeOp, HashSlot, LeaseOp};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
 use crate::limit::{Mode, Unit};
-use crate::store::{Bounds, Shard};
+use crate::store::{Bounds, LEASES_MAX, Shard};
 use crate::time::{LogTime, Monotonic, Now, Wall};
 
 const ALGORITHMS: [Algorithm; 3] =
@@ -103,6 +103,21 @@ fn holder_gets_only_its_share() {
     assert_eq!(ledger.renew(second, 0).unwrap().held, 250);
     let recalled = ledger.renew(wanting(u64::MAX), 1).unwrap();
     assert_eq!((recalled.held, recalled.keep), (500, 250));
+}
+
+#[test]
+fn full_shard_refuses_only_new_leases() {
+    let mut ledger = Ledger::new(Algorithm::FixedWindow);
+    for number in 0..=LEASES_MAX {
+        ledger.op.key = Key::from_halves(1, number as u64);
+        assert_eq!(ledger.renew(wanting(1), 0).unwrap().held, u64::from(number < LEASES_MAX));
+    }
+    ledger.op.key = Key::from_halves(1, 0);
+    let second = Renewal { id: LeaseId { holder: 2, number: 1 }, ..wanting(1) };
+    assert_eq!(ledger.renew(second, 0).unwrap().held, 0);
+    assert_eq!(ledger.renew(Renewal { seq: 2, ..wanting(5) }, 0).unwrap().held, 5);
+    ledger.renew(Renewal { seq: 3, returned: 5, ..wanting(0) }, 0);
+    assert_eq!(ledger.renew(second, 0).unwrap().held, 1);
 }
 
 #[test]

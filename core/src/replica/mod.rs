@@ -34,7 +34,7 @@ use crate::command::{Bounds, Call, Command, CommandError};
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::Reservation;
-use crate::store::{HeldHits, LeasedBucket, Leases, Shard, Slot, Stats};
+use crate::store::{HeldHits, Leases, Shard, Slot, Stats};
 use crate::time::Now;
 
 /// Calls that were proposed together.
@@ -209,11 +209,6 @@ impl Replica {
     /// The leases of each shard.
     pub fn leases(&self) -> impl Iterator<Item = &Leases> {
         self.state.shards.iter().map(Shard::leases)
-    }
-
-    /// The leases on a bucket.
-    pub fn leased_bucket(&self, key: Key) -> Option<&LeasedBucket> {
-        self.state.shards.for_key(key)?.leases().by_key.get(&key)
     }
 
     /// Every reservation that is open, in a fixed order.

@@ -60,6 +60,11 @@ impl LeasedBucket {
         if self.has_lapsed(now) { 0 } else { self.book.held().saturating_add(self.unsettled) }
     }
 
+    /// What it adds towards [`LEASES_MAX`].
+    fn count(&self) -> usize {
+        self.book.leases().len().max(1)
+    }
+
     fn has_lapsed(&self, now: Now) -> bool {
         self.window_end.is_some_and(|end| end <= now.epoch)
     }
@@ -96,7 +101,7 @@ impl Leases {
     }
 
     fn count(&self) -> usize {
-        self.by_key.values().map(|leased| leased.book.leases().len().max(1)).sum()
+        self.by_key.values().map(LeasedBucket::count).sum()
     }
 
     /// Puts back a bucket that was taken out, and adds to its limit's totals.
@@ -116,8 +121,10 @@ impl Shard {
     /// Settles a renewal and grants what the bucket can spare. `None` if it was overtaken.
     pub fn renew_lease(&mut self, lease: &LeaseOp, now: Now) -> Option<Grant> {
         let now = self.advance_clock(now);
-        let (op, is_full) = (&lease.op, self.leases.count() >= LEASES_MAX);
-        let mut leased = self.leases.by_key.remove(&op.key).unwrap_or_else(|| LeasedBucket {
+        let op = &lease.op;
+        let known = self.leases.by_key.remove(&op.key);
+        let own_count = known.as_ref().map_or(0, LeasedBucket::count);
+        let mut leased = known.unwrap_or_else(|| LeasedBucket {
             quota: op.quota,
             domain: op.domain,
             text: op.text.clone(),
@@ -128,7 +135,9 @@ impl Shard {
         leased.quota = op.quota;
         let mut totals = leased.expire(now);
         let settled = leased.book.settle(&lease.renewal);
-        let is_refused = is_full && leased.book.held_by(lease.renewal.id) == 0;
+        // Counting scans the shard's leases, so only a new lease pays for it.
+        let is_new = leased.book.held_by(lease.renewal.id) == 0;
+        let is_refused = is_new && self.leases.count() + own_count >= LEASES_MAX;
         let grant = settled.map(|settled| {
             (totals.spent, totals.returned) = (settled.spent, settled.returned);
             leased.unsettled = leased.unsettled.saturating_add(settled.spent);

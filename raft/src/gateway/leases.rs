@@ -25,7 +25,9 @@ impl Gateway {
         for (part, reply) in self.call_parts(call, parts, command, timing).await {
             if let Ok(Reply::Granted(granted)) = reply.as_ref().map(|reply| &reply.response) {
                 for (position, grant) in part.positions.into_iter().zip(granted) {
-                    grants.get_mut(position).into_iter().for_each(|slot| *slot = *grant);
+                    if let Some(slot) = grants.get_mut(position) {
+                        *slot = *grant;
+                    }
                 }
             }
             result = result.or(reply);

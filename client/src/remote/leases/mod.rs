@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use prost::Message as _;
 use tokio::sync::Notify;
-use tollgate_core::lease::{LeaseId, SliceEntry, SliceTable, Spend};
+use tollgate_core::lease::{LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
 use tollgate_core::time::Monotonic;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{LEASED_SUBJECT_BYTES_MAX, Subject};
@@ -21,8 +21,6 @@ use crate::clock::LeaseClock;
 use crate::{Check, CountedLimit, Decision, Error, Status};
 
 const SHARDS: usize = 16;
-/// Leases of a client. Further checks are calls.
-const SLICES_MAX: usize = 8_192;
 
 /// The result of [`Client::try_check`](crate::Client::try_check).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -95,7 +95,8 @@ impl Ledger {
     }
 
     pub(super) fn held_by(&self, id: LeaseId) -> u64 {
-        self.replica.leased_bucket(KEY).map_or(0, |leased| leased.book.held_by(id))
+        let leased = self.replica.leases().find_map(|leases| leases.by_key.get(&KEY));
+        leased.map_or(0, |leased| leased.book.held_by(id))
     }
 
     pub(super) fn tick(&mut self, now: u64) {

@@ -34,7 +34,7 @@ const RATE_LIMIT_KEYS: &[&str] = &[
 ];
 const REPLACES_KEYS: &[&str] = &["name"];
 
-/// Keys that configure counting, and so conflict with `check_unlimited`.
+/// Keys that configure counting, and so conflict with `unlimited`.
 const COUNTING_KEYS: [&str; 8] = [
     "algorithm",
     "burst",
@@ -148,7 +148,7 @@ impl FileParser<'_> {
         Some(Limit { name, replaces, on_unavailable, mode, ..Limit::new(bound, Arc::from("")) })
     }
 
-    /// Rejects keys that conflict with `check_unlimited`.
+    /// Rejects keys that conflict with `unlimited`.
     fn check_unlimited(&mut self, LimitNode { node, key_path, is_in_list, .. }: LimitNode<'_>) {
         if is_in_list {
             let message = "one of several limits cannot be unlimited";

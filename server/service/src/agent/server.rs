@@ -112,10 +112,7 @@ impl Agents for AgentService {
             return Err(malformed());
         }
         // An invalid descriptor reads as none, and so gets no lease.
-        let own = |lease: &'_ agent::DescriptorRenewal| -> Vec<agent::Descriptor> {
-            lease.descriptor.iter().cloned().collect()
-        };
-        let wire: Vec<_> = leases.iter().map(own).collect();
+        let wire: Vec<_> = leases.iter().map(|lease| lease.descriptor.as_slice()).collect();
         let entries = leases.iter().zip(&wire).map(|(lease, one)| self.entries(&lease.domain, one));
         let entries: Vec<_> = entries.map(Option::unwrap_or_default).collect();
         let read = wire.iter().zip(&entries).map(|(one, entries)| descriptors(one, entries));

@@ -88,7 +88,9 @@ impl Decider {
         self.history.push(&last, &active, &self.secret, now);
         self.active.store(Arc::new(active));
         // Slices of changed limits would strand until they are idle.
-        self.holder.iter().for_each(|holder| holder.release_all(&*self.clock));
+        if let Some(holder) = &self.holder {
+            holder.release_all(&*self.clock);
+        }
     }
 
     /// The last configuration of the past minute whose route of this name has this hash.

@@ -50,9 +50,9 @@ pub fn set_slices(slices: usize, decided: u64, missed: u64) {
 }
 
 /// Counts renewals of this process's leases.
-pub fn count_renewals(is_answered: bool, count: usize) {
-    let result = if is_answered { "ok" } else { "failed" };
-    counter!(RENEWALS, "result" => result).increment(count as u64);
+pub fn count_renewals(ok: usize, failed: usize) {
+    counter!(RENEWALS, "result" => "ok").increment(ok as u64);
+    counter!(RENEWALS, "result" => "failed").increment(failed as u64);
 }
 
 /// Shows whether an agent's latest health check of a node succeeded.

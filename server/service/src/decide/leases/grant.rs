@@ -9,7 +9,7 @@ use tollgate_core::lease::{Grant, INTERVAL_MAX, NAME_BYTES_MAX, Renewal};
 use tollgate_core::limit::Mode;
 use tollgate_core::plan::{Operation, Plan, is_unprintable};
 
-use super::holder::{LeaseHolder, PlannedOp, mode_of, shard_of};
+use super::holder::{LeaseHolder, PlannedOp, find, mode_of, shard_of};
 use crate::decide::{Decider, Ledger, LedgerReply};
 
 /// A holder's renewal, with the request that leads to its bucket.
@@ -61,9 +61,11 @@ impl Decider {
         let (now, mut shard) = (own.now(&*self.clock), own.shards[shard_of(operation)].lock());
         let planned = PlannedOp { request: &lease.request, plan: &lease.plan, index };
         let is_wanted = |_: &mut _| lease.renewal.want > 0;
-        let Some(entry) = own.find_or_open(&mut shard.table, planned, is_wanted, now) else {
-            return Some(Grant::NONE);
+        let entry = match find(&mut shard.table, operation) {
+            None => own.open(&mut shard.table, planned, is_wanted, now),
+            found => found,
         };
+        let Some(entry) = entry else { return Some(Grant::NONE) };
         let grant = entry.slice.split(&lease.renewal, name, now, self.local_now().log);
         lease.plan.operations.get_mut(index)?.quota = entry.subject.quota;
         if entry.slice.expedite_if_low(now) {

@@ -13,7 +13,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::KeySecret;
-use tollgate_core::lease::{HolderClock, LeaseId, SliceEntry, SliceTable, Spend};
+use tollgate_core::lease::{HolderClock, LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
 use tollgate_core::limit::{Mode, Quota};
 use tollgate_core::plan::{Item, Operation, Plan};
 use tollgate_core::time::{Clock, Monotonic, Wall};
@@ -22,8 +22,6 @@ use tollgate_proto::v1::LEASED_SUBJECT_BYTES_MAX;
 use tollgate_telemetry::metrics;
 
 const SHARDS: usize = 16;
-/// Slices of a process, of about 700 bytes each. Further keys are decided exactly.
-const SLICES_MAX: usize = 8_192;
 
 /// The slices of one process.
 pub(crate) struct LeaseHolder {
@@ -118,8 +116,10 @@ impl LeaseHolder {
             let is_wanted = |table: &mut SliceTable<_>| {
                 mode_of(operation) == Mode::Leased || table.is_hot(operation.key.low(), now)
             };
-            let entry =
-                self.find_or_open(table, PlannedOp { request, plan, index }, is_wanted, now);
+            let entry = match find(table, operation) {
+                None => self.open(table, PlannedOp { request, plan, index }, is_wanted, now),
+                found => found,
+            };
             let outcome = entry.and_then(|entry| self.spend_one(entry, operation, now));
             // With several limits, only the ledger knows what a denial charges to the others.
             is_covered &= outcome.is_some_and(|outcome| !outcome.over || count == 1);
@@ -163,8 +163,8 @@ impl LeaseHolder {
         }
     }
 
-    /// The slice of an operation. One is opened if there is none, it is wanted, and there is room.
-    pub(super) fn find_or_open<'t>(
+    /// Opens a slice for an operation that has none, if it is wanted and there is room.
+    pub(super) fn open<'t>(
         &self,
         table: &'t mut SliceTable<LeasedLimit>,
         planned: PlannedOp<'_>,
@@ -172,9 +172,6 @@ impl LeaseHolder {
         now: Monotonic,
     ) -> Option<&'t mut SliceEntry<LeasedLimit>> {
         let operation = planned.plan.operations.get(planned.index)?;
-        if find(table, operation).is_some() {
-            return find(table, operation);
-        }
         if table.is_full() || !is_wanted(table) {
             return None;
         }
@@ -247,7 +244,7 @@ fn hits_of(operation: &Operation<'_>) -> u64 {
     }
 }
 
-fn find<'t>(
+pub(super) fn find<'t>(
     table: &'t mut SliceTable<LeasedLimit>,
     operation: &Operation<'_>,
 ) -> Option<&'t mut SliceEntry<LeasedLimit>> {

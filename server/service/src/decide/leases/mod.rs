@@ -1,8 +1,8 @@
 //! Leases in a node or an agent: it holds slices for its own decisions, and grants them to others.
 //!
-//! `spend.rs` decides from the slices of `holder.rs`,
-//! `renewer.rs` keeps the slices filled, `grant.rs` serves other holders, and
-//! `report.rs` shows operators the ledger's leases. The protocol is [`tollgate_core::lease`].
+//! `spend.rs` decides from the slices of `holder.rs`, `renewer.rs` keeps them filled, `grant.rs`
+//! serves other holders, and `report.rs` updates the metrics. The protocol is
+//! [`tollgate_core::lease`].
 
 mod grant;
 mod holder;

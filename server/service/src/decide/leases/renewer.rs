@@ -67,8 +67,7 @@ impl Decider {
     async fn renew_batch(&self, holder: &LeaseHolder, batch: &[Pending]) {
         let results = self.send_renewals(holder, batch).await;
         let answered = results.iter().flatten().count().min(batch.len());
-        metrics::count_renewals(true, answered);
-        metrics::count_renewals(false, batch.len() - answered);
+        metrics::count_renewals(answered, batch.len() - answered);
         let (now, mut results) = (holder.now(&*self.clock), results.into_iter());
         for Pending { shard, hash, renewal, .. } in batch {
             let (result, mut shard) = (results.next().flatten(), holder.shards[*shard].lock());

@@ -17,7 +17,9 @@ pub fn is_silent(lease: &Lease, now: Now) -> bool {
 impl Decider {
     /// Updates the metrics of the ledger's leases, and of this process's.
     pub(in crate::decide) fn measure_leases(&self) {
-        self.holder.iter().for_each(|holder| holder.measure());
+        if let Some(holder) = &self.holder {
+            holder.measure();
+        }
         let mut by_limit = BTreeMap::<DomainTag, LimitLeases>::new();
         self.ledger.visit_leases(self.local_now(), &mut |leases, now| {
             for (tag, totals) in &leases.totals {
