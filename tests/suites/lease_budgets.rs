@@ -138,12 +138,16 @@ fn excess(limit: &str, allowed: &[Request]) -> u64 {
     let within = |from: u64, to: u64| {
         allowed.iter().filter(|one| one.before >= from && one.after < to).count() as u64
     };
-    let fixed = |at: u64, length: u64| {
-        within(at / length * length + SKEW, (at / length + 1) * length - SKEW)
+    // Hits near a boundary may belong to either window, so spans of several are checked too.
+    let fixed = |at: u64, length: u64, limit: u64| {
+        let start = at / length * length;
+        let over =
+            |n: u64| within(start + SKEW, start + n * length - SKEW).saturating_sub(n * limit);
+        (1..=8).map(over).max().unwrap_or(0)
     };
     let from = |first: &Request| match limit {
-        "hour" => fixed(first.before, 3_600 * SECOND).saturating_sub(1_000),
-        "second" => fixed(first.before, SECOND).saturating_sub(100),
+        "hour" => fixed(first.before, 3_600 * SECOND, 1_000),
+        "second" => fixed(first.before, SECOND, 100),
         "sliding" => within(first.before, first.before + 2 * SECOND).saturating_sub(200),
         _ => {
             let later = allowed.iter().filter(|one| one.before >= first.before).zip(1_u64..);
