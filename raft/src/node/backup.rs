@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use openraft::Config;
+use openraft::storage::RaftLogStorageExt as _;
 use tollgate_core::time::Clock;
 
 use super::data_dir::{DataDir, DataOptions};
@@ -16,14 +17,14 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap;
 use crate::durable::{self, Durability, GroupStorage, NodeIdentity, SalvagedGroup};
-use crate::group::GroupId;
+use crate::group::{Group, GroupId};
 use crate::log::Retention;
 use crate::machine::{NoopWatcher, StateView};
 use crate::meta::{ClusterId, ClusterSpec, Incarnation, META_GROUP};
 use crate::snapshot::{BlockingExecutor, GroupRef, SnapshotData};
 use crate::types::{Member, Membership, SnapshotMeta};
 
-/// Writes the state of every group into `dir`, which must be empty or not there.
+/// Writes the state and the unapplied entries of every group into `dir`, which must be empty or not there.
 pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), String> {
     let running = node.running().ok_or("this node is a member of no cluster")?;
     if dir.read_dir().is_ok_and(|mut files| files.next().is_some()) {
@@ -32,13 +33,23 @@ pub(super) async fn write_backup(node: &NodeInner, dir: PathBuf) -> Result<(), S
     // This durability prevents resuming from the backup under this node's id.
     let files = DataDir::open(&DataOptions { dir, durability: Durability::Memory }, None);
     let files = files.map_err(|error| error.to_string())?;
-    for group in &running.groups {
-        let snapshot = group.machine().snapshot();
-        let owner = GroupRef { cluster: running.cluster, group: group.id() };
-        let mut storage =
-            open(&files.group_dir(group.id()), owner, &node.clock, node.executor).await?;
+    // A follower learns of a commit after the caller does, so the entries that it has not applied
+    // belong to the backup. They are read first: compaction may purge what a snapshot covers.
+    let copy = |group: &Arc<Group>| {
+        let next = group.machine().applied().map_or(0, |applied| applied.index + 1);
+        (group.id(), group.log().range(next..), group.machine().snapshot())
+    };
+    for (group, mut tail, snapshot) in running.groups.iter().map(copy).collect::<Vec<_>>() {
+        tail.retain(|entry| {
+            Some(entry.log_id.index) > snapshot.meta.last_log_id.map(|id| id.index)
+        });
+        let owner = GroupRef { cluster: running.cluster, group };
+        let mut storage = open(&files.group_dir(group), owner, &node.clock, node.executor).await?;
         let seeded = storage.seed(snapshot.meta, snapshot.snapshot, running.id).await;
         seeded.map_err(|error| error.to_string())?;
+        if !tail.is_empty() {
+            storage.log.blocking_append(tail).await.map_err(|error| error.to_string())?;
+        }
         close_storage(storage).await?;
     }
     let name = &node.options.name;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -10,10 +11,12 @@ use tollgate_core::time::{Clock as _, LogTime, Now, Wall, saturating_nanos};
 use tollgate_proto::log::encode_batch;
 
 use super::cluster_tests::{last_applied, others, write};
+use super::data_dir::DataDir;
 use super::fixture::{NAMES, Nodes, SimClock, advance, options, simulate};
 use super::records_tests::copy_dir;
 use super::{DataOptions, NodeOptions};
-use crate::durable::Durability;
+use crate::durable::{Durability, salvage};
+use crate::snapshot::BlockingExecutor;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -60,6 +63,24 @@ fn full_restart_keeps_ids_and_commits() {
                 );
             }
         }
+    });
+}
+
+#[test]
+fn followers_backup_has_unapplied_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    simulate(29, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        write(&nodes, &NAMES, 1, 1).await;
+        let (leader, _) = nodes.leader(&NAMES, 1).unwrap();
+        let committed = last_applied(&nodes, leader, 1);
+        let has_entry = |name: &&str| !nodes.group(name, 1).log().range(committed..).is_empty();
+        let follower = others(leader).into_iter().find(has_entry).unwrap();
+        assert!(last_applied(&nodes, follower, 1) < committed);
+        nodes.node(follower).backup(dir.path().into()).await.unwrap();
+        let group = dir.path().join(DataDir::relative_group_dir(1));
+        let salvaged = salvage(&group, &(Arc::new(SimClock) as _), BlockingExecutor::Inline).await;
+        assert_eq!(salvaged.unwrap().unwrap().last.index, committed);
     });
 }
 
