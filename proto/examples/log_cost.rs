@@ -61,8 +61,9 @@ fn measure(algorithm: Algorithm) -> Result<(), BoxError> {
             timed(|| raw.iter().map(|raw| log::with_timestamp(raw, at)).collect::<Vec<_>>())?;
         costs[1] += cost;
         bytes += entries.iter().map(Bytes::len).sum::<usize>();
-        let (cost, batches) =
-            timed(|| entries.into_iter().map(log::decode_batch).collect::<Result<Vec<_>, _>>())?;
+        let (cost, batches) = timed(|| {
+            entries.iter().map(|entry| log::decode_batch(entry)).collect::<Result<Vec<_>, _>>()
+        })?;
         costs[2] += cost;
         let batches = batches?;
         let (cost, results) =
@@ -72,8 +73,9 @@ fn measure(algorithm: Algorithm) -> Result<(), BoxError> {
             results.iter().map(|results| log::encode_replies(results)).collect::<Vec<_>>()
         })?;
         costs[4] += cost;
-        let (cost, read) =
-            timed(|| replies.into_iter().map(log::decode_replies).collect::<Result<Vec<_>, _>>())?;
+        let (cost, read) = timed(|| {
+            replies.iter().map(|reply| log::decode_replies(reply)).collect::<Result<Vec<_>, _>>()
+        })?;
         costs[5] += cost;
         black_box(read?);
     }

@@ -147,11 +147,11 @@ impl MemoryGroup {
             return ProposalResult::Now(Err(ProposeError::NotLeader(leader)));
         }
         match state.faults.pop_front() {
-            None => ProposalResult::After(state.delay, self.append(&mut state, data)),
+            None => ProposalResult::After(state.delay, self.append(&mut state, &data)),
             Some(Fault::Refuse) => ProposalResult::Now(Err(ProposeError::NotLeader(None))),
             Some(Fault::LoseEntry) => ProposalResult::Now(Err(ProposeError::Unknown)),
             Some(Fault::LoseResponse) => {
-                self.append(&mut state, data);
+                self.append(&mut state, &data);
                 ProposalResult::Now(Err(ProposeError::Unknown))
             }
             Some(fault) => {
@@ -166,14 +166,14 @@ impl MemoryGroup {
         }
     }
 
-    fn append(&self, state: &mut State, data: Bytes) -> Committed {
+    fn append(&self, state: &mut State, data: &[u8]) -> Committed {
         for late in std::mem::take(&mut state.late) {
-            self.apply(state, late);
+            self.apply(state, &late);
         }
         self.apply(state, data)
     }
 
-    fn apply(&self, state: &mut State, data: Bytes) -> Committed {
+    fn apply(&self, state: &mut State, data: &[u8]) -> Committed {
         state.index += 1;
         let index = state.index;
         let Ok(batch) = log::decode_batch(data) else {

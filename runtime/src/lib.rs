@@ -2,6 +2,7 @@
 //! open-file limit, one current-thread runtime per core, cross-core wake-ups, time slicing, and
 //! drain.
 
+pub mod boxed;
 pub mod clock;
 pub mod connections;
 pub mod cores;

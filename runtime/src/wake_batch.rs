@@ -40,7 +40,7 @@ pub fn batched<T>(notify: impl FnOnce() -> T) -> T {
 
 /// Wraps `future` so that another thread can batch its wake-up with others.
 pub fn batched_wake<F: Future + Unpin>(future: F) -> BatchedWake<F> {
-    BatchedWake(future)
+    BatchedWake { future, was_polled: false }
 }
 
 /// Flushes the batch on drop and restores the enclosing one.
@@ -66,13 +66,24 @@ impl Drop for WakeBatchGuard {
 
 /// See [`batched_wake`].
 #[derive(Debug)]
-pub struct BatchedWake<F>(F);
+pub struct BatchedWake<F> {
+    future: F,
+    was_polled: bool,
+}
 
 impl<F: Future + Unpin> Future for BatchedWake<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
-        let future = Pin::new(&mut self.get_mut().0);
+        let this = self.get_mut();
+        let mut future = Pin::new(&mut this.future);
+        // Once woken it is mostly ready, and then needs no new waker.
+        if std::mem::replace(&mut this.was_polled, true)
+            && let Poll::Ready(output) =
+                future.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+        {
+            return Poll::Ready(output);
+        }
         let Some(sender) = LOCAL_SENDER.with_borrow(Clone::clone) else { return future.poll(cx) };
         let waker = Waker::from(Arc::new(BatchWaker { sender, waker: cx.waker().clone() }));
         future.poll(&mut Context::from_waker(&waker))

@@ -33,6 +33,14 @@ pub fn encode_call(call: &Call, to: &mut BytesMut) {
     message::encode(CALLS, &wire::Call::from(call), to);
 }
 
+/// What [`encode_call`] appends, in one allocation.
+pub fn call_field(call: &Call) -> Vec<u8> {
+    let call = wire::Call::from(call);
+    let mut field = Vec::with_capacity(message::encoded_len(CALLS, &call));
+    message::encode(CALLS, &call, &mut field);
+    field
+}
+
 /// Prepends the timestamp to a partial batch.
 pub fn with_timestamp(calls: &[u8], at: Now) -> Bytes {
     let at = wire::Now::from(at);
@@ -68,7 +76,7 @@ pub fn peek_timestamp(mut batch: &[u8]) -> Option<Now> {
 ///
 /// # Errors
 /// [`MalformedError`], the same on every node for the same bytes.
-pub fn decode_batch(batch: Bytes) -> Result<Batch, MalformedError> {
+pub fn decode_batch(batch: &[u8]) -> Result<Batch, MalformedError> {
     MalformedError::check_max(BATCH_BYTES_MAX, "bytes of a batch", batch.len())?;
     let wire::Batch { at, session, calls } = wire::Batch::decode(batch)?;
     let session = session.map(|session| Session { node: session.node, seq: session.seq });

@@ -29,8 +29,8 @@ proptest! {
     fn batch_encoding_round_trips(batch in any_batch()) {
         let bytes = encode_batch(&batch);
         prop_assert_eq!(peek_timestamp(&bytes), Some(batch.at));
-        prop_assert_eq!(decode_batch(with_unknown_fields(&bytes)), Ok(batch.clone()));
-        prop_assert_eq!(decode_batch(bytes), Ok(batch));
+        prop_assert_eq!(decode_batch(&with_unknown_fields(&bytes)), Ok(batch.clone()));
+        prop_assert_eq!(decode_batch(&bytes), Ok(batch));
     }
 
     /// A batch is assembled from three parts, and its time may be anywhere.
@@ -42,10 +42,10 @@ proptest! {
             encode_session(session, &mut pieces);
         }
         prop_assert_eq!(peek_timestamp(&pieces), None);
-        prop_assert_eq!(decode_batch(with_timestamp(&pieces, batch.at)), Ok(batch.clone()));
+        prop_assert_eq!(decode_batch(&with_timestamp(&pieces, batch.at)), Ok(batch.clone()));
         pieces.extend_from_slice(&with_timestamp(&[], batch.at));
         prop_assert_eq!(peek_timestamp(&pieces), Some(batch.at));
-        prop_assert_eq!(decode_batch(pieces.freeze()), Ok(batch));
+        prop_assert_eq!(decode_batch(&pieces.freeze()), Ok(batch));
     }
 
     #[test]
@@ -58,14 +58,14 @@ proptest! {
             batch.at = at(nanos);
             let replies = replica.apply(&batch);
             let bytes = encode_replies(&replies);
-            prop_assert_eq!(decode_replies(with_unknown_fields(&bytes)), Ok(replies.to_vec()));
+            prop_assert_eq!(decode_replies(&with_unknown_fields(&bytes)), Ok(replies.to_vec()));
         }
     }
 
     #[test]
     fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let bytes = Bytes::from(bytes);
-        let _ = (peek_timestamp(&bytes), decode_batch(bytes.clone()), decode_replies(bytes));
+        let _ = (peek_timestamp(&bytes), decode_batch(&bytes), decode_replies(&bytes));
     }
 
     /// A corrupted batch that still decodes can be applied.
@@ -79,12 +79,12 @@ proptest! {
             let at = index.index(bytes.len());
             bytes[at] = byte;
         }
-        let Ok(batch) = decode_batch(bytes.freeze()) else { return Ok(()) };
+        let Ok(batch) = decode_batch(&bytes.freeze()) else { return Ok(()) };
         let mut replica = Replica::new();
         replica.apply(&super::fixtures::batch(0, vec![call(Command::SetBounds(BOUNDS))]));
         let replies = replica.apply(&batch);
         prop_assert_eq!(replies.len(), batch.calls.len());
-        prop_assert_eq!(decode_replies(encode_replies(&replies)), Ok(replies.to_vec()));
+        prop_assert_eq!(decode_replies(&encode_replies(&replies)), Ok(replies.to_vec()));
     }
 }
 
@@ -111,12 +111,12 @@ fn largest_call_fits_a_batch() {
     let batch = batch(u64::MAX, vec![call(Command::Charge { charges, atomicity: Atomicity::All })]);
     let bytes = encode_batch(&batch);
     assert!(bytes.len() < BATCH_BYTES_MAX / 2, "{}", bytes.len());
-    assert!(decode_batch(bytes).is_ok());
+    assert!(decode_batch(&bytes).is_ok());
 }
 
 #[test]
 fn oversized_input_is_refused() {
-    let too_many = |calls| decode_batch(encode_batch(&batch(0, calls))).unwrap_err().to_string();
+    let too_many = |calls| decode_batch(&encode_batch(&batch(0, calls))).unwrap_err().to_string();
     let charges = vec![charge_op(1, quota()); CHARGES_MAX + 1];
     let charge = call(Command::Charge { charges, atomicity: Atomicity::Independent });
     assert_eq!(too_many(vec![charge]), "1025 charges are more than 1024");
@@ -125,7 +125,7 @@ fn oversized_input_is_refused() {
     let ticks = vec![call(Command::Tick); CALLS_MAX + 1];
     assert_eq!(too_many(ticks), "1025 calls are more than 1024");
     let long = Bytes::from(vec![0; BATCH_BYTES_MAX + 1]);
-    let error = decode_batch(long).unwrap_err().to_string();
+    let error = decode_batch(&long).unwrap_err().to_string();
     assert_eq!(error, "1048577 bytes of a batch are more than 1048576");
 }
 
@@ -139,7 +139,7 @@ fn errors_name_the_invalid_field() {
         let calls = vec![generated::Call { idempotency: None, command }];
         let at = Some(at(1).into());
         let batch = generated::Batch { at, session: None, calls };
-        decode_batch(batch.encode_to_vec().into()).unwrap_err().to_string()
+        decode_batch(&batch.encode_to_vec()).unwrap_err().to_string()
     };
     assert_eq!(error_for(|c| c.slot = 4_096), "4096 is no slot of keys");
     assert_eq!(error_for(|c| c.quota = None), "the quota of a charge is missing");
@@ -159,18 +159,21 @@ fn errors_name_the_invalid_field() {
         prost::encoding::encode_key(3, prost::encoding::WireType::LengthDelimited, &mut with);
         with.put_u8(call.len() as u8);
         with.extend_from_slice(call);
-        let error = decode_batch(with.freeze()).unwrap_err();
+        let error = decode_batch(&with.freeze()).unwrap_err();
         assert_eq!(error, MalformedError::Missing("a command that is known"));
     }
     unknown.clear();
-    assert_eq!(decode_batch(unknown.freeze()), Err(MalformedError::Missing("the time of a batch")));
+    assert_eq!(
+        decode_batch(&unknown.freeze()),
+        Err(MalformedError::Missing("the time of a batch"))
+    );
 }
 
 #[test]
 fn encoding_truncates_long_text() {
     let mut long = charge_op(1, quota());
     long.text = "ü".repeat(2_000).into();
-    let batch = decode_batch(encode_batch(&batch(0, vec![hit(long)]))).unwrap();
+    let batch = decode_batch(&encode_batch(&batch(0, vec![hit(long)]))).unwrap();
     let Command::Charge { charges, .. } = &batch.calls[0].command else { panic!("{batch:?}") };
     assert_eq!(charges[0].text.len(), TEXT_BYTES_MAX);
 }
@@ -189,7 +192,7 @@ fn replies_keep_their_own_times() {
     };
     replica.apply(&batch(5, vec![again.clone()]));
     let replies = replica.apply(&batch(9, vec![again, call(Command::Tick)]));
-    let read = decode_replies(encode_replies(&replies)).unwrap();
+    let read = decode_replies(&encode_replies(&replies)).unwrap();
     let times: Vec<_> = read.iter().map(|result| result.at.log).collect();
     assert_eq!(times, [LogTime::from_nanos(5), LogTime::from_nanos(9)]);
     assert_eq!(read[1].reply, Reply::Done);

@@ -17,7 +17,8 @@ mod reservation;
 mod snapshot;
 
 pub use batch::{
-    decode_batch, encode_batch, encode_call, encode_session, peek_timestamp, with_timestamp,
+    call_field, decode_batch, encode_batch, encode_call, encode_session, peek_timestamp,
+    with_timestamp,
 };
 pub use bounds::{BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, TEXT_BYTES_MAX};
 pub use error::MalformedError;

@@ -33,7 +33,7 @@ pub fn encode_replies(replies: &[CallResult]) -> Bytes {
 ///
 /// # Errors
 /// [`MalformedError`].
-pub fn decode_replies(replies: Bytes) -> Result<Vec<CallResult>, MalformedError> {
+pub fn decode_replies(replies: &[u8]) -> Result<Vec<CallResult>, MalformedError> {
     MalformedError::check_max(REPLIES_BYTES_MAX, "bytes of answers", replies.len())?;
     let wire::Replies { at, replies } = wire::Replies::decode(replies)?;
     MalformedError::check_max(CALLS_MAX, "answers", replies.len())?;

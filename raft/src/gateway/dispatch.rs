@@ -150,16 +150,28 @@ impl Gateway {
         } else {
             Vec::new()
         };
-        let Some(&(_, (_, at))) = cached.first() else {
-            return self.charge_uncached(call, charges, rule, timing).await;
-        };
-        if let Atomicity::AllOrNone(combining) = rule {
-            let Some(outcomes) = self.deny_from_cache(charges, combining, &cached) else {
-                return self.charge_uncached(call, charges, rule, timing).await;
+        if let Some(&(_, (_, at))) = cached.first() {
+            let Atomicity::AllOrNone(combining) = rule else {
+                // Boxed, so that the future of a call without cached denials stays small.
+                return Box::pin(self.charge_rest(charges, rule, &cached, at, timing)).await;
             };
-            self.stats.denied_locally.add(cached.len() as u64);
-            return Ok(CallResponse::from_cache(outcomes, at));
+            if let Some(outcomes) = self.deny_from_cache(charges, combining, &cached) {
+                self.stats.denied_locally.add(cached.len() as u64);
+                return Ok(CallResponse::from_cache(outcomes, at));
+            }
         }
+        self.charge_uncached(call, charges, rule, timing).await
+    }
+
+    /// Charges what has no cached denial, of charges that are independent.
+    async fn charge_rest(
+        &self,
+        charges: &[ChargeOp],
+        rule: &Atomicity,
+        cached: &[(usize, (Outcome, Now))],
+        at: Now,
+        timing: CallTiming,
+    ) -> Result<CallResponse, CallError> {
         self.stats.denied_locally.add(cached.len() as u64);
         let is_cached = |position: &usize| cached.iter().any(|(hit, _)| hit == position);
         let positions: Vec<_> =
@@ -194,7 +206,7 @@ impl Gateway {
     ) -> Result<CallResponse, CallError> {
         let slots = charges.iter().map(|charging| charging.slot);
         let Some(group) = single_group(slots, self.groups.len()) else {
-            return self.charge_multi_group(call, charges, rule, timing).await;
+            return Box::pin(self.charge_multi_group(call, charges, rule, timing)).await;
         };
         let reply = self.call_group(group, call, timing).await?;
         self.update_cache(call, charges, reply.outcomes(charges.len())?, &reply, timing);

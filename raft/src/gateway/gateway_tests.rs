@@ -60,6 +60,23 @@ async fn queued_calls_share_the_next_batch() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn waiting_nodes_share_one_commit() {
+    let fixture = Fixture::start(3, 1);
+    settle().await;
+    fixture.cluster.group(1).delay(MS * 20);
+    let mut tasks = JoinSet::new();
+    for node in 1..=3 {
+        let node = Arc::clone(fixture.node(node));
+        tasks.spawn(async move { node.execute(each(vec![hits(0, per_hour(9), 1)]), None).await });
+        tokio::time::sleep(MS).await; // tidy: virtual time
+    }
+    tasks.join_all().await;
+    let log = fixture.cluster.group(1).log();
+    let stamps: Vec<_> = log.iter().filter(|b| b.session.is_some()).map(|b| b.at).collect();
+    assert!(matches!(stamps[..], [first, second, third] if first != second && second == third));
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_batch_does_not_block_others() {
     let fixture = Fixture::start(1, 1);
     fixture.cluster.group(1).delay(MS * 100);

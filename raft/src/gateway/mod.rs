@@ -37,6 +37,7 @@ use futures_util::future::BoxFuture;
 use tollgate_core::command::{Bounds, Call, Command, CommandError, HashSlot, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::time::{Clock, Monotonic, Now};
+use tollgate_runtime::boxed::pin_in_place;
 
 pub use self::denial_cache::{DENIALS_MAX, DenialCache};
 use self::proposer::ProposalSender;
@@ -192,7 +193,14 @@ impl Gateway {
         let callers = deadline.map(|deadline| with_margin(started, deadline));
         let callers = callers.filter(|deadline| *deadline <= own);
         let timing = dispatch::CallTiming { started, deadline: callers.unwrap_or(own) };
-        let result = self.dispatch(call, timing).await.map_err(|error| match error {
+        let result = match &call.command {
+            Command::Charge { charges, atomicity } => {
+                self.charge(&call, charges, atomicity, timing).await
+            }
+            // Boxed, so that the future of a charge stays small.
+            _ => Box::pin(self.dispatch(call, timing)).await,
+        };
+        let result = result.map_err(|error| match error {
             // Its caller would have waited longer.
             CallError::NotExecuted if callers.is_none() => CallError::Overloaded,
             error => error,
@@ -209,7 +217,7 @@ impl Gateway {
         call: Call,
         deadline: Option<Monotonic>,
     ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
-        Box::pin(async move { self.execute(call, deadline).await })
+        pin_in_place(|| async move { self.execute(call, deadline).await })
     }
 
     async fn dispatch(

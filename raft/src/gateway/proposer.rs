@@ -1,9 +1,12 @@
 //! Proposes batches on the leader. One task per group stamps them all, so timestamps follow log
 //! order.
 //!
+//! Batches that arrive while others are being replicated wait for those, and are then appended
+//! together (group commit): they share one message to each follower, and one commit.
+//!
 //! The proposer knows nothing of what is in a batch.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, FutureExt, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{MissedTickBehavior, sleep};
 use tollgate_core::command::{Bounds, Command};
 use tollgate_core::time::Clock;
 use tollgate_proto::log;
@@ -23,6 +26,9 @@ use super::wire;
 
 /// Maximum pending proposals per group: what sixteen nodes have in flight.
 const PROPOSED_MAX: usize = 64;
+
+/// How long batches wait for the commit of those before them.
+const LINGER: Duration = Duration::from_millis(2);
 
 /// The group whose cold start represents all counter groups.
 const FIRST_GROUP: GroupId = 1;
@@ -77,16 +83,28 @@ impl Proposer {
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticker.reset();
         let mut changed = self.group.leader_changed();
+        let (mut waiting, mut is_due) = (Vec::new(), false);
+        let mut linger = pin!(sleep(LINGER));
         loop {
             self.sync_term(&mut leadership, &in_flight);
+            if std::mem::take(&mut is_due) || in_flight.is_empty() {
+                for proposal in waiting.drain(..) {
+                    self.handle(proposal, leadership.as_mut(), &in_flight);
+                }
+            }
+            let room = PROPOSED_MAX.saturating_sub(in_flight.len() + waiting.len());
             tokio::select! {
                 biased;
                 Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
-                proposal = self.queue.recv(), if in_flight.len() < PROPOSED_MAX => {
-                    let Some(proposal) = proposal else { return };
-                    self.sync_term(&mut leadership, &in_flight);
-                    self.handle(proposal, leadership.as_mut(), &in_flight);
+                count = self.queue.recv_many(&mut waiting, room), if room > 0 => {
+                    if count == 0 {
+                        return;
+                    }
+                    if count == waiting.len() && !in_flight.is_empty() {
+                        linger.set(sleep(LINGER));
+                    }
                 }
+                () = &mut linger, if !waiting.is_empty() => is_due = true,
                 () = &mut changed => changed = self.group.leader_changed(),
                 // Tick even when not leading: nothing else signals that a new leader has a quorum,
                 // and an idle group must be initialized too.

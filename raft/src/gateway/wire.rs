@@ -16,13 +16,11 @@ pub(super) const CALL_BYTES_MAX: usize = log::BATCH_BYTES_MAX - HEADER_BYTES_MAX
 
 /// A call in its batch encoding.
 #[derive(Clone, Debug)]
-pub(super) struct EncodedCall(Bytes);
+pub(super) struct EncodedCall(Vec<u8>);
 
 impl EncodedCall {
     pub(super) fn new(call: &Call) -> Self {
-        let mut encoded = BytesMut::new();
-        log::encode_call(call, &mut encoded);
-        Self(encoded.freeze())
+        Self(log::call_field(call))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -44,7 +42,7 @@ pub(super) fn encode_batch<'a>(
 
 /// A batch with one of the leader's own commands.
 pub(super) fn internal_batch(command: Command) -> Bytes {
-    EncodedCall::new(&Call { idempotency: None, command }).0
+    EncodedCall::new(&Call { idempotency: None, command }).0.into()
 }
 
 /// Why a batch's reply has no responses.
@@ -61,6 +59,6 @@ pub(super) fn decode_reply(reply: &Bytes, count: usize) -> Result<Vec<CallResult
     if reply.is_empty() {
         return Err(ReplyError::Malformed);
     }
-    let responses = log::decode_replies(reply.clone()).map_err(|_| ReplyError::Unreadable)?;
+    let responses = log::decode_replies(reply).map_err(|_| ReplyError::Unreadable)?;
     if responses.len() == count { Ok(responses) } else { Err(ReplyError::Unreadable) }
 }

@@ -15,7 +15,7 @@ pub(super) fn apply(
     is_awaited: bool,
     invalidated: &mut Vec<Key>,
 ) -> Bytes {
-    let batch = match decode_batch(data.clone()) {
+    let batch = match decode_batch(data) {
         Ok(batch) => batch,
         Err(error) => {
             tracing::error!(

@@ -189,7 +189,7 @@ fn every_level_matches_its_golden_bytes() {
         let golden = fs::read_to_string(&path).expect("the bytes of a level");
         assert!(written == golden, "level {level} is written otherwise than it was");
         let entries = read_hex(&golden, "entry");
-        let batches: Vec<_> = entries.iter().map(|entry| decode_batch(entry.clone())).collect();
+        let batches: Vec<_> = entries.iter().map(|entry| decode_batch(entry)).collect();
         assert_eq!(batches, self::batches(level).into_iter().map(Ok).collect::<Vec<_>>());
         assert_decodes(OWNER.group, &read_hex(&golden, "frame"), &entries);
         if !of_meta.is_empty() {

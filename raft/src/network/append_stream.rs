@@ -18,6 +18,7 @@ use tollgate_proto::peer as message;
 use tonic::Streaming;
 
 use super::client::unreachable;
+use super::commit_delay::CommitDelay;
 use super::convert;
 use super::peer::Client;
 use crate::types::TypeConfig;
@@ -43,6 +44,7 @@ where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
     let Some(first) = input.next().await else { return Ok(None) };
+    let input = CommitDelay::new(input, route.group);
     let mut first = convert::append(&first);
     first.route = Some(route);
     let (requests, mut to_send) = mpsc::channel(IN_FLIGHT_MAX);
@@ -62,7 +64,7 @@ where
 }
 
 pub(super) struct AppendStream<S> {
-    input: Option<S>,
+    input: Option<CommitDelay<S>>,
     requests: Option<mpsc::Sender<message::AppendRequest>>,
     responses: Streaming<message::AppendResponse>,
     in_flight: usize,

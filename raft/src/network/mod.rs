@@ -8,6 +8,7 @@
 mod append_stream;
 mod backoff;
 mod client;
+mod commit_delay;
 pub(crate) mod convert;
 mod forward_client;
 mod forward_server;

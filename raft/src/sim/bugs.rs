@@ -119,7 +119,7 @@ pub(crate) fn restrict_to_responders(
 }
 
 fn rewrite_batch(data: &Bytes, change: impl FnOnce(&mut Batch)) -> Bytes {
-    let Ok(mut batch) = decode_batch(data.clone()) else { return data.clone() };
+    let Ok(mut batch) = decode_batch(data) else { return data.clone() };
     change(&mut batch);
     encode_batch(&batch)
 }

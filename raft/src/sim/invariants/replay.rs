@@ -57,7 +57,7 @@ impl ReplayedLog {
             }
             next = Some(index + 1);
             bugs::forget_sessions(&mut replica, before.replace(logged.id), logged.id);
-            if let Ok(batch) = decode_batch(logged.data.clone()) {
+            if let Ok(batch) = decode_batch(&logged.data) {
                 let responses = replica.apply(&batch);
                 let at = replica.latest();
                 let is_executed = self.is_executed(group, batch.session, &responses);
