@@ -123,11 +123,12 @@ fn has_folded_scheme(value: &[u8], scheme: &str) -> bool {
 
 /// Credentials contain no comma or space; one indicates joined header lines (RFC 9110 §5.3).
 fn parse_header(value: &[u8]) -> Result<Cow<'_, str>, CredentialError> {
-    if value.contains(&b',') {
-        return Err(MULTIPLE);
-    }
+    // No short circuit, so that this vectorizes: tokens are long.
+    let is_plain =
+        value.iter().fold(true, |all, byte| all & byte.is_ascii_graphic() & (*byte != b','));
     match std::str::from_utf8(value) {
-        Ok(text) if text.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(text.into()),
+        Ok(text) if is_plain => Ok(text.into()),
+        _ if value.contains(&b',') => Err(MULTIPLE),
         _ => Err(CredentialError::Malformed("unreadable_credential")),
     }
 }
@@ -161,6 +162,7 @@ mod tests {
             source: None,
             principal: None,
             context,
+            normalized: None,
         }
     }
 

@@ -45,7 +45,7 @@ pub use self::denial::{Denial, DenialKind};
 pub use self::identity::{Claims, Identity, QuotaOverride};
 pub use self::issuer::Issuer;
 pub use self::policy::{Policy, PolicyContext, PolicyError, PolicyResult};
-pub use self::request::{AuthRequest, Headers};
+pub use self::request::{AuthRequest, Headers, NormalizedTarget};
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
+use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::HeaderLookup;
 
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
@@ -25,6 +26,17 @@ pub struct AuthRequest<'a> {
     pub principal: Option<&'a str>,
     /// Route context set by the proxy's operator, never by the client; unordered.
     pub context: Vec<(&'a str, &'a str)>,
+    /// The host and the path, if the proxy is this process's edge and has normalized them.
+    pub normalized: Option<NormalizedTarget<'a>>,
+}
+
+/// A request's host and path as routes and policies match them.
+#[derive(Clone, Copy, Debug)]
+pub struct NormalizedTarget<'a> {
+    /// The host; empty if an HTTP/1.0 client named none.
+    pub host: &'a str,
+    /// The path that is forwarded.
+    pub path: &'a NormalizedPath<'a>,
 }
 
 /// Headers in the order in which they came, names in lower case.

@@ -75,6 +75,7 @@ mod tests {
             source: source.parse().ok(),
             principal,
             context: Vec::new(),
+            normalized: None,
         }
     }
 

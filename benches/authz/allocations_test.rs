@@ -5,6 +5,7 @@ mod cases;
 #[allow(dead_code, reason = "the bench uses the rest")]
 mod in_process;
 
+use prost::Message as _;
 use tollgate_tests::issuer::Issuer;
 
 use self::cases::{CASES, LIMITED_CASES};
@@ -17,7 +18,7 @@ fn decision_allocations_match_the_baseline() {
     let service = AuthzFixture::new(&issuer, runtime.handle().clone()).unwrap();
     let cases: Vec<_> = CASES.iter().chain(&LIMITED_CASES).collect();
     let counted = cases.iter().map(|case| {
-        let message = case.request(&issuer, service.key()).unwrap();
+        let message = case.request(&issuer, service.key()).unwrap().encode_to_vec();
         // Two calls warm all caches.
         (0..2).for_each(|_| drop(service.check(&message).unwrap()));
         let counted = allocation_counter::measure(|| drop(service.check(&message)));

@@ -48,36 +48,26 @@ const PLAN_NANOS: Option<f64> = Some(10_000.0);
 
 /// Run in addition to [`CASES`], in process only: over the wire a key would have to be created
 /// first.
-pub(crate) const LIMITED_CASES: [Case; 2] = [
-    Case {
-        name: "key-limits",
-        path: "/keyed/4711?expand=items",
-        credential: Credential::Key,
-        expected: Code::Ok,
-        allocations: 70,
-        goal_nanos: KEY_NANOS,
-    },
-    Case {
-        name: "jwt-plan",
-        path: "/planned/4711?expand=items",
-        credential: Credential::Token,
-        expected: Code::Ok,
-        allocations: 76,
-        goal_nanos: PLAN_NANOS,
-    },
-];
+pub(crate) const LIMITED_CASES: [Case; 1] = [Case {
+    name: "key-limits",
+    path: "/keyed/4711?expand=items",
+    credential: Credential::Key,
+    expected: Code::Ok,
+    allocations: 31,
+    goal_nanos: KEY_NANOS,
+}];
 
 /// With a cached token, and a policy: what most requests are.
 const CACHED_NANOS: Option<f64> = Some(6_000.0);
 
 /// In the order in which they run.
-pub(crate) const CASES: [Case; 4] = [
+pub(crate) const CASES: [Case; 5] = [
     Case {
         name: "public",
         path: "/public/logo.svg",
         credential: Credential::Nothing,
         expected: Code::Ok,
-        allocations: 34,
+        allocations: 7,
         goal_nanos: None,
     },
     Case {
@@ -85,7 +75,7 @@ pub(crate) const CASES: [Case; 4] = [
         path: "/orders/4711?expand=items",
         credential: Credential::Token,
         expected: Code::Ok,
-        allocations: 47,
+        allocations: 14,
         goal_nanos: CACHED_NANOS,
     },
     Case {
@@ -93,15 +83,23 @@ pub(crate) const CASES: [Case; 4] = [
         path: "/invoices/4711?expand=items",
         credential: Credential::Token,
         expected: Code::Ok,
-        allocations: 52,
+        allocations: 19,
         goal_nanos: CACHED_NANOS,
+    },
+    Case {
+        name: "jwt-plan",
+        path: "/planned/4711?expand=items",
+        credential: Credential::Token,
+        expected: Code::Ok,
+        allocations: 36,
+        goal_nanos: PLAN_NANOS,
     },
     Case {
         name: "denied",
         path: "/orders/4711?expand=items",
         credential: Credential::ExpiredToken,
         expected: Code::OverLimit,
-        allocations: 59,
+        allocations: 50,
         goal_nanos: None,
     },
 ];
@@ -160,12 +158,13 @@ pub(crate) fn unique_requests(issuer: &Issuer, count: usize) -> anyhow::Result<V
     (0..count).map(one).collect()
 }
 
-/// A token with the ten claims that access tokens of common providers have, good for an hour.
+/// A token with a tier and the ten claims that common providers issue, good for an hour.
 fn token(issuer: &Issuer, number: usize, more: &Value) -> anyhow::Result<String> {
     let now = SystemClock::start().wall().as_nanos() / NANOS_PER_SECOND;
     let mut claims = json!({
         "exp": now + 3600, "jti": format!("5f0c4a2e-6a53-4d5c-8a3f-{number:012x}"), "azp": "shop",
         "scope": "openid email orders", "email": "ann@example.com", "roles": ["user", "writer"],
+        "tier": "pro",
     });
     if let (Some(claims), Some(more)) = (claims.as_object_mut(), more.as_object()) {
         claims.extend(more.clone());

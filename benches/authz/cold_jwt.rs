@@ -7,6 +7,7 @@ use aws_lc_rs::signature::{ParsedPublicKey, RSA_PKCS1_2048_8192_SHA256, RsaPubli
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
+use prost::Message;
 use serde::Serialize;
 use tollgate_benches::clock::Stopwatch;
 use tollgate_benches::method::code_of;
@@ -55,7 +56,8 @@ pub(crate) fn measure(service: &AuthzFixture, issuer: &Issuer) -> anyhow::Result
     let requests = unique_requests(issuer, TOKENS)?;
     let signed = requests.iter().map(signed).collect::<anyhow::Result<Vec<_>>>()?;
     let key = key(issuer)?;
-    let response = requests.first().and_then(|first| service.check(first)).context("an answer")?;
+    let requests: Vec<_> = requests.iter().map(Message::encode_to_vec).collect();
+    let response = service.response(requests.first().context("a request")?)?;
     ensure!(code_of(&response) == Code::Ok, "{response:?}");
     ensure!(signed.iter().all(|one| verify(&key, one)), "a signature is wrong");
     let (mut whole, mut raw) = (Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! A decision's cost without the network: the adapter is called in process with decoded messages.
+//! A decision's cost without the network: the adapter is called in process with encoded messages.
 //! The minimum of many short samples is robust against machine noise.
 
 use std::hint::black_box;
@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use futures_util::FutureExt as _;
+use prost::Message as _;
 use serde::Serialize;
 use tokio::runtime::Handle;
 use tollgate_benches::clock::Stopwatch;
@@ -15,7 +16,7 @@ use tollgate_config::{Config, IssueSettings, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::Clock as _;
-use tollgate_proto::authorization::{CheckRequest, CheckResponse};
+use tollgate_proto::authorization::CheckResponse;
 use tollgate_registry::{KeySpec, Registry};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::CallInfo;
@@ -36,6 +37,9 @@ const ROUNDS: usize = 1_000;
 
 /// Calls of a reading: about a millisecond, so that many of them meet no interruption.
 const CALLS: u32 = 200;
+
+/// Room for a response, as a node reserves it.
+const RESPONSE_BYTES: usize = 2_048;
 
 /// The result of one case.
 #[derive(Debug, Serialize)]
@@ -98,9 +102,19 @@ impl AuthzFixture {
         &self.key
     }
 
-    /// The response if it is ready at once, as it is when the keys are loaded.
-    pub(crate) fn check(&self, message: &CheckRequest) -> Option<CheckResponse> {
-        self.service.answer(message, CallInfo::default()).now_or_never()
+    /// The encoded response if it is ready at once, as it is when the keys are loaded.
+    pub(crate) fn check(&self, message: &[u8]) -> Option<Vec<u8>> {
+        let mut response = Vec::with_capacity(RESPONSE_BYTES);
+        self.service
+            .answer_encoded(message, CallInfo::default(), &mut response)
+            .now_or_never()??;
+        Some(response)
+    }
+
+    /// The same, decoded.
+    pub(crate) fn response(&self, message: &[u8]) -> anyhow::Result<CheckResponse> {
+        let response = self.check(message).context("the call waits or was declined")?;
+        Ok(CheckResponse::decode(&*response)?)
     }
 }
 
@@ -110,8 +124,8 @@ pub(crate) fn measure(
     service: &AuthzFixture,
     issuer: &Issuer,
 ) -> anyhow::Result<InProcessResult> {
-    let message = case.request(issuer, service.key())?;
-    let response = service.check(&message).context("the judge waits")?;
+    let message = case.request(issuer, service.key())?.encode_to_vec();
+    let response = service.response(&message)?;
     ensure!(code_of(&response) == case.expected, "{}: {response:?}", case.name);
     let mut least = f64::INFINITY;
     for _ in 0..ROUNDS {

@@ -16,7 +16,7 @@ use super::rounds::Round;
 use super::servers::Side;
 
 /// The target cost over gRPC, as a multiple of the floor.
-const GOAL: f64 = 1.5;
+const GOAL: f64 = 1.3;
 
 /// All of one run.
 #[derive(Debug, Serialize)]

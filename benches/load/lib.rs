@@ -22,6 +22,7 @@ pub mod outcome;
 pub mod pair;
 pub mod picker;
 pub mod process;
+pub mod program;
 pub mod response;
 pub mod run;
 pub mod settings;

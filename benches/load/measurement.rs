@@ -11,6 +11,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use serde::Serialize;
 
 use crate::bodies::Bodies;
+use crate::callers::Pace;
 use crate::drive::{ConnectionPool, Order, RunLength, RunSpec, Shape};
 use crate::method::Method;
 use crate::outcome::Outcome;
@@ -72,15 +73,7 @@ impl Measurement {
         let outcome = pool.run(&work).await?;
         let cpu = usage::cpu_time(server.pid())?.saturating_sub(before);
         check(&outcome, expected)?;
-        let micros = |quantile| outcome.latency.value_at_quantile(quantile) as f64 / 1_000.0;
-        Ok(Sample {
-            requests_per_second: outcome.per_second(),
-            p50_us: micros(0.5),
-            p99_us: micros(0.99),
-            p999_us: micros(0.999),
-            cpu_us_per_decision: cpu.as_secs_f64() * 1e6 / outcome.completed() as f64,
-            rss_bytes: usage::resident_bytes(server.pid())?,
-        })
+        Ok(Sample::new(&outcome, cpu, usage::resident_bytes(server.pid())?))
     }
 }
 
@@ -116,6 +109,40 @@ pub struct Sample {
     pub cpu_us_per_decision: f64,
     /// Its memory afterwards.
     pub rss_bytes: u64,
+}
+
+impl Sample {
+    /// Of a run for which the server used this much CPU time and memory.
+    pub fn new(outcome: &Outcome, cpu: Duration, rss_bytes: u64) -> Self {
+        let micros = |quantile| outcome.latency.value_at_quantile(quantile) as f64 / 1_000.0;
+        Self {
+            requests_per_second: outcome.per_second(),
+            p50_us: micros(0.5),
+            p99_us: micros(0.99),
+            p999_us: micros(0.999),
+            cpu_us_per_decision: cpu.as_secs_f64() * 1e6 / outcome.completed() as f64,
+            rss_bytes,
+        }
+    }
+
+    /// The pace of half its rate.
+    pub fn half_load(&self, time: Duration) -> Pace {
+        Pace::OpenLoop { per_second: (self.requests_per_second / 2.0) as u64, time }
+    }
+
+    /// Its rate and cost, with the latencies of another run.
+    #[must_use]
+    pub const fn with_latency_of(self, other: &Self) -> Self {
+        Self { p50_us: other.p50_us, p99_us: other.p99_us, p999_us: other.p999_us, ..self }
+    }
+}
+
+/// One server's CPU per call, divided by another's in the same round.
+pub fn cpu_ratio(own: &[Sample], other: &[Sample]) -> Spread {
+    let rounds = own.iter().zip(other);
+    Spread::from_values(
+        rounds.map(|(own, other)| own.cpu_us_per_decision / other.cpu_us_per_decision),
+    )
 }
 
 /// The readings of one server over the rounds.

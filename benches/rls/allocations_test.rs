@@ -9,13 +9,13 @@ mod in_process;
 
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
+use prost::Message as _;
 use tollgate_core::trace::TraceContext;
 use tollgate_service::CallInfo;
 use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
 
-/// Entries, descriptors, items, operations, outcomes, statuses, statuses on the wire.
-const BASE: u64 = 7;
+/// Entries, decoded and resolved descriptors, items, operations, outcomes, statuses, the response.
+const BASE: u64 = 8;
 
 /// Expected allocations per case: extra descriptors cost none, and a wildcard with a matching
 /// prefix allocates its text.
@@ -34,9 +34,10 @@ fn decision_allocations_match_the_baseline() {
     let service = in_process::service(in_process::decider().unwrap());
     for (case, expected) in CASES {
         let (messages, _) = cases::requests(case).unwrap();
-        let message = &messages[0];
-        in_process::call(&service, message).unwrap();
-        let counted = allocation_counter::measure(|| drop(in_process::call(&service, message)));
+        let message = messages[0].encode_to_vec();
+        let call = || drop(in_process::call(&service, &message, CallInfo::default()).unwrap());
+        call();
+        let counted = allocation_counter::measure(call);
         assert_eq!(counted.count_total, expected, "{case}");
         assert_eq!(counted.count_current, 0, "{case} keeps nothing");
     }
@@ -48,13 +49,13 @@ fn unsampled_decision_allocates_nothing_more() {
     let sampler = TraceSampler { is_parent_based: true, ratio: 0.0 };
     decider.tracer().enable(TraceOptions { sampler, queue_max: 8, batch_max: 8 });
     let service = in_process::service(Arc::clone(&decider));
-    let message = &cases::requests("one-key-ok").unwrap().0[0];
-    in_process::call(&service, message).unwrap();
+    let message = &cases::requests("one-key-ok").unwrap().0[0].encode_to_vec();
+    in_process::call(&service, message, CallInfo::default()).unwrap();
     for is_sampled in [None, Some(false), Some(true)] {
         let parent =
             is_sampled.map(|is_sampled| TraceContext { trace_id: 1, span_id: 1, is_sampled });
         let answer =
-            || drop(service.answer(message, CallInfo { deadline: None, parent }).now_or_never());
+            || drop(in_process::call(&service, message, CallInfo { deadline: None, parent }));
         let is_more = allocation_counter::measure(answer).count_total > BASE;
         let has_span = !decider.tracer().take_batch().is_empty();
         assert_eq!([is_more, has_span], [is_sampled == Some(true); 2], "{parent:?}");

@@ -1,4 +1,4 @@
-//! The cost of a decision without the network: the adapter is called in-process with decoded
+//! The cost of a decision without the network: the adapter is called in-process with encoded
 //! messages.
 //!
 //! This isolates the difference between the two servers from socket and machine noise; the minimum
@@ -9,17 +9,17 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use futures_util::FutureExt as _;
+use prost::Message;
 use serde::Serialize;
 use tollgate_benches::clock::Stopwatch;
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_proto::ratelimit::Bounds;
-use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
+use tollgate_proto::rls::RateLimitResponse;
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::CallInfo;
 use tollgate_service::decide::{ActiveConfig, Decider};
-use tollgate_service::error::CallError;
 use tollgate_service::grpc::RateLimit;
 use tollgate_telemetry::activity::{Api, EventQueue};
 
@@ -33,6 +33,9 @@ const ROUNDS: usize = 1_000;
 
 /// Calls per measurement: under a millisecond, so that many run uninterrupted.
 const CALLS: usize = 500;
+
+/// Room for a response, as a node reserves it.
+const RESPONSE_BYTES: usize = 128;
 
 /// Bounds that no case reaches.
 const BOUNDS: Bounds = Bounds {
@@ -55,8 +58,10 @@ pub(crate) struct InProcess {
 pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
     let service = service(decider()?);
     let (messages, expected) = requests(case).with_context(|| format!("no case {case}"))?;
+    let messages: Vec<_> = messages.iter().map(Message::encode_to_vec).collect();
     for message in &messages {
-        let response = call(&service, message)?;
+        let response = call(&service, message, CallInfo::default()).context("no decision")?;
+        let response = RateLimitResponse::decode(&*response)?;
         ensure!(response.overall_code() == expected, "{case}: {response:?}");
     }
     let mut messages = messages.iter().cycle();
@@ -64,20 +69,18 @@ pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
     for _ in 0..ROUNDS {
         let stopwatch = Stopwatch::start();
         for message in messages.by_ref().take(CALLS) {
-            black_box(call(&service, black_box(message)).is_ok());
+            black_box(call(&service, black_box(message), CallInfo::default()));
         }
         least = least.min(stopwatch.elapsed().as_secs_f64() * 1e9 / CALLS as f64);
     }
     Ok(InProcess { case, nanos_per_decision: least })
 }
 
-/// Calls the service, which never waits on a single node.
-pub(crate) fn call(
-    service: &RateLimit,
-    message: &RateLimitRequest,
-) -> Result<RateLimitResponse, CallError> {
-    let waits = || Err(CallError::Malformed("a lone node waits".to_owned()));
-    service.answer(message, CallInfo::default()).now_or_never().unwrap_or_else(waits)
+/// The encoded response, unless the call fails. It never waits on a single node.
+pub(crate) fn call(service: &RateLimit, message: &[u8], call: CallInfo) -> Option<Vec<u8>> {
+    let mut response = Vec::with_capacity(RESPONSE_BYTES);
+    service.answer_encoded(message, call, &mut response).now_or_never()??.ok()?;
+    Some(response)
 }
 
 /// The service as a node would build it.

@@ -32,7 +32,7 @@ pub enum Override {
 }
 
 /// An ordered list of entries that is matched against the domain's rules as a whole.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptor<'a> {
     /// The entries, outermost first.
     pub entries: &'a [Entry<'a>],

@@ -81,13 +81,16 @@ pub async fn serve<D: Decide>(
     let stream = TimeoutStream::new(stream, stalled);
     let result = match protocol {
         Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &draining).await,
-        Protocol::Http2 => http2::serve(edge, stream, &conn, stalled.write, &draining).await,
+        // Boxed like the tunnel, so that an idle HTTP/1 connection has no room for it.
+        Protocol::Http2 => {
+            Box::pin(http2::serve(edge, stream, &conn, stalled.write, &draining)).await
+        }
     };
     let tunnel = conn.tunnel.take();
     let result = match (result, tunnel) {
         (Ok(()), Some(tunnel)) => {
             let _in_use = conn.client.handle.start_request();
-            tunnel.run().await.map_err(|error| error.to_string())
+            Box::pin(tunnel.run()).await.map_err(|error| error.to_string())
         }
         (result, _) => result.map_err(|error| error.to_string()),
     };

@@ -18,12 +18,12 @@ pub(crate) struct ConnectionContext {
     /// Bytes of the head of each request, at most.
     pub(crate) head_bytes_max: usize,
     /// The tunnel after a protocol upgrade.
-    pub(crate) tunnel: RefCell<Option<Tunnel>>,
+    pub(crate) tunnel: RefCell<Option<Box<Tunnel>>>,
 }
 
 impl ConnectionContext {
     /// The slot for the tunnel.
-    pub(crate) const fn tunnel(&self) -> &RefCell<Option<Tunnel>> {
+    pub(crate) const fn tunnel(&self) -> &RefCell<Option<Box<Tunnel>>> {
         &self.tunnel
     }
 }

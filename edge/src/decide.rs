@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use tollgate_core::name_set::NameSet;
+use tollgate_core::path::NormalizedPath;
 
 use crate::RouteTable;
 use crate::request_trace::RequestTrace;
@@ -44,8 +45,12 @@ pub struct DecisionRequest<'a> {
     pub scheme: &'a str,
     /// The requested host, maybe with a port. Empty, if a client of HTTP/1.0 named none.
     pub host: &'a str,
+    /// The host as routes match it.
+    pub normalized_host: &'a str,
     /// Path and query.
     pub target: &'a str,
+    /// The same, parsed.
+    pub path: &'a NormalizedPath<'a>,
     /// Without hop-by-hop headers.
     pub headers: &'a HeaderMap,
     /// The client address, resolved through trusted proxies.

@@ -122,8 +122,8 @@ impl<D: Decide> Edge<D> {
         let snapshot = self.decide.snapshot();
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let is_trusted_proxy = conn.client.is_trusted_proxy(&snapshot);
-        let named =
-            head.headers.get(REQUEST_ID).filter(|name| is_trusted_proxy && is_valid_id(name));
+        let named = is_trusted_proxy.then(|| head.headers.get(REQUEST_ID)).flatten();
+        let named = named.filter(|name| is_valid_id(name));
         let id = named.cloned().unwrap_or_else(|| self.ids.request_id(wall));
         head.headers.insert(REQUEST_ID, id.clone());
         let record = Box::new(AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic));
@@ -212,11 +212,11 @@ impl<D: Decide> Edge<D> {
         let path = normalize(target, table.tolerated).map_err(request_context::ambiguous_path)?;
         let authority = request_context::authority(&uri, &headers, version)?;
         let raw_host = authority.to_str().map_err(|_| NO_HOST)?;
-        let host = routing_host(raw_host, version)?;
-        downstream.check_host(&host)?;
+        let normalized_host = &*routing_host(raw_host, version)?;
+        downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &headers);
         exchange.record.client = client;
-        let found = routing::find_route(table, &host, &path, &method, &headers, client);
+        let found = routing::find_route(table, normalized_host, &path, &method, &headers, client);
         if let Some(to_https) = &downstream.to_https {
             let route = found.as_ref().ok().map(|(matches, _)| *matches);
             let is_https = source.is_https(&headers);
@@ -242,7 +242,10 @@ impl<D: Decide> Edge<D> {
             source,
             id,
         };
-        let ctx = RoutedRequest { request, route };
+        // A target with an authority may have an empty path.
+        let is_unchanged = matches!(path.path, Cow::Borrowed(_)) && uri.authority().is_none();
+        let unchanged_target = uri.path_and_query().filter(|_| is_unchanged);
+        let ctx = RoutedRequest { request, route, normalized_host, unchanged_target };
         // A request with a body is never upgraded.
         let has_body = exchange.unread.as_ref().is_some_and(|body| !body.is_end_stream());
         let is_upgrade = hop_options.websocket && !has_body;
@@ -321,6 +324,10 @@ pub(crate) fn finalize_response(
         headers.insert(http::header::CACHE_CONTROL, HeaderValue::from_static("private"));
     }
     ctx.route.response_headers.apply(headers, ctx);
+    if !allowed.limit_headers.is_empty() {
+        // One more for the request ID.
+        let _ = headers.try_reserve(allowed.limit_headers.len() + 1);
+    }
     for (name, value) in allowed.limit_headers {
         headers.insert(name, value);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 
 use crate::access_record::AccessRecord;
@@ -18,7 +18,7 @@ use crate::framing::ActiveRequest;
 use crate::grpc::is_grpc;
 use crate::header_value::value;
 use crate::headers::forwarded::{self, ForwardedInfo};
-use crate::headers::{hop_by_hop, remove_if, trace};
+use crate::headers::{find, hop_by_hop, remove_if, trace};
 use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
@@ -30,12 +30,15 @@ use crate::upstream::{
     AttemptLog, Call, RequestHead, Tunnel, UpgradeResponse, Upload, UpstreamError,
 };
 
-const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+const GRPC_TIMEOUT: &str = "grpc-timeout";
+
+/// Forwarding and trace headers that every upstream request gets.
+const ADDED_HEADERS: usize = 6;
 
 /// The client's side of a WebSocket upgrade that the upstream has not accepted yet.
 struct PendingUpgrade<'a> {
     /// Receives the tunnel once the upstream accepts.
-    tunnel: &'a RefCell<Option<Tunnel>>,
+    tunnel: &'a RefCell<Option<Box<Tunnel>>>,
     client: OnUpgrade,
     answering: &'a ActiveRequest,
 }
@@ -53,9 +56,8 @@ impl<D: Decide> Edge<D> {
         let service =
             self.pick_version(forward, ctx, &allowed, &headers, &mut exchange.record.sample);
         exchange.record.service = Some(Arc::clone(&service.name));
-        let target = upstream_target(forward, ctx, &allowed)?;
-        let uri = Uri::try_from(target).map_err(|_| AMBIGUOUS_TARGET)?;
-        let deadline = headers.get(GRPC_TIMEOUT).and_then(grpc_timeout);
+        let uri = upstream_target(forward, ctx, &allowed)?;
+        let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let dispatch =
             Dispatch { forward, client: ctx.client, deadline, trailers: hop_options.trailers };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
@@ -123,7 +125,7 @@ impl<D: Decide> Edge<D> {
             UpgradeResponse::Declined(response) => ResponseBody::relayed(response),
             UpgradeResponse::Accepted(response, upstream) => {
                 active.open_tunnel();
-                tunnel.replace(Some(Tunnel { client, upstream }));
+                tunnel.replace(Some(Box::new(Tunnel { client, upstream })));
                 ResponseBody::local(response.map(|()| Bytes::new()))
             }
         };
@@ -143,6 +145,8 @@ impl<D: Decide> Edge<D> {
         forward: &Forward,
         allowed: &Allowed,
     ) {
+        // Growing once costs less than growing as they come.
+        let _ = headers.try_reserve(ADDED_HEADERS + allowed.set.len());
         forwarded::set_headers(headers, origin, ctx);
         let prefix = forward.target.as_ref().and_then(|target| target.prefix(&ctx.path.path));
         prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
@@ -207,17 +211,23 @@ fn grpc_timeout(value: &HeaderValue) -> Option<Duration> {
 /// parameters.
 fn upstream_target(
     forward: &Forward,
-    ctx: &RequestContext<'_>,
+    ctx: &RoutedRequest<'_>,
     allowed: &Allowed,
-) -> Result<String, EdgeError> {
+) -> Result<Uri, EdgeError> {
     let stripped = &*allowed.stripped_parameters;
+    if let (Some(target), None, None, []) =
+        (ctx.unchanged_target, &forward.target, &forward.query, stripped)
+    {
+        return Ok(target.clone().into());
+    }
     let target = rewrite_target(forward.target.as_ref(), ctx, stripped)?;
-    Ok(match &forward.query {
+    let target = match &forward.query {
         Some(edits) => {
             let vars =
                 TemplateVars { identity: &allowed.identity, stripped, ..TemplateVars::new(ctx) };
             edits.apply(&target, &vars)
         }
         None => target,
-    })
+    };
+    Uri::try_from(target).map_err(|_| AMBIGUOUS_TARGET)
 }

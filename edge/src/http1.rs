@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::pin::pin;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
+use tollgate_runtime::boxed::pin_in_place;
 use tollgate_runtime::drain::DrainSignal;
 
 use crate::connection_context::ConnectionContext;
@@ -27,14 +28,15 @@ const BUFFER_BYTES: usize = 32 * 1024;
 /// How long an idle HTTP/1 connection stays open during a drain.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
-/// Serves a connection until it closes or is upgraded.
-pub(crate) async fn serve<D: Decide>(
+/// Serves a connection until it closes or is upgraded. An `async fn` would keep room for its
+/// arguments in every idle connection.
+pub(crate) fn serve<D: Decide>(
     edge: Rc<Edge<D>>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     conn: &Rc<ConnectionContext>,
     timer: ReadTimer,
     draining: &DrainSignal,
-) -> hyper::Result<()> {
+) -> impl Future<Output = hyper::Result<()>> {
     let framing = Arc::new(FramingState::new(conn.client.handle.clone()));
     let head_bytes_max = conn.head_bytes_max;
     let stream = ValidatingStream::new(stream, Arc::clone(&framing), timer, head_bytes_max);
@@ -44,23 +46,25 @@ pub(crate) async fn serve<D: Decide>(
         let (edge, conn, active) = (Rc::clone(&edge), Rc::clone(&conn), framing.begin());
         let tracker = Rc::clone(&tracker);
         // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
-        Box::pin(async move {
+        pin_in_place(|| async move {
             tracker.begin();
             let response = edge.handle(request, &conn, Some(active)).await;
             tracker.finish();
             Ok::<_, Infallible>(response)
         })
     });
-    let mut builder = Builder::new();
-    builder.max_headers(HEADERS_MAX).max_buf_size(head_bytes_max + BUFFER_BYTES);
-    let connection = builder.serve_connection(TokioIo::new(stream), service);
-    let mut connection = pin!(connection.with_upgrades());
-    tokio::select! {
-        result = connection.as_mut() => result,
-        () = pending.ready_to_close(draining) => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+    let mut connection = Builder::new()
+        .max_headers(HEADERS_MAX)
+        .max_buf_size(head_bytes_max + BUFFER_BYTES)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    async move {
+        tokio::select! {
+            result = &mut connection => return result,
+            () = pending.ready_to_close(draining) => {}
         }
+        Pin::new(&mut connection).graceful_shutdown();
+        (&mut connection).await
     }
 }
 
@@ -86,10 +90,14 @@ impl PendingResponse {
     async fn ready_to_close(&self, draining: &DrainSignal) {
         draining.started().await;
         if !self.is_open.get() {
-            tokio::select! {
-                () = self.started.notified() => {}
-                () = draining.grace_period(DRAIN_GRACE) => {}
-            }
+            // Boxed, so that an idle connection has no room for it.
+            let idle = async {
+                tokio::select! {
+                    () = self.started.notified() => {}
+                    () = draining.grace_period(DRAIN_GRACE) => {}
+                }
+            };
+            Box::pin(idle).await;
         }
     }
 }

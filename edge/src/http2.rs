@@ -28,6 +28,7 @@ use crate::decide::Decide;
 use crate::exchange::Edge;
 use crate::framing::{RefusalStream, StreamIds};
 use crate::response::ResponseBody;
+use crate::upstream::BodyError;
 
 /// Requests of one HTTP/2 connection at once.
 const STREAMS_MAX: u32 = 100;
@@ -191,12 +192,12 @@ impl WriteProgress {
 
 impl Body for TrackedBody {
     type Data = TrackedChunk;
-    type Error = hyper::Error;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<TrackedChunk>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<TrackedChunk>, BodyError>>> {
         let Self { inner, progress, .. } = self.get_mut();
         let frame = ready!(Pin::new(inner).poll_frame(cx));
         let chunk = |bytes: Bytes| {

@@ -76,6 +76,6 @@ pub use self::traffic_split::{
 };
 pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
 pub use self::upstream::{
-    Balance, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind, RouteBreaker,
-    Service, UpstreamTls,
+    Balance, Decoded, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind,
+    ResponseDecoder, ResponseError, RouteBreaker, Service, UpstreamTls,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use parking_lot::Mutex;
 use siphasher::sip::SipHasher13;
 use tollgate_core::time::Monotonic;
@@ -88,24 +88,25 @@ impl RequestTrace {
     }
 
     /// Starts an attempt's span, makes it the upstream's parent, and returns its index.
-    pub(crate) fn start_attempt<B>(
+    pub(crate) fn start_attempt(
         &self,
         start: &AttemptStart<'_>,
-        request: &mut Request<B>,
+        method: &Method,
+        headers: &mut HeaderMap,
     ) -> usize {
         let attempts = &mut self.collected.lock().attempts;
         let index = attempts.len();
         let hasher = SipHasher13::new_with_keys(self.context.span_id, 0);
         let span_id = hasher.hash(&index.to_le_bytes()).max(1);
         // A route that removes the header keeps the trace from its upstream.
-        if let Some(parent) = request.headers_mut().get_mut(PARENT) {
+        if let Some(parent) = headers.get_mut(PARENT) {
             *parent = header(TraceContext { span_id, ..self.context });
         }
         attempts.push(AttemptSpan {
             span_id,
             service: Arc::clone(start.service),
             endpoint: Arc::clone(start.endpoint),
-            method: request.method().clone(),
+            method: method.clone(),
             resend_count: start.resend_count,
             started: start.started,
             ended: None,

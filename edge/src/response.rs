@@ -16,7 +16,7 @@ use crate::access_record::{AccessRecord, RequestObserver};
 use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
-use crate::upstream::{BreakerPermit, RouteCircuit, Upload, UpstreamBody};
+use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody};
 
 /// The logged status of a request cancelled before its response, as in nginx.
 const CANCELLED: u16 = 499;
@@ -110,12 +110,12 @@ impl ResponseBody {
 
 impl Body for ResponseBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = self.get_mut();
         let polled = match &mut this.body {
             BodySource::Local(body) => {

@@ -120,9 +120,10 @@ impl<D: Decide> Edge<D> {
         trace: Option<&RequestTrace>,
     ) -> Verdict {
         let path = &*ctx.path.path;
-        let target = match ctx.path.query {
-            Some(query) => Cow::Owned(format!("{path}?{query}")),
-            None => Cow::Borrowed(path),
+        let target = match (ctx.unchanged_target, ctx.path.query) {
+            (Some(target), _) => Cow::Borrowed(target.as_str()),
+            (None, Some(query)) => Cow::Owned(format!("{path}?{query}")),
+            (None, None) => Cow::Borrowed(path),
         };
         let request = DecisionRequest {
             route: &ctx.route.id,
@@ -131,7 +132,9 @@ impl<D: Decide> Edge<D> {
             method: ctx.method.as_str(),
             scheme: ctx.downstream.scheme(),
             host: ctx.host,
+            normalized_host: ctx.normalized_host,
             target: &target,
+            path: ctx.path,
             headers,
             client: ctx.client,
             principal: ctx.downstream.principal.as_deref(),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::ops::Deref;
 
+use http::uri::PathAndQuery;
 use http::{HeaderMap, Method};
 use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::{Match, RouteRequest};
@@ -21,6 +22,10 @@ use crate::route_table::{Route, RouteTable};
 pub(crate) struct RoutedRequest<'a> {
     pub(crate) request: RequestContext<'a>,
     pub(crate) route: &'a Route,
+    /// The host that the route has matched.
+    pub(crate) normalized_host: &'a str,
+    /// The path and query as received, unless normalizing has changed them.
+    pub(crate) unchanged_target: Option<&'a PathAndQuery>,
 }
 
 impl<'a> Deref for RoutedRequest<'a> {

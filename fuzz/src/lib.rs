@@ -23,6 +23,8 @@ mod path;
 mod ratelimit;
 mod repeat;
 mod rls;
+mod upstream_response;
+mod views;
 mod xds;
 mod xfcc;
 mod yaml;
@@ -39,6 +41,8 @@ pub use native_json::native_json;
 pub use path::path;
 pub use ratelimit::ratelimit;
 pub use rls::rls;
+pub use upstream_response::upstream_response;
+pub use views::{authz_view, check_view, rls_view};
 pub use xds::xds;
 pub use xfcc::xfcc;
 
@@ -46,7 +50,7 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 14] = [
+pub const TARGETS: [(&str, Target); 18] = [
     ("rls", rls),
     ("json", json),
     ("ratelimit", ratelimit),
@@ -61,4 +65,8 @@ pub const TARGETS: [(&str, Target); 14] = [
     ("authorize", authorize),
     ("edge", edge),
     ("body", body),
+    ("rls_view", rls_view),
+    ("authz_view", authz_view),
+    ("check_view", check_view),
+    ("upstream_response", upstream_response),
 ];

@@ -11,7 +11,7 @@ use tollgate_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
 use tollgate_core::key::KeySecret;
-use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_core::limit::{LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Plan};
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
@@ -36,6 +36,18 @@ static CONFIG: LazyLock<Config> = LazyLock::new(|| {
     assert!(parsed.is_ok(), "{parsed:?}");
     parsed.unwrap_or_else(|_| Config::empty())
 });
+
+/// Named limits by no key, one and two.
+pub(crate) fn limit_set() -> &'static LimitSet {
+    static SET: LazyLock<LimitSet> = LazyLock::new(|| {
+        let text =
+            "limits: {all: {rate: 1/s}, fixed: {by: [k], rate: 1/s}, two: {by: [k, a], rate: 1/s}}";
+        let domains = Config::parse("set.yaml", text, Path::new("")).map(|config| config.domains());
+        assert!(matches!(domains, Ok(Ok(_))), "{domains:?}");
+        LimitSet::new(domains.into_iter().flatten().flatten(), &KeySecret::new([3; 16]))
+    });
+    &SET
+}
 
 /// The adapter under test.
 pub(crate) struct NativeFixture {

@@ -126,3 +126,23 @@ fn targets_have_binaries_and_small_corpora() -> io::Result<()> {
 fn body_corpus_replays_cleanly() -> io::Result<()> {
     replay("body", tollgate_fuzz::body)
 }
+
+#[test]
+fn rls_view_corpus_replays_cleanly() -> io::Result<()> {
+    replay("rls_view", tollgate_fuzz::rls_view)
+}
+
+#[test]
+fn authz_view_corpus_replays_cleanly() -> io::Result<()> {
+    replay("authz_view", tollgate_fuzz::authz_view)
+}
+
+#[test]
+fn check_view_corpus_replays_cleanly() -> io::Result<()> {
+    replay("check_view", tollgate_fuzz::check_view)
+}
+
+#[test]
+fn upstream_response_corpus_replays_cleanly() -> io::Result<()> {
+    replay("upstream_response", tollgate_fuzz::upstream_response)
+}

@@ -7,6 +7,8 @@
 
 #[cfg(feature = "cluster")]
 pub mod agent;
+#[cfg(feature = "envoy")]
+pub mod authorization;
 mod bounds;
 #[cfg(feature = "cluster")]
 pub mod edge;
@@ -16,6 +18,7 @@ pub mod json;
 pub mod log;
 #[cfg(feature = "cluster")]
 pub mod peer;
+mod protobuf;
 #[cfg(feature = "envoy")]
 pub mod ratelimit;
 #[cfg(feature = "cluster")]
@@ -25,6 +28,7 @@ pub mod v1;
 pub mod xds;
 
 pub use bounds::Bounds;
+pub use protobuf::Encoder;
 
 /// Envoy's rate-limit service, version 3, as generated.
 #[cfg(feature = "envoy")]
@@ -40,25 +44,4 @@ pub mod rls {
     pub use envoy_types::pb::google::protobuf::{
         Duration, ListValue, Struct, UInt64Value, Value, value,
     };
-}
-
-/// Envoy's external authorization, version 3, as generated.
-#[cfg(feature = "envoy")]
-pub mod authorization {
-    pub use envoy_types::pb::envoy::config::core::v3::address::Address;
-    pub use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
-    pub use envoy_types::pb::envoy::config::core::v3::{
-        Address as AddressOf, HeaderMap, HeaderValue, HeaderValueOption, SocketAddress,
-    };
-    pub use envoy_types::pb::envoy::service::auth::v3::attribute_context::HttpRequest as HttpAttributes;
-    pub use envoy_types::pb::envoy::service::auth::v3::attribute_context::{Peer, Request};
-    pub use envoy_types::pb::envoy::service::auth::v3::check_response::HttpResponse;
-    pub use envoy_types::pb::envoy::service::auth::v3::{
-        AttributeContext, CheckRequest, CheckResponse, DeniedHttpResponse, OkHttpResponse,
-        attribute_context, authorization_client, authorization_server,
-    };
-    pub use envoy_types::pb::envoy::r#type::v3::HttpStatus;
-    pub use envoy_types::pb::google::protobuf::value::Kind as ValueKind;
-    pub use envoy_types::pb::google::protobuf::{BoolValue, Struct, Value};
-    pub use envoy_types::pb::google::rpc::Status;
 }

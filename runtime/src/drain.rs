@@ -4,11 +4,14 @@
 //! The first signal starts the drain, a second one ends the process at once.
 
 use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use pin_project_lite::pin_project;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::connections::Connection;
 
@@ -63,7 +66,11 @@ impl DrainSignal {
 
     /// Waits until it starts.
     pub fn started(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.token.clone().cancelled_owned()
+        Started {
+            token: self.token.clone(),
+            waker: None,
+            wait: self.token.clone().cancelled_owned(),
+        }
     }
 
     /// A signal for one connection, and the token that fires only that signal.
@@ -88,6 +95,31 @@ impl DrainSignal {
             }
         })
         .await;
+    }
+}
+
+pin_project! {
+    /// Waits for a token. Every step of a connection polls it, so it registers a waker only once.
+    struct Started {
+        token: CancellationToken,
+        // The registered waker.
+        waker: Option<Waker>,
+        #[pin]
+        wait: WaitForCancellationFutureOwned,
+    }
+}
+
+impl Future for Started {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let this = self.project();
+        if !this.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+            *this.waker = Some(cx.waker().clone());
+        } else if !this.token.is_cancelled() {
+            return Poll::Pending;
+        }
+        this.wait.poll(cx)
     }
 }
 

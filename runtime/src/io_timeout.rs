@@ -43,6 +43,11 @@ impl<S> TimeoutStream<S> {
     pub fn new(stream: S, timeouts: IoTimeouts) -> Self {
         Self { stream, read: IdleTimer::new(timeouts.read), write: IdleTimer::new(timeouts.write) }
     }
+
+    /// The stream, for a look that is not timed.
+    pub const fn get_mut(&mut self) -> &mut S {
+        &mut self.stream
+    }
 }
 
 impl IdleTimer {

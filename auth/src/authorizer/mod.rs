@@ -18,9 +18,10 @@ mod strip_tests;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use futures_util::future::join_all;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::{NormalizedPath, PathError, PathOptions, normalize};
@@ -34,8 +35,8 @@ pub use self::route_limit::{LimitAttribute, RouteLimit, Tier};
 pub use self::rule::{RouteAccess, Rule};
 use crate::denial::{Denial, DenialKind};
 use crate::{
-    AuthRequest, AuthnResult, Carrier, CredentialError, Identity, Policy, PolicyContext,
-    PolicyResult, jwt,
+    AuthRequest, AuthnResult, Carrier, CredentialError, Identity, NormalizedTarget, Policy,
+    PolicyContext, PolicyResult, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -53,6 +54,8 @@ pub struct Authorizer {
     /// Headers that may carry credentials.
     carriers: NameSet,
     tolerated: PathOptions,
+    /// The identity of every request on a public route.
+    anonymous: Arc<Identity>,
 }
 
 /// Common credential headers, possibly meant only for the upstream.
@@ -85,7 +88,8 @@ impl Authorizer {
         let by_id = by_id.collect();
         let carriers = CARRIERS.into_iter().chain(providers.iter().flat_map(Provider::headers));
         let carriers = carriers.map(Into::into).collect();
-        Ok(Self { by_id, routes: Routes::new(routes)?, providers, carriers, tolerated })
+        let (routes, anonymous) = (Routes::new(routes)?, Arc::new(Identity::anonymous(None)));
+        Ok(Self { by_id, routes, providers, carriers, tolerated, anonymous })
     }
 
     /// Whether nothing at all is allowed, because there are no routes.
@@ -129,19 +133,16 @@ impl Authorizer {
         now: Wall,
         verdict: &mut Verdict<'a>,
     ) -> Result<Authorized<'a>, Denial> {
-        let path = normalize(request.target, self.tolerated);
-        let path = path.map_err(deny_ambiguous)?;
-        if path.segments_changed {
-            // The proxy would forward a different path from the one authorized.
-            return Err(Denial::new(DenialKind::Invalid, "not_canonical"));
-        }
-        let readings = path.alternatives().map_err(deny_ambiguous)?;
-        let host = match request.host {
-            // An HTTP/1.0 client sent no host, and the caller routed without one.
-            "" if request.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
-            host => route::normalize_host(host).ok_or(Denial::new(DenialKind::Invalid, "host"))?,
+        let parsed;
+        let (host, path) = match request.normalized {
+            Some(NormalizedTarget { host, path }) => (host, path),
+            None => {
+                parsed = self.normalize(request)?;
+                (&*parsed.0, &parsed.1)
+            }
         };
-        let rule = self.find_rule(request, &host, &path, &readings)?;
+        let readings = path.alternatives().map_err(deny_ambiguous)?;
+        let rule = self.find_rule(request, host, path, &readings)?;
         verdict.route = Some(&rule.id);
         let (identity, stripped) = self.authenticate(rule, newer, request, now).await?;
         verdict.identity = Some(Arc::clone(&identity));
@@ -151,7 +152,7 @@ impl Authorizer {
         }
         let context = PolicyContext {
             request,
-            host: &host,
+            host,
             path: path.matched(),
             identity: &identity,
             route: &rule.id,
@@ -169,11 +170,29 @@ impl Authorizer {
         Ok(Authorized { rule, identity, stripped, carriers: &self.carriers, first })
     }
 
+    /// The host and the path of a request that its proxy forwards as it is.
+    fn normalize<'a>(
+        &self,
+        request: &AuthRequest<'a>,
+    ) -> Result<(Cow<'a, str>, NormalizedPath<'a>), Denial> {
+        let path = normalize(request.target, self.tolerated).map_err(deny_ambiguous)?;
+        if path.segments_changed {
+            // The proxy would forward a different path from the one authorized.
+            return Err(Denial::new(DenialKind::Invalid, "not_canonical"));
+        }
+        let host = match request.host {
+            // An HTTP/1.0 client sent no host, and the caller routed without one.
+            "" if request.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
+            host => route::normalize_host(host).ok_or(Denial::new(DenialKind::Invalid, "host"))?,
+        };
+        Ok((host, path))
+    }
+
     /// Allows a request as anonymous when no node is reachable. `None` if the route requires
     /// credentials.
     pub fn undecided(&self, route: &str) -> Option<Authorized<'_>> {
         let rule = self.by_id.get(route).filter(|rule| rule.access == RouteAccess::Public)?;
-        let identity = Arc::new(Identity::anonymous(None));
+        let identity = Arc::clone(&self.anonymous);
         let (stripped, carriers) = (Vec::new(), &self.carriers);
         Some(Authorized { rule, identity, stripped, carriers, first: None })
     }
@@ -205,22 +224,22 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         now: Wall,
     ) -> Result<Vec<AuthnAttempt<'a>>, Denial> {
-        let resolved = providers.iter().map(|index| {
-            let own = self.providers.get(*index)?;
+        let resolve = |index: &usize| {
+            let own = self.providers.get(*index);
+            let own = own.ok_or(Denial::new(DenialKind::Internal, "no_provider"))?;
             let is_newest = std::ptr::eq(self, newer);
-            Some(if is_newest { Ok(own) } else { newer.provider(&own.name).ok_or(own) })
-        });
-        let resolved: Option<Vec<_>> = resolved.collect();
-        let resolved = resolved.ok_or(Denial::new(DenialKind::Internal, "no_provider"))?;
-        let mut results = match &*resolved {
+            Ok(if is_newest { Ok(own) } else { newer.provider(&own.name).ok_or(own) })
+        };
+        let mut results = match providers {
             // Most routes have one provider.
-            [Ok(one)] => vec![one.authenticate(request, now).await],
+            [only] if let Ok(Ok(one)) = resolve(only) => vec![one.authenticate(request, now).await],
             all => {
-                let run = async |provider: &Result<&'a Provider, &'a Provider>| match provider {
+                let resolved = all.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
+                let run = async |provider: Result<&'a Provider, &'a Provider>| match provider {
                     Ok(provider) => provider.authenticate(request, now).await,
                     Err(removed) => removed.authenticate(request, now).await.into_refused(),
                 };
-                join_all(all.iter().map(run)).await
+                join_all(resolved.into_iter().map(run)).await
             }
         };
         deduplicate(&mut results);
@@ -268,7 +287,7 @@ impl Authorizer {
         now: Wall,
     ) -> Result<(Arc<Identity>, Vec<Carrier<'a>>), Denial> {
         let (requirement, providers) = match &rule.access {
-            RouteAccess::Public => return Ok((Arc::new(Identity::anonymous(None)), Vec::new())),
+            RouteAccess::Public => return Ok((Arc::clone(&self.anonymous), Vec::new())),
             RouteAccess::Deny => return Err(Denial::new(DenialKind::Forbidden, "route")),
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };

@@ -25,6 +25,7 @@ fn request<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> A
         source: None,
         principal,
         context: Vec::new(),
+        normalized: None,
     }
 }
 

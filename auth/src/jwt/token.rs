@@ -41,7 +41,7 @@ impl<'a> Token<'a> {
             return Err(JwtError::TooLong);
         }
         // A sixth segment is not looked for.
-        let mut dots = text.iter().enumerate().filter(|(_, byte)| **byte == b'.').map(|(at, _)| at);
+        let mut dots = memchr::memchr_iter(b'.', text);
         let ends = match [dots.next(), dots.next(), dots.next(), dots.next(), dots.next()] {
             [Some(first), Some(second), None, ..] => [first, second],
             [_, _, _, Some(_), None] => return Err(JwtError::Encrypted),

@@ -25,6 +25,7 @@ pub(super) fn request() -> AuthRequest<'static> {
         source: Some(IpAddr::from([10, 0, 0, 7])),
         principal: None,
         context: vec![("env", "prod")],
+        normalized: None,
     }
 }
 

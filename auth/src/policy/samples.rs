@@ -122,6 +122,7 @@ impl<'p> SampleRequests<'p> {
             source: Some(Ipv4Addr::LOCALHOST.into()),
             principal: None,
             context: Vec::new(),
+            normalized: None,
         }
     }
 

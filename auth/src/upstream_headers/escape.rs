@@ -16,7 +16,15 @@ const ENCODED_IN_LIST: &AsciiSet = &ENCODED.add(b',');
 
 /// A text as a header's value.
 pub(super) fn sanitize(text: &str) -> Cow<'_, str> {
+    if is_plain(text) {
+        return text.into();
+    }
     encode_outer_spaces(utf8_percent_encode(text, ENCODED).into())
+}
+
+/// Whether nothing has to be encoded, as in most texts. No short circuit, so that this vectorizes.
+fn is_plain(text: &str) -> bool {
+    text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'%'))
 }
 
 /// Texts as one value with commas between them.

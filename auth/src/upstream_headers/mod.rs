@@ -44,6 +44,8 @@ pub struct HeaderMutations<'a> {
     pub set: Vec<(&'a str, Cow<'a, str>)>,
     /// Headers to remove from every request of this route; none of them is set.
     pub always_remove: Arc<NameSet>,
+    /// Injected headers that have no value this time, and are removed instead.
+    pub unset: Vec<&'a str>,
     /// Further headers to remove, possibly duplicated; none of them is set.
     pub remove: Vec<&'a str>,
     /// Headers whose value exceeds [`HeaderPolicy::VALUE_BYTES_MAX`]. They are removed instead of
@@ -57,7 +59,7 @@ pub struct HeaderMutations<'a> {
 impl HeaderMutations<'_> {
     /// All headers to remove.
     pub fn removed(&self) -> impl Iterator<Item = &str> {
-        self.always_remove.iter().chain(self.remove.iter().copied())
+        self.always_remove.iter().chain(self.unset.iter().chain(&self.remove).copied())
     }
 }
 
@@ -112,9 +114,10 @@ impl HeaderPolicy {
         stripped: &[&'a str],
     ) -> HeaderMutations<'a> {
         let mut result = HeaderMutations {
-            set: Vec::with_capacity(self.injections.len()),
+            set: Vec::new(),
             always_remove: Arc::clone(&self.always_remove),
-            remove: Vec::with_capacity(self.injections.len() + stripped.len()),
+            unset: Vec::with_capacity(self.injections.len()),
+            remove: Vec::new(),
             too_long: Vec::new(),
             cookies: None,
         };
@@ -122,13 +125,14 @@ impl HeaderPolicy {
             let name = injection.name();
             match injection.value(identity) {
                 Some(value) if value.len() <= Self::VALUE_BYTES_MAX => {
+                    result.set.reserve_exact(self.injections.len() - result.set.len());
                     result.set.push((name, value));
                 }
                 Some(_) => {
                     result.too_long.push(name);
-                    result.remove.push(name);
+                    result.unset.push(name);
                 }
-                None => result.remove.push(name),
+                None => result.unset.push(name),
             }
         }
         let present = headers.iter().map(|(name, _)| name).filter(|name| self.reserved.has(name));

@@ -94,10 +94,7 @@ impl ReservedHeaders {
     pub fn has(&self, name: &str) -> bool {
         // HTTP/2 pseudo-headers cannot be removed.
         !name.starts_with(':')
-            && (self
-                .exact
-                .iter()
-                .any(|own| own.len() == name.len() && folded(own).eq(folded(name)))
+            && (self.exact.iter().any(|own| own.len() == name.len() && has_prefix(name, own))
                 || self.prefixes.iter().any(|own| has_prefix(name, own))
                     && !self.exempt.iter().any(|own| **own == *name))
     }
@@ -105,14 +102,26 @@ impl ReservedHeaders {
 
 /// A name as the most lenient upstream normalizes it.
 pub(super) fn folded(name: &str) -> impl Iterator<Item = u8> {
-    let fold =
-        |byte: u8| if byte.is_ascii_alphanumeric() { byte.to_ascii_lowercase() } else { b'-' };
-    name.bytes().map(fold)
+    name.bytes().map(|byte| FOLDED[usize::from(byte)])
 }
 
+/// A table, since every header of every request is compared.
+const FOLDED: [u8; 256] = {
+    let mut table = [b'-'; 256];
+    let mut byte = b'0';
+    while byte <= b'z' {
+        if byte.is_ascii_alphanumeric() {
+            table[byte as usize] = byte.to_ascii_lowercase();
+        }
+        byte += 1;
+    }
+    table
+};
+
 /// Whether a name begins like `prefix`, folded.
+#[inline]
 pub(super) fn has_prefix(name: &str, prefix: &str) -> bool {
-    name.len() >= prefix.len() && folded(name).take(prefix.len()).eq(folded(prefix))
+    name.len() >= prefix.len() && folded(name).zip(folded(prefix)).all(|(one, other)| one == other)
 }
 
 fn dashes(name: &str) -> impl Iterator<Item = usize> {

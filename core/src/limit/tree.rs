@@ -8,10 +8,7 @@
 //!
 //! Source of these rules: the reference rate-limit service of Envoy.
 
-use std::hash::Hasher as _;
-
 use hashbrown::HashTable;
-use siphasher::sip::SipHasher13;
 
 use super::{Limit, Pattern};
 use crate::entry::Entry;
@@ -208,23 +205,27 @@ pub fn level(key: &str, value: &str) -> String {
     if value.is_empty() { key.to_owned() } else { format!("{key}_{value}") }
 }
 
-/// An incremental hasher. Its key is public: what is stored comes from the operator's files, and a
-/// lookup of a hostile text costs the same as any other.
+/// An incremental hasher, FNV-1a. It needs no key: what is stored comes from the operator's files,
+/// and a lookup of a hostile text costs the same as any other.
 #[derive(Clone, Copy)]
-struct TextHasher(SipHasher13);
+struct TextHasher(u64);
 
 impl TextHasher {
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+
     fn new(text: &str) -> Self {
-        Self(SipHasher13::new()).chain(text)
+        Self(Self::OFFSET_BASIS).chain(text)
     }
 
-    fn chain(mut self, text: &str) -> Self {
-        self.0.write(text.as_bytes());
-        self
+    fn chain(self, text: &str) -> Self {
+        let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(Self::PRIME);
+        Self(text.bytes().fold(self.0, step))
     }
 
-    fn finish(&self) -> u64 {
-        self.0.finish()
+    /// The table uses the highest bits and the lowest, and the last bytes reach only the middle.
+    const fn finish(&self) -> u64 {
+        (self.0 ^ self.0 >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(16)
     }
 }
 

@@ -2,12 +2,17 @@
 //!
 //! The caller provides exclusive access to the shards.
 
+use smallvec::SmallVec;
+
 use super::charge_request::ChargeRequest;
 use super::savepoint::Savepoint;
 use super::shard::{Shard, StoreFullError};
 use crate::bucket::Outcome;
 use crate::key::{HoldKey, Key};
 use crate::time::Now;
+
+/// Something for each charge of a request; most have so few that this allocates nothing.
+type PerCharge<T> = SmallVec<[T; 4]>;
 
 /// Exclusive access to the shards of a request's keys.
 pub trait Shards {
@@ -37,8 +42,8 @@ pub fn charge_all_or_none<'a, A>(
 where
     &'a A: Into<ChargeRequest<'a>>,
 {
-    let pinned: Vec<_> = requests(charges).map(|request| request.key).collect();
-    let mut saved = Vec::with_capacity(charges.len());
+    let pinned: PerCharge<_> = requests(charges).map(|request| request.key).collect();
+    let mut saved = PerCharge::with_capacity(charges.len());
     let mut outcomes = Vec::with_capacity(charges.len());
     for request in requests(charges) {
         let charged = shards.shard(request.key).ok_or(StoreFullError).and_then(|shard| {
@@ -61,7 +66,7 @@ where
     }
     let admitted = outcomes.iter().map(|outcome| !outcome.over);
     let to_restore = saved.into_iter().zip(admitted).filter(|(_, admitted)| *admitted);
-    restore(shards, to_restore.map(|(saved, _)| saved).collect());
+    restore(shards, to_restore.map(|(saved, _)| saved));
     refresh_outcomes(shards, charges, &mut outcomes, now)?;
     Ok(outcomes)
 }
@@ -82,7 +87,7 @@ pub fn hold_all_or_none<'a, A>(
 where
     &'a A: Into<ChargeRequest<'a>>,
 {
-    let pinned: Vec<_> = requests(charges).map(|request| request.key).collect();
+    let pinned: PerCharge<_> = requests(charges).map(|request| request.key).collect();
     let mut outcomes = Vec::with_capacity(charges.len());
     for request in requests(charges) {
         let shard = shards.shard(request.key).ok_or(StoreFullError);
@@ -131,7 +136,10 @@ where
 }
 
 /// Rolls back in reverse order, so that a bucket charged twice gets its original state.
-pub(super) fn restore(shards: &mut impl Shards, saved: Vec<Savepoint>) {
+pub(super) fn restore(
+    shards: &mut impl Shards,
+    saved: impl IntoIterator<Item = Savepoint, IntoIter: DoubleEndedIterator>,
+) {
     for saved in saved.into_iter().rev() {
         if let Some(shard) = shards.shard(saved.key()) {
             shard.restore(saved);

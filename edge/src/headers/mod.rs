@@ -9,16 +9,25 @@ pub(crate) mod trace;
 
 use std::borrow::Cow;
 
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 
 /// Removes matching headers. Requests have few headers and usually no match, so a scan is cheaper
 /// than lookups.
 pub(crate) fn remove_if(headers: &mut HeaderMap, should_remove: impl Fn(&str) -> bool) {
+    if !headers.keys().any(|name| should_remove(name.as_str())) {
+        return;
+    }
     let removed: Vec<_> =
         headers.keys().filter(|name| should_remove(name.as_str())).cloned().collect();
     for name in removed {
         headers.remove(name);
     }
+}
+
+/// The first value of a header that most requests lack: a scan is cheaper than hashing its name.
+#[inline]
+pub(crate) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a HeaderValue> {
+    headers.keys().find(|key| key.as_str() == name).and_then(|key| headers.get(key))
 }
 
 /// Headers as routes are matched against them.

@@ -18,18 +18,23 @@ const ID_BYTES: usize = 32;
 
 /// Drops an invalid context and sets `x-trace-id`, from the request ID if there is no trace.
 pub(crate) fn propagate(headers: &mut HeaderMap, request: &HeaderValue, ids: &IdGenerator) {
-    let mut all = headers.get_all(PARENT).iter();
-    let id = match (all.next(), all.next()) {
-        (Some(one), None) => TraceContext::parse(one.as_bytes()).map(|parent| hex(parent.trace_id)),
-        _ => None,
-    };
-    let id = id.unwrap_or_else(|| {
-        headers.remove(PARENT);
-        headers.remove(STATE);
+    let has_context = headers.keys().any(|name| name == PARENT || name == STATE);
+    let id = has_context.then(|| trace_id(headers)).flatten().unwrap_or_else(|| {
+        if has_context {
+            headers.remove(PARENT);
+            headers.remove(STATE);
+        }
         // A proxy's request ID may not be a UUID.
         from_request_id(request).unwrap_or_else(|| hex(ids.random()))
     });
     headers.insert(TRACE_ID, value(id));
+}
+
+/// The trace of a request that names exactly one, validly.
+fn trace_id(headers: &HeaderMap) -> Option<[u8; ID_BYTES]> {
+    let mut all = headers.get_all(PARENT).iter();
+    let parent = all.next().filter(|_| all.next().is_none())?;
+    TraceContext::parse(parent.as_bytes()).map(|parent| hex(parent.trace_id))
 }
 
 /// The digits of a UUID.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use http::{Request, StatusCode};
+use http::StatusCode;
 use tollgate_core::time::Monotonic;
 
 use super::attempt_error::AttemptError;
-use super::{Service, UpstreamError};
+use super::{RequestHead, Service, UpstreamError};
 use crate::request_trace::{AttemptStart, RequestTrace};
 
 /// The last endpoint tried and the number of attempts.
@@ -31,18 +31,21 @@ impl AttemptLog {
         Self { trace, ..Self::default() }
     }
 
-    /// Starts the span of the attempt whose endpoint was chosen last.
+    /// Starts the span of the attempt whose endpoint was chosen last, if the request is sampled,
+    /// and returns the head that names it as the parent.
     #[inline]
-    pub(super) fn start_span<B>(
+    pub(super) fn start_span(
         &mut self,
         service: &Service,
-        request: &mut Request<B>,
+        head: &RequestHead,
         started: Monotonic,
-    ) {
-        let (Some(trace), Some(endpoint)) = (&self.trace, &self.endpoint) else { return };
+    ) -> Option<Box<RequestHead>> {
+        let (trace, endpoint) = self.trace.as_ref().zip(self.endpoint.as_ref())?;
         let resend_count = self.count.saturating_sub(1);
         let start = AttemptStart { service: &service.name, endpoint, resend_count, started };
-        self.span = trace.start_attempt(&start, request);
+        let mut head = Box::new(head.clone());
+        self.span = trace.start_attempt(&start, &head.method, &mut head.headers);
+        Some(head)
     }
 
     #[inline]

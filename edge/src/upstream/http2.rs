@@ -18,9 +18,9 @@ use tollgate_core::time::Monotonic;
 use tollgate_runtime::io_timeout::TimeoutStream;
 
 use super::attempt_error::{AttemptError, Delivery, cause};
-use super::http1::{REQUEST_TIMEOUTS, classify_error};
+use super::http1::REQUEST_TIMEOUTS;
 use super::pool::{Reuse, SharedClock};
-use super::response_body::{BodyConnection, UpstreamBody};
+use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::{ReplayBody, UpstreamError};
 
@@ -186,10 +186,7 @@ impl StreamGuard {
         match sender.try_send_request(request).await {
             Ok(response) => {
                 self.0.has_responded.set(true);
-                (
-                    Ok(response.map(|body| UpstreamBody::new(body, BodyConnection::Http2(self)))),
-                    true,
-                )
+                (Ok(response.map(|body| UpstreamBody::http2(body, self))), true)
             }
             Err(error) => {
                 let was_written = error.message().is_none();
@@ -214,6 +211,19 @@ fn delivery(error: &hyper::Error) -> Delivery {
         Some(error) if error.is_go_away() && error.is_remote() => Delivery::Unwritten,
         _ => Delivery::Unknown,
     }
+}
+
+/// Distinguishes an I/O timeout from a closed connection.
+fn classify_error(error: &hyper::Error) -> UpstreamError {
+    let mut source = std::error::Error::source(error);
+    while let Some(cause) = source {
+        let io = cause.downcast_ref::<std::io::Error>();
+        if io.is_some_and(|error| error.kind() == std::io::ErrorKind::TimedOut) {
+            return UpstreamError::Late;
+        }
+        source = cause.source();
+    }
+    UpstreamError::Broken
 }
 
 fn h2_error(error: &hyper::Error) -> Option<&h2::Error> {

@@ -16,7 +16,6 @@ mod grpc_client;
 mod health_check;
 mod http1;
 mod http2;
-mod lenient_stream;
 mod load_balancer;
 mod maglev;
 mod outlier_detection;
@@ -37,7 +36,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{CONTENT_LENGTH, HOST, TE, TRANSFER_ENCODING};
+use http::header::{CONTENT_LENGTH, HOST, TE};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use http_body::Body as _;
 use tokio::time::timeout;
@@ -52,10 +51,11 @@ pub use self::grpc_client::{GrpcClient, GrpcError};
 pub(crate) use self::health_check::monitor;
 pub use self::health_check::{HealthCheck, HealthCheckKind};
 use self::http1::Http1Connection;
+pub use self::http1::{Decoded, ResponseDecoder, ResponseError};
 pub use self::load_balancer::Balance;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
-pub(crate) use self::response_body::UpstreamBody;
+pub(crate) use self::response_body::{BodyError, UpstreamBody};
 pub(crate) use self::retry::Call;
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
@@ -111,35 +111,32 @@ impl UpstreamError {
 }
 
 impl RequestHead {
-    fn request(&self, body: ReplayBody, call: &Call<'_>) -> Request<ReplayBody> {
-        let Self { method, mut uri, mut headers } = self.clone();
-        let service = call.service;
-        if call.trailers && service.protocol != Protocol::Http1 {
+    /// The request for an HTTP/2 upstream.
+    fn to_http2(&self, body: ReplayBody, attempt: &Attempt<'_>) -> Request<ReplayBody> {
+        let Self { method, uri, mut headers } = self.clone();
+        if attempt.trailers {
             headers.insert(TE, HeaderValue::from_static("trailers"));
         }
         // The client's framing applied only to its own connection.
         headers.remove(CONTENT_LENGTH);
-        if body.size_hint().exact().is_none() && service.protocol == Protocol::Http1 {
-            // Otherwise hyper assumes that a `GET` has no body.
-            headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
-        } else if body.is_end_stream()
-            && [Method::POST, Method::PUT, Method::PATCH].contains(&method)
-        {
+        if body.is_end_stream() && self.expects_body() {
             headers.insert(CONTENT_LENGTH, 0.into());
         }
+        // There the host is a part of the target.
+        let host = headers.remove(HOST).unwrap_or_else(|| HeaderValue::from_static(""));
+        let mut parts = uri.clone().into_parts();
+        parts.authority = host.to_str().ok().and_then(|host| host.parse().ok());
+        parts.scheme = Some(attempt.service.scheme());
         let mut request = Request::new(body);
-        if service.protocol == Protocol::Http2 {
-            // There the host is a part of the target.
-            let host = headers.remove(HOST).unwrap_or_else(|| HeaderValue::from_static(""));
-            let mut parts = uri.clone().into_parts();
-            parts.authority = host.to_str().ok().and_then(|host| host.parse().ok());
-            parts.scheme = Some(service.scheme());
-            uri = Uri::from_parts(parts).unwrap_or(uri);
-        }
         *request.method_mut() = method;
-        *request.uri_mut() = uri;
+        *request.uri_mut() = Uri::from_parts(parts).unwrap_or(uri);
         *request.headers_mut() = headers;
         request
+    }
+
+    /// Whether servers want a length even if there is no body (RFC 9110 §8.6).
+    fn expects_body(&self) -> bool {
+        matches!(self.method, Method::POST | Method::PUT | Method::PATCH)
     }
 
     /// Whether a server may get it twice (RFC 9110 §9.2.2).
@@ -160,6 +157,8 @@ struct Attempt<'a> {
     reuse: Reuse,
     /// Whether the response timeout is off.
     no_timeout: bool,
+    /// Whether the client takes trailers.
+    trailers: bool,
     started: Monotonic,
 }
 
@@ -173,29 +172,33 @@ impl Upstreams {
     async fn send_once(
         &self,
         attempt: Attempt<'_>,
-        request: Request<ReplayBody>,
+        head: &RequestHead,
+        body: ReplayBody,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
         let Attempt { service, endpoint, reuse, .. } = attempt;
         let pool = self.pools.get(endpoint, service.idle_max);
         if service.protocol == Protocol::Http2 {
-            let is_fresh = |used| pool.is_fresh(used, attempt.started);
-            let open = || connect(service, endpoint);
-            return match pool.http2.take(reuse, is_fresh, open).await {
-                Ok(stream) => stream.send(request).await,
-                Err(error) => (Err(error), false),
-            };
+            // Boxed, so that the future of an HTTP/1 request stays small.
+            return Box::pin(async {
+                let is_fresh = |used| pool.is_fresh(used, attempt.started);
+                match pool.http2.take(reuse, is_fresh, || connect(service, endpoint)).await {
+                    Ok(stream) => stream.send(head.to_http2(body, &attempt)).await,
+                    Err(error) => (Err(error), false),
+                }
+            })
+            .await;
         }
         // Connecting is rare and its future large: boxed to keep the common future small.
-        let conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
+        let mut conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
             Some(conn) => conn,
-            None => match Box::pin(connect_http1(service, endpoint, false)).await {
-                Ok(conn) => conn,
+            None => match Box::pin(connect(service, endpoint)).await {
+                Ok(transport) => Http1Connection::new(transport, false),
                 Err(error) => return (Err(error), false),
             },
         };
-        conn.set_no_timeout(attempt.no_timeout);
+        conn.no_timeout = attempt.no_timeout;
         let was_reused = conn.was_reused();
-        (conn.send(request, pool).await, was_reused)
+        (conn.send(head, body, pool).await, was_reused)
     }
 }
 
@@ -212,14 +215,4 @@ async fn connect(
             Err(AttemptError::unconnected(UpstreamError::Late, &error))
         }
     }
-}
-
-async fn connect_http1(
-    service: &Service,
-    endpoint: &Endpoint,
-    is_upgrade: bool,
-) -> Result<Box<Http1Connection>, AttemptError> {
-    let stream = connect(service, endpoint).await?;
-    let opened = Http1Connection::handshake(stream, is_upgrade).await;
-    opened.map_err(|error| AttemptError::unconnected(UpstreamError::Unreachable, &error))
 }

@@ -1,12 +1,12 @@
 //! Connection pools, by endpoint.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::fmt;
 use std::rc::{Rc, Weak};
 use std::sync::{self, Arc};
 use std::time::Duration;
 
+use foldhash::HashMap;
 use tokio::task::JoinSet;
 use tollgate_core::time::{Clock, Monotonic};
 

@@ -90,7 +90,12 @@ impl Upload {
     /// A locally built body.
     pub(crate) fn from_bytes(bytes: Bytes) -> Self {
         let size = SizeHint::with_exact(bytes.len() as u64);
-        Self::with(Source { is_sent: true, ..Source::new(size, vec![bytes]) })
+        Self::from_parts(vec![bytes], size)
+    }
+
+    /// A body that is complete in memory.
+    pub(super) fn from_parts(parts: Vec<Bytes>, size: SizeHint) -> Self {
+        Self::with(Source { is_sent: true, ..Source::new(size, parts) })
     }
 
     fn with(source: Source) -> Self {

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -17,14 +17,15 @@ use super::http2::StreamGuard;
 use super::pool::Pool;
 use super::route_breaker::RouteCircuit;
 
+/// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
+pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
+
 /// An upstream response body. Dropping it early also closes its connection or stream, since the
 /// remainder belongs to no request.
 #[derive(Debug)]
 pub(crate) struct UpstreamBody {
-    incoming: Incoming,
-    /// Until the last of it was read.
-    connection: Option<BodyConnection>,
-    /// Counts as in flight at its endpoint until then.
+    source: Source,
+    /// Counts as in flight at its endpoint until the last of it was read.
     in_flight: Option<InFlightGuard>,
     /// The same for the route's breaker.
     permit: Option<Box<BreakerPermit<RouteCircuit>>>,
@@ -32,18 +33,27 @@ pub(crate) struct UpstreamBody {
 
 /// The connection that carries a response.
 #[derive(Debug)]
-pub(super) enum BodyConnection {
+enum Source {
     /// An exclusive connection, driven by the body and then returned to the pool.
     Http1(Box<Http1Connection>, Rc<Pool>),
     /// A stream of a shared connection, counted until dropped.
-    Http2(#[expect(dead_code, reason = "what counts is that it is dropped")] StreamGuard),
+    Http2(Incoming, #[expect(dead_code, reason = "what counts is that it is dropped")] StreamGuard),
+    /// All of it was read, and the connection is released.
+    Done,
 }
 
 impl UpstreamBody {
-    pub(super) fn new(incoming: Incoming, connection: BodyConnection) -> Self {
-        let mut this =
-            Self { incoming, connection: Some(connection), in_flight: None, permit: None };
-        if this.incoming.is_end_stream() {
+    pub(super) fn http1(connection: Box<Http1Connection>, pool: Rc<Pool>) -> Self {
+        Self::new(Source::Http1(connection, pool))
+    }
+
+    pub(super) fn http2(incoming: Incoming, stream: StreamGuard) -> Self {
+        Self::new(Source::Http2(incoming, stream))
+    }
+
+    fn new(source: Source) -> Self {
+        let mut this = Self { source, in_flight: None, permit: None };
+        if this.is_end_stream() {
             this.release();
         }
         this
@@ -51,13 +61,13 @@ impl UpstreamBody {
 
     /// Keeps the request in flight until the body ends.
     pub(super) fn with_guard(mut self, in_flight: InFlightGuard) -> Self {
-        self.in_flight = self.connection.is_some().then_some(in_flight);
+        self.in_flight = (!self.is_end_stream()).then_some(in_flight);
         self
     }
 
     /// Reports the body's outcome to a route's breaker.
     pub(crate) fn set_permit(&mut self, permit: BreakerPermit<RouteCircuit>) {
-        self.permit = self.connection.is_some().then(|| Box::new(permit));
+        self.permit = (!self.is_end_stream()).then(|| Box::new(permit));
     }
 
     /// Records that the body timed out.
@@ -77,7 +87,7 @@ impl UpstreamBody {
 
     /// Releases the connection.
     fn release(&mut self) {
-        if let Some(BodyConnection::Http1(conn, pool)) = self.connection.take() {
+        if let Source::Http1(conn, pool) = std::mem::replace(&mut self.source, Source::Done) {
             conn.release(&pool);
         }
         (self.in_flight, self.permit) = (None, None);
@@ -86,26 +96,19 @@ impl UpstreamBody {
 
 impl Body for UpstreamBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = self.get_mut();
-        let read = match &mut this.connection {
-            Some(BodyConnection::Http1(conn, _)) => {
-                // Only driving the connection yields more data, so the body needs no waker.
-                let mut noop = Context::from_waker(Waker::noop());
-                let read = Pin::new(&mut this.incoming).poll_frame(&mut noop);
-                if read.is_pending() {
-                    conn.drive(cx);
-                    Pin::new(&mut this.incoming).poll_frame(&mut noop)
-                } else {
-                    read
-                }
+        let read = match &mut this.source {
+            Source::Http1(conn, _) => conn.poll_frame(cx).map_err(BodyError::from),
+            Source::Http2(incoming, _) => {
+                Pin::new(incoming).poll_frame(cx).map_err(BodyError::from)
             }
-            _ => Pin::new(&mut this.incoming).poll_frame(cx),
+            Source::Done => Poll::Ready(None),
         };
         match &read {
             Poll::Ready(Some(Err(_))) => this.fail(Outcome::Failure { retry_after: None }),
@@ -114,17 +117,25 @@ impl Body for UpstreamBody {
             }
             Poll::Ready(_) | Poll::Pending => {}
         }
-        if matches!(read, Poll::Ready(None)) || this.incoming.is_end_stream() {
+        if matches!(read, Poll::Ready(None)) || this.is_end_stream() {
             this.release();
         }
         read
     }
 
     fn is_end_stream(&self) -> bool {
-        self.incoming.is_end_stream()
+        match &self.source {
+            Source::Http1(conn, _) => conn.is_end_stream(),
+            Source::Http2(incoming, _) => incoming.is_end_stream(),
+            Source::Done => true,
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.incoming.size_hint()
+        match &self.source {
+            Source::Http1(conn, _) => conn.size_hint(),
+            Source::Http2(incoming, _) => incoming.size_hint(),
+            Source::Done => SizeHint::with_exact(0),
+        }
     }
 }

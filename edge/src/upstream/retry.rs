@@ -119,16 +119,17 @@ impl Upstreams {
             let (endpoint, pass) = self.choose(&call, head, &state.failures, attempts, started)?;
             let clock = self.pools.clock().clone();
             let mut guard = InFlightGuard::new(&endpoint, pass, slot.take(), clock);
-            let mut request = head.request(upload.body(), &call);
-            attempts.start_span(service, &mut request, started);
+            let traced = attempts.start_span(service, head, started);
             let (result, was_reused) = {
                 let no_timeout = state.deadlines.is_unbounded();
                 // A probe needs a new connection; one from before the failure proves nothing.
                 let is_any = state.reuse == Reuse::Any && pass.is_probe;
                 let reuse =
                     if is_any { Reuse::NewerThan(self.pools.opened()) } else { state.reuse };
-                let attempt = Attempt { service, endpoint: &endpoint, reuse, no_timeout, started };
-                let sent = pin!(self.send_once(attempt, request));
+                let (endpoint, trailers) = (&endpoint, call.trailers);
+                let attempt = Attempt { service, endpoint, reuse, no_timeout, trailers, started };
+                let sent =
+                    pin!(self.send_once(attempt, traced.as_deref().unwrap_or(head), upload.body()));
                 let clock = &*self.clock;
                 let waited = if pass.is_probe {
                     let waited = state.deadlines.wait(sent, upload, clock, started);

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Request, Response};
+use http::Response;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
@@ -15,11 +15,11 @@ use tollgate_runtime::io_timeout::TimeoutStream;
 use super::attempt_error::{AttemptError, Delivery};
 use super::classify::outcome;
 use super::endpoint::{Endpoint, InFlightGuard};
+use super::http1::Http1Connection;
 use super::retry::Failures;
 use super::transport::Transport;
 use super::{
-    AttemptLog, Call, ReplayBody, RequestHead, Service, Upload, UpstreamBody, UpstreamError,
-    Upstreams, connect_http1,
+    AttemptLog, Call, RequestHead, Service, Upload, UpstreamBody, UpstreamError, Upstreams, connect,
 };
 
 /// An upgraded upstream connection.
@@ -87,10 +87,10 @@ impl Upstreams {
         loop {
             let (endpoint, pass) = self.choose(&call, head, &failures, attempts, now)?;
             let mut guard = InFlightGuard::new(&endpoint, pass, None, self.pools.clock().clone());
-            let mut request = head.request(Upload::empty().body(), &call);
-            attempts.start_span(service, &mut request, now);
+            let traced = attempts.start_span(service, head, now);
+            let head = traced.as_deref().unwrap_or(head);
             let left = call.response_timeout.map(|max| max.saturating_sub(now.since(started)));
-            let attempt = Box::pin(self.request_upgrade(service, &endpoint, request));
+            let attempt = Box::pin(self.request_upgrade(service, &endpoint, head));
             let result = match left {
                 // A timeout counts like any other failure.
                 Some(left) => timeout(left, attempt)
@@ -122,9 +122,9 @@ impl Upstreams {
         &self,
         service: &Service,
         endpoint: &Arc<Endpoint>,
-        request: Request<ReplayBody>,
+        head: &RequestHead,
     ) -> Result<UpgradeResponse, AttemptError> {
-        let conn = connect_http1(service, endpoint, true).await?;
-        conn.upgrade(request, self.pools.get(endpoint, service.idle_max)).await
+        let conn = Http1Connection::new(connect(service, endpoint).await?, true);
+        conn.upgrade(head, Upload::empty().body(), self.pools.get(endpoint, service.idle_max)).await
     }
 }

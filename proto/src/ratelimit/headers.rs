@@ -7,6 +7,7 @@ use tollgate_core::limit::{HeaderStyle, headers};
 use tollgate_core::time::{NANOS_PER_SECOND, Now};
 
 use super::write::ceil_seconds;
+use crate::protobuf::Encoder;
 use crate::rls::{HeaderValue, RateLimitResponse};
 
 /// The names of the headers of [`HeaderStyle::RateLimit`]; all others are fixed by their drafts.
@@ -46,6 +47,23 @@ pub fn add_headers(
     });
 }
 
+/// Encodes the same headers as fields of a response.
+pub fn encode_headers(
+    response: &mut Encoder<'_>,
+    decision: &Decision<'_>,
+    style: HeaderStyle,
+    names: &HeaderNames,
+    now: Now,
+) {
+    let names = [&*names.limit, &*names.remaining, &*names.reset];
+    for_each_header(decision, style, names, now, |key, value| {
+        response.message(3, |header| {
+            header.string(1, key);
+            header.string(2, &value);
+        });
+    });
+}
+
 /// Gives each header of [`add_headers`] to `add`, its name and its value; `names` are those of
 /// [`HeaderNames`], in their order.
 pub fn for_each_header<'n>(
@@ -55,6 +73,9 @@ pub fn for_each_header<'n>(
     now: Now,
     mut add: impl FnMut(&'n str, String),
 ) {
+    if style == HeaderStyle::Off {
+        return;
+    }
     let Some(status) = decision.tightest() else { return };
     let Some(current) = &status.current else { return };
     let reset_in = ceil_seconds(current.reset_after);

@@ -6,10 +6,12 @@
 mod headers;
 mod metadata;
 mod read;
+mod view;
 mod write;
 
 pub use crate::Bounds;
-pub use headers::{HeaderNames, add_headers, for_each_header};
+pub use headers::{HeaderNames, add_headers, encode_headers, for_each_header};
 pub use metadata::dynamic_metadata;
 pub use read::{RequestError, descriptors, entries};
-pub use write::response;
+pub use view::RequestView;
+pub use write::{encode_response, response};

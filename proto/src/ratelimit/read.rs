@@ -82,7 +82,9 @@ pub fn descriptors<'a>(
         let (own, rest) = entries.split_at(wire.entries.len().min(entries.len()));
         entries = rest;
         let limit_override = read_override(index, wire)?;
-        all.push(Descriptor { entries: own, limit_override, charge: read_charge(request, wire) });
+        let hits = wire.hits_addend.as_ref().map(|addend| addend.value);
+        let charge = charge(hits, wire.is_negative_hits, request.hits_addend);
+        all.push(Descriptor { entries: own, limit_override, charge });
     }
     Ok(all)
 }
@@ -118,7 +120,7 @@ fn read_override(
 
 /// The unit of this number. An override's own enum has no week, but week's number is taken: it is
 /// the same in the response's enum, and the reference service takes it too.
-fn unit(number: i32) -> Option<Unit> {
+pub(super) fn unit(number: i32) -> Option<Unit> {
     match number {
         1 => Some(Unit::Second),
         2 => Some(Unit::Minute),
@@ -132,11 +134,9 @@ fn unit(number: i32) -> Option<Unit> {
 }
 
 /// The descriptor's own charge. A refund without a number gives back what a charge would take.
-fn read_charge(request: &RateLimitRequest, wire: &RateLimitDescriptor) -> Option<Charge> {
-    let hits = wire.hits_addend.as_ref().map(|addend| addend.value);
-    if wire.is_negative_hits {
-        let default_hits = u64::from(request.hits_addend.max(1));
-        return Some(Charge::Refund(hits.unwrap_or(default_hits)));
+pub(super) fn charge(hits: Option<u64>, is_negative: bool, hits_addend: u32) -> Option<Charge> {
+    if is_negative {
+        return Some(Charge::Refund(hits.unwrap_or(hits_addend.max(1).into())));
     }
     hits.map(Charge::Hits)
 }

@@ -88,7 +88,8 @@ fn hits_peeks_and_refunds_are_decoded() {
     let with = |hits: Option<u64>, is_negative_hits| {
         let hits_addend = hits.map(|value| UInt64Value { value });
         let wire = RateLimitDescriptor { hits_addend, is_negative_hits, ..descriptor(&[]) };
-        read_charge(&RateLimitRequest { hits_addend: 7, ..request(vec![]) }, &wire)
+        descriptors(&RateLimitRequest { hits_addend: 7, ..request(vec![wire]) }, &[]).unwrap()[0]
+            .charge
     };
     assert_eq!(with(None, false), None);
     assert_eq!(with(Some(0), false), Some(Charge::Hits(0)));

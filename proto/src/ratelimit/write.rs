@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::Unit;
 
+use crate::protobuf::Encoder;
 use crate::rls::RateLimitResponse;
 use crate::rls::rate_limit_response::rate_limit::Unit as WireUnit;
 use crate::rls::rate_limit_response::{Code as WireCode, DescriptorStatus, RateLimit};
@@ -15,6 +16,27 @@ pub fn response(decision: &Decision<'_>) -> RateLimitResponse {
         overall_code: code(decision.overall).into(),
         statuses: decision.statuses.iter().map(status).collect(),
         ..RateLimitResponse::default()
+    }
+}
+
+/// Encodes the same response.
+pub fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
+    response.varint(1, code(decision.overall) as u32);
+    for status in &decision.statuses {
+        response.message(2, |wire| {
+            wire.varint(1, code(status.code) as u32);
+            if let Some(current) = &status.current {
+                wire.message(2, |limit| {
+                    limit.varint(1, current.quota.limit);
+                    limit.varint(2, window_unit(current) as u32);
+                    limit.string(3, current.name.map_or("", |name| name));
+                });
+            }
+            wire.varint(3, status.remaining);
+            if let Some(current) = &status.current {
+                wire.duration(4, Duration::from_secs(ceil_seconds(current.reset_after)));
+            }
+        });
     }
 }
 
@@ -32,10 +54,14 @@ fn limit(current: &CurrentLimit<'_>) -> RateLimit {
     RateLimit {
         name: current.name.map(|name| name.to_string()).unwrap_or_default(),
         requests_per_unit: current.quota.limit,
-        // Envoy tells clients the unit's length as the window, and none where the unit is not known
-        // (source/extensions/filters/http/ratelimit/ratelimit_headers.cc).
-        unit: current.quota.window.whole_unit().map_or(WireUnit::Unknown, unit).into(),
+        unit: window_unit(current).into(),
     }
+}
+
+/// Envoy tells clients the unit's length as the window, and none where the unit is not known
+/// (source/extensions/filters/http/ratelimit/ratelimit_headers.cc).
+fn window_unit(current: &CurrentLimit<'_>) -> WireUnit {
+    current.quota.window.whole_unit().map_or(WireUnit::Unknown, unit)
 }
 
 fn whole_seconds(duration: Duration) -> crate::rls::Duration {

@@ -8,6 +8,7 @@ mod duration;
 mod error;
 mod lease;
 mod read;
+mod view;
 mod write;
 
 pub use duration::{duration, to_duration};
@@ -15,6 +16,7 @@ pub use error::{FieldError, FieldErrorKind, RequestError};
 pub use generated::*;
 pub use lease::{LEASED_SUBJECT_BYTES_MAX, RENEWALS_MAX, renewals};
 pub use read::{BATCH_MAX, ParsedSubject, batch, hold_for, idempotency_key, reservation, timeout};
+pub use view::{CheckView, encode_stream_response};
 pub use write::{batch_error, counted_limit, response, statuses};
 
 #[expect(missing_docs, clippy::too_many_lines, reason = "the .proto files hold the words")]

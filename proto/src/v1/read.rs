@@ -37,15 +37,15 @@ const IDEMPOTENCY_KEY_MAX: usize = 128;
 
 /// A validated subject. To get a core request, call [`ParsedSubject::descriptors`], then
 /// [`ParsedSubject::request`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParsedSubject<'a> {
-    domain: &'a str,
+    pub(super) domain: &'a str,
     /// Of all descriptors, one after another.
-    entries: Vec<Entry<'a>>,
+    pub(super) entries: Vec<Entry<'a>>,
     /// Per descriptor: its entry count and its own hits.
-    parts: Vec<(usize, Option<u64>)>,
-    inline: Option<Quota>,
-    hits: u64,
+    pub(super) parts: Vec<(usize, Option<u64>)>,
+    pub(super) inline: Option<Quota>,
+    pub(super) hits: u64,
 }
 
 impl<'a> ParsedSubject<'a> {

@@ -11,16 +11,23 @@ use super::{Subject, subject, to_duration};
 
 /// The response for `subject`.
 pub fn response(decision: &Decision<'_>, subject: Option<&Subject>) -> CheckResponse {
-    let is_denied = decision.overall == Code::OverLimit;
-    let exceeds_limit = is_denied && decision.exceeds_limit;
-    let retry_after = decision.retry_after.filter(|_| is_denied && !exceeds_limit);
     CheckResponse {
         verdict: verdict(decision.overall).into(),
         statuses: statuses(&decision.statuses, subject),
-        retry_after: retry_after.map(to_duration),
+        retry_after: retry_after(decision).map(to_duration),
         shadowed: decision.shadowed,
-        exceeds_limit,
+        exceeds_limit: exceeds_limit(decision),
     }
+}
+
+/// Whether the request is denied however long its caller waits.
+pub(super) fn exceeds_limit(decision: &Decision<'_>) -> bool {
+    decision.overall == Code::OverLimit && decision.exceeds_limit
+}
+
+/// How long a denied caller has to wait, if waiting helps.
+pub(super) fn retry_after(decision: &Decision<'_>) -> Option<std::time::Duration> {
+    decision.retry_after.filter(|_| decision.overall == Code::OverLimit && !decision.exceeds_limit)
 }
 
 /// Converts the statuses. An inline limit gets its name from `subject`.
@@ -60,14 +67,14 @@ pub fn counted_limit(current: &CurrentLimit<'_>, inline: &str) -> CountedLimit {
     }
 }
 
-const fn verdict(code: Code) -> Verdict {
+pub(super) const fn verdict(code: Code) -> Verdict {
     match code {
         Code::Ok => Verdict::Allowed,
         Code::OverLimit => Verdict::Denied,
     }
 }
 
-const fn algorithm(algorithm: CoreAlgorithm) -> Algorithm {
+pub(super) const fn algorithm(algorithm: CoreAlgorithm) -> Algorithm {
     match algorithm {
         CoreAlgorithm::FixedWindow => Algorithm::FixedWindow,
         CoreAlgorithm::SlidingWindow => Algorithm::SlidingWindow,

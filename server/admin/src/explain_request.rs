@@ -38,6 +38,7 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         source: source.transpose()?,
         principal: input.principal.as_deref(),
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
+        normalized: None,
     };
     let active = decider.active();
     let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());

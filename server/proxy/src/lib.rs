@@ -191,7 +191,9 @@ impl Serve for EdgeHandler {
                 };
                 Some((tls.clone().accept(stream, source).await?, source))
             };
-            let Some((io, peer)) = unless_drained(handshake, &draining).await else { return };
+            // Boxed, so that the connection does not keep its memory.
+            let handshake = Box::pin(unless_drained(handshake, &draining));
+            let Some((io, peer)) = handshake.await else { return };
             let peer = match peer {
                 Peer::Address(address) => Some(address.ip()),
                 Peer::Local => None,

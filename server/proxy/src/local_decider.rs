@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, COOKIE, HeaderName, WWW_AUTHENTICATE};
-use http::{HeaderValue, Response, StatusCode};
-use tollgate_auth::{AuthRequest, Authorized, Denial, DenialKind, Headers, ROUTE_KEY};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use tollgate_auth::{
+    AuthRequest, Authorized, Denial, DenialKind, Headers, NormalizedTarget, ROUTE_KEY,
+};
+use tollgate_core::limit::headers as limit_headers;
 use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
 use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
 use tollgate_service::decide::ActiveConfig;
@@ -16,8 +19,8 @@ const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// Typical header count of a denial: rate-limit headers in several styles, and its own.
-const DENIAL_HEADERS: usize = 12;
+/// Headers of a denial besides those of its limits: its type, a challenge and the request ID.
+const DENIAL_HEADERS: usize = 3;
 
 /// The configuration that both routes and authorizes a request.
 pub(crate) struct Snapshot(pub(super) Arc<ActiveConfig>);
@@ -47,12 +50,13 @@ impl Decide for LocalDecider {
             if let (Some(trace), Some(tightest)) = (request.trace, &result.tightest) {
                 tightest.limit_name(&snapshot.0).into_iter().for_each(|name| trace.set_limit(name));
             }
-            verdict(request, &auth, &result)
+            verdict(request, &auth, result)
         };
         let parent = request.trace.map(|trace| trace.context);
         let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
-            let response = denial_response(request, &Denial::new(DenialKind::Internal, "panic"));
+            let denial = Denial::new(DenialKind::Internal, "panic");
+            let response = denial_response(request, &denial, Vec::new());
             Verdict::Denied { response, reason: "panic" }
         };
         catch_panic_async(evaluation, panicked).await
@@ -72,27 +76,40 @@ pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a>
         source: request.client,
         principal: request.principal,
         context: vec![(ROUTE_KEY, request.route)],
+        normalized: Some(NormalizedTarget { host: request.normalized_host, path: request.path }),
     }
 }
 
 fn verdict(
     request: &DecisionRequest<'_>,
     auth: &AuthRequest<'_>,
-    result: &AuthzResult<'_>,
+    result: AuthzResult<'_>,
 ) -> Verdict {
-    let headers = result.headers.iter();
-    let headers = headers.filter_map(|(name, value)| header(name, value));
+    let mut limit_headers = Vec::with_capacity(result.headers.len());
+    limit_headers.extend(result.headers.into_iter().filter_map(|(name, value)| {
+        Some((limit_header_name(name)?, HeaderValue::try_from(value).ok()?))
+    }));
     match &result.verdict.outcome {
-        Ok(allowed) => Verdict::Allowed(Allowed {
-            limit_headers: headers.collect(),
-            ..to_allowed(request, auth, allowed)
-        }),
+        Ok(allowed) => {
+            Verdict::Allowed(Allowed { limit_headers, ..to_allowed(request, auth, allowed) })
+        }
         Err(denied) => {
-            let mut response = denial_response(request, denied);
-            response.headers_mut().extend(headers);
+            let response = denial_response(request, denied, limit_headers);
             Verdict::Denied { response, reason: denied.reason }
         }
     }
+}
+
+/// Parsing a name would allocate, so those of every limited request are constants.
+fn limit_header_name(name: &str) -> Option<HeaderName> {
+    Some(match name {
+        limit_headers::X_LIMIT => const { HeaderName::from_static("x-ratelimit-limit") },
+        limit_headers::X_REMAINING => const { HeaderName::from_static("x-ratelimit-remaining") },
+        limit_headers::X_RESET => const { HeaderName::from_static("x-ratelimit-reset") },
+        limit_headers::POLICY => const { HeaderName::from_static("ratelimit-policy") },
+        limit_headers::RATE_LIMIT => const { HeaderName::from_static("ratelimit") },
+        other => return HeaderName::try_from(other).ok(),
+    })
 }
 
 /// The header changes and identity for an allowed request.
@@ -125,27 +142,34 @@ fn header(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
     Some((HeaderName::try_from(name).ok()?, HeaderValue::from_str(value).ok()?))
 }
 
-/// Builds the response for a denial. gRPC clients get a 200 with the status in headers.
-pub(super) fn denial_response(request: &DecisionRequest<'_>, denied: &Denial) -> Response<Bytes> {
+/// Builds the response for a denial, with further headers. gRPC clients get a 200 with the status
+/// in headers.
+pub(super) fn denial_response(
+    request: &DecisionRequest<'_>,
+    denied: &Denial,
+    more: Vec<(HeaderName, HeaderValue)>,
+) -> Response<Bytes> {
+    let mut response = Response::new(Bytes::new());
+    let mut headers = HeaderMap::with_capacity(DENIAL_HEADERS + more.len());
     let mut kinds = request.headers.get_all(CONTENT_TYPE).iter();
     if kinds.any(|kind| kind.as_bytes().starts_with(GRPC.as_bytes())) {
-        let mut response = Response::new(Bytes::new());
-        let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
         headers.insert(GRPC_STATUS, u16::from(denied.kind.grpc_code()).into());
         headers.insert(GRPC_MESSAGE, HeaderValue::from_static(denied.kind.code()));
-        return response;
+    } else {
+        let status = StatusCode::from_u16(denied.kind.status());
+        *response.status_mut() = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        *response.body_mut() = denied.body().into();
+        headers.insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+        let challenges = denied.challenges.iter().filter_map(|it| HeaderValue::from_str(it).ok());
+        for challenge in challenges {
+            headers.append(WWW_AUTHENTICATE, challenge);
+        }
     }
-    let mut response = Response::new(Bytes::from(denied.body()));
-    let status = StatusCode::from_u16(denied.kind.status());
-    *response.status_mut() = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let headers = response.headers_mut();
-    headers.reserve(DENIAL_HEADERS);
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    for challenge in &denied.challenges {
-        headers
-            .extend(HeaderValue::from_str(challenge).ok().map(|value| (WWW_AUTHENTICATE, value)));
+    for (name, value) in more {
+        headers.append(name, value);
     }
+    *response.headers_mut() = headers;
     response
 }
 
@@ -157,6 +181,8 @@ mod tests {
     use tollgate_service::authorize::{SharedAuthState, testing};
 
     use tollgate_telemetry::activity::Api;
+
+    use tollgate_core::path::{PathOptions, normalize};
 
     use super::*;
 
@@ -190,7 +216,9 @@ mod tests {
                 method: "GET",
                 scheme: "http",
                 host: "a",
+                normalized_host: "a",
                 target: "/",
+                path: &normalize("/", PathOptions::default()).unwrap(),
                 headers: &headers,
                 client: None,
                 principal: None,

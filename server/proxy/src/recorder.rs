@@ -1,10 +1,10 @@
 //! Records metrics, spans and an access log entry for each finished request.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use ::metrics::Counter;
+use foldhash::HashMap;
 use http::{HeaderMap, HeaderValue, Version};
 use serde::Serialize;
 use tollgate_core::traffic::State;
@@ -167,5 +167,8 @@ fn text(value: &Option<HeaderValue>) -> &str {
 }
 
 fn truncate(text: &str) -> &str {
+    if text.len() <= CHARS_MAX {
+        return text;
+    }
     text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }

@@ -186,13 +186,15 @@ fn headers(all: Vec<HeaderValueOption>) -> impl Iterator<Item = (HeaderName, Hea
 }
 
 fn unavailable(request: &DecisionRequest<'_>, reason: &'static str) -> Verdict {
-    let mut response = denial_response(request, &Denial::new(DenialKind::Unavailable, reason));
-    response.headers_mut().insert(RETRY_AFTER, 1.into());
+    let denial = Denial::new(DenialKind::Unavailable, reason);
+    let response = denial_response(request, &denial, vec![(RETRY_AFTER, 1.into())]);
     Verdict::Denied { response, reason }
 }
 
 #[cfg(test)]
 mod tests {
+    use tollgate_core::path::{PathOptions, normalize};
+
     use super::*;
 
     fn response_for(kind: &'static str) -> Response<Bytes> {
@@ -204,7 +206,9 @@ mod tests {
             method: "POST",
             scheme: "http",
             host: "a",
+            normalized_host: "a",
             target: "/",
+            path: &normalize("/", PathOptions::default()).unwrap(),
             headers: &headers,
             client: None,
             principal: None,

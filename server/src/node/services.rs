@@ -92,8 +92,8 @@ pub(super) fn decide(
             native: statistics.native.stopwatch(Arc::clone(&clock)),
         };
         let (draining, acceptor) = (draining.clone(), acceptor.clone());
-        let service = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
-        GrpcServer { service, bounds: Http2Bounds::default(), budget, acceptor, age, draining }
+        let router = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
+        GrpcServer { router, bounds: Http2Bounds::default(), budget, acceptor, age, draining }
             .boxed()
     }
 }

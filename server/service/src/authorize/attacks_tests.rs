@@ -6,7 +6,8 @@ use futures_util::FutureExt as _;
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
 use tollgate_proto::authorization::{
-    AttributeContext, CheckRequest, HeaderMap, HeaderValue, HttpAttributes, attribute_context,
+    AttributeContext, CheckRequest, CheckRequestView, HeaderMap, HeaderValue, HttpAttributes,
+    attribute_context,
 };
 
 use super::{
@@ -87,13 +88,13 @@ impl Fixture {
 
     /// The status that the client gets; 200 if allowed.
     fn status(&self, message: &CheckRequest) -> u16 {
-        let request = parse_envoy_request(message).unwrap();
+        let request = parse_envoy_request(CheckRequestView::new(message).unwrap()).unwrap();
         let verdict =
             self.0.authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let status = verdict.outcome.as_ref().map_or_else(|denied| denied.kind.status(), |_| 200);
         let result =
             AuthzResult { tightest: None, verdict, headers: Vec::new(), id: DecisionId(1) };
-        let reply = response(&request, result);
+        let reply = response(&request, &result, |view| view.to_message());
         assert_eq!(reply.status.unwrap().code == 0, status == 200);
         status
     }

@@ -6,8 +6,16 @@ use prost::Message as _;
 use tollgate_auth::{Authorizer, DenialKind, ROUTE_KEY};
 use tollgate_config::Config;
 use tollgate_core::time::Wall;
+use tollgate_proto::authorization::{
+    AttributeContext, CheckRequest, CheckResponse, HeaderValue, HttpAttributes, HttpResponse,
+};
 
 use super::*;
+use crate::authorize::DecisionId;
+
+fn parse(message: &CheckRequest) -> Result<AuthRequest<'_>, &'static str> {
+    parse_request(CheckRequestView::new(message)?)
+}
 
 /// Envoy's reaction, as measured on 1.36 to 1.40: a zero or absent status always allows.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,13 +45,10 @@ fn authorizer() -> Authorizer {
         .unwrap()
 }
 
-fn authz_result(verdict: Verdict<'_>) -> AuthzResult<'_> {
-    AuthzResult {
-        tightest: None,
-        verdict,
-        headers: vec![("RateLimit", "1".into())],
-        id: DecisionId(1),
-    }
+fn respond(request: &AuthRequest<'_>, verdict: Verdict<'_>) -> CheckResponse {
+    let headers = vec![("RateLimit", "1".into())];
+    let result = AuthzResult { tightest: None, verdict, headers, id: DecisionId(1) };
+    response(request, &result, |view| view.to_message())
 }
 
 /// E1.
@@ -58,7 +63,7 @@ fn only_allow_verdicts_pass_envoy() {
     ] {
         let request = AuthRequest { host: "a", target, ..AuthRequest::default() };
         let verdict = authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
-        assert_eq!(envoy_action(&response(&request, authz_result(verdict))), action, "{target}");
+        assert_eq!(envoy_action(&respond(&request, verdict)), action, "{target}");
     }
 }
 
@@ -69,7 +74,9 @@ fn every_denial_is_one_for_envoy() {
         for content_type in ["application/grpc+proto", "application/json"] {
             let headers = Headers::merged(vec![("content-type", content_type.as_bytes())]);
             let request = AuthRequest { headers, ..AuthRequest::default() };
-            let reply = denied(&request, &Denial::new(kind, "any"));
+            let denial = Denial::new(kind, "any");
+            let http = deny(&request, &denial, std::iter::empty());
+            let reply = CheckResponseView { http, metadata: Vec::new() }.to_message();
             assert_eq!(
                 envoy_action(&reply),
                 EnvoyAction::Deny(i32::from(kind.status())),
@@ -102,12 +109,12 @@ fn message(http: HttpAttributes, context: &[(&str, &str)]) -> CheckRequest {
 
 #[test]
 fn malformed_message_gives_reason_code() {
-    assert_eq!(parse_request(&CheckRequest::default()).unwrap_err(), "no_attributes");
+    assert_eq!(parse(&CheckRequest::default()).unwrap_err(), "no_attributes");
     let empty = CheckRequest { attributes: Some(AttributeContext::default()) };
-    assert_eq!(parse_request(&empty).unwrap_err(), "no_http_request");
+    assert_eq!(parse(&empty).unwrap_err(), "no_http_request");
     let headers = [("X-User-Id".to_owned(), "x".to_owned())].into();
     let http = HttpAttributes { headers, ..HttpAttributes::default() };
-    assert_eq!(parse_request(&message(http, &[])).unwrap_err(), "header_name");
+    assert_eq!(parse(&message(http, &[])).unwrap_err(), "header_name");
 }
 
 #[test]
@@ -115,14 +122,14 @@ fn headers_are_read_in_either_form() {
     let headers = [("a".to_owned(), "b".to_owned())].into();
     let merged =
         message(HttpAttributes { headers, ..HttpAttributes::default() }, &[(ROUTE_KEY, "r")]);
-    let read = parse_request(&merged).unwrap();
+    let read = parse(&merged).unwrap();
     assert_eq!(read.headers.all("a").collect::<Vec<_>>(), [b"b"]);
     assert_eq!(read.context, [(ROUTE_KEY, "r")]);
     let raw = HeaderValue { key: "a".into(), raw_value: vec![0xff], ..HeaderValue::default() };
     let map = tollgate_proto::authorization::HeaderMap { headers: vec![raw] };
     let http = HttpAttributes { header_map: Some(map), ..HttpAttributes::default() };
     let raw = message(http, &[]);
-    assert_eq!(parse_request(&raw).unwrap().headers.all("a").collect::<Vec<_>>(), [[0xff]]);
+    assert_eq!(parse(&raw).unwrap().headers.all("a").collect::<Vec<_>>(), [[0xff]]);
 }
 
 proptest! {
@@ -137,7 +144,7 @@ proptest! {
         let request = AuthRequest { method: &method, host: &host, target: &target, ..AuthRequest::default() };
         let verdict = authorizer.authorize(&request, Wall::default()).now_or_never().unwrap();
         let is_allowed = verdict.outcome.is_ok();
-        let action = envoy_action(&response(&request, authz_result(verdict)));
+        let action = envoy_action(&respond(&request, verdict));
         let path = target.split('?').next().unwrap_or_default();
         let is_open = matches!(path, "/open" | "/open/") || path.contains('%') && is_allowed;
         prop_assert_eq!(action == EnvoyAction::Allow, is_allowed);

@@ -39,6 +39,7 @@ use tollgate_core::plan::Plan;
 use tollgate_core::reservation::Reservations;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_runtime::boxed::pin_in_place;
 use tollgate_telemetry::activity::Activity;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{Statistics, Totals};
@@ -297,7 +298,7 @@ impl Decider {
             }
             // Boxed, so that a single node's future stays small.
             (Ledger::Replicated(ledger), _) => {
-                Box::pin(self.charge_replicated(ledger, &plan, active, options)).await
+                pin_in_place(|| self.charge_replicated(ledger, &plan, active, options)).await
             }
             (_, Some(nodes)) => {
                 Box::pin(self.charge_at_node(nodes, request, &plan, active, options.deadline)).await

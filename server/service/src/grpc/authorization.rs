@@ -1,9 +1,13 @@
 //! `envoy.service.auth.v3.Authorization`: a thin adapter around [`AuthzService`].
 
-use tollgate_auth::{AuthRequest, Denial, DenialKind};
+use tollgate_auth::{Denial, DenialKind};
+use tollgate_proto::Encoder;
 use tollgate_proto::authorization::authorization_server::Authorization;
-use tollgate_proto::authorization::{CheckRequest, CheckResponse};
+use tollgate_proto::authorization::{
+    CheckRequest, CheckRequestView, CheckResponse, CheckResponseView,
+};
 use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::trace::Tracer;
 use tonic::{Request, Response, Status};
 
 use crate::authorize::{AuthzService, envoy_denial, parse_envoy_request, response};
@@ -25,14 +29,45 @@ impl ExtAuthz {
     /// Answers one message, whatever wire it came over. Ready at once, unless keys have to be
     /// fetched or counters are in other nodes.
     pub async fn answer(&self, message: &CheckRequest, call: CallInfo) -> CheckResponse {
-        match parse_envoy_request(message) {
+        self.respond(CheckRequestView::new(message), call, |response| response.to_message()).await
+    }
+
+    /// Answers an encoded message and appends the encoded response to `buffer`. `None`, at once and
+    /// with nothing counted, if the message needs [`Self::answer`].
+    pub async fn answer_encoded(
+        &self,
+        message: &[u8],
+        call: CallInfo,
+        buffer: &mut Vec<u8>,
+    ) -> Option<()> {
+        let message = CheckRequestView::decode(message)?;
+        self.respond(Ok(message), call, |response| response.encode(&mut Encoder::new(buffer)))
+            .await;
+        Some(())
+    }
+
+    /// Reads callers' trace contexts.
+    pub(super) fn tracer(&self) -> &Tracer {
+        self.0.tracer()
+    }
+
+    async fn respond<R>(
+        &self,
+        message: Result<CheckRequestView<'_>, &'static str>,
+        call: CallInfo,
+        encode: impl FnOnce(&CheckResponseView<'_>) -> R,
+    ) -> R {
+        match message.and_then(parse_envoy_request) {
             Ok(request) => {
-                self.0.check(&request, call, |answered| response(&request, answered)).await
+                self.0.check(&request, call, |result| response(&request, &result, encode)).await
             }
-            Err(reason) => envoy_denial(&AuthRequest::default(), &self.0.deny_malformed(reason)),
+            Err(reason) => encode(&envoy_denial(&self.0.deny_malformed(reason))),
         }
     }
 }
+
+/// The verdict on a call that has panicked.
+pub(super) const PANIC_DENIAL: Denial = Denial::new(DenialKind::Internal, "panic");
 
 #[tonic::async_trait]
 impl Authorization for ExtAuthz {
@@ -40,9 +75,8 @@ impl Authorization for ExtAuthz {
         &self,
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
-        let panicked =
-            || envoy_denial(&AuthRequest::default(), &Denial::new(DenialKind::Internal, "panic"));
-        let call = CallInfo::from_grpc(&request, self.0.tracer());
+        let panicked = || envoy_denial(&PANIC_DENIAL).to_message();
+        let call = CallInfo::from_grpc(&request, self.tracer());
         let answer = catch_panic_async(self.answer(request.get_ref(), call), panicked);
         Ok(Response::new(answer.await))
     }

@@ -1,27 +1,41 @@
 //! HTTP/2 connections that carry gRPC, within bounds that hold against hostile peers.
 //!
-//! The same stack serves Tollgate and the no-op service that the benchmark measures beside it.
+//! They are served by `h2` directly: hyper would make a task for every call.
 
-use std::convert::Infallible;
-use std::future::Future;
+use std::cell::Cell;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::task::Poll;
 use std::time::Duration;
 
-use http::{Request, Response};
-use hyper::body::Incoming;
-use hyper::server::conn::http2;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tollgate_listen::budget::{MemoryBudget, MeteredBody};
+use bytes::Bytes;
+use h2::Reason;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
 use tollgate_listen::tls::TlsAcceptor;
 use tollgate_runtime::connections::Connection;
-use tollgate_runtime::cores::Serve;
+use tollgate_runtime::cores::{BoxServe, Serve};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
 use tollgate_runtime::stream::{Peer, Stream};
-use tower::Service;
 
+use super::Router;
+use super::calls::Calls;
+use super::cork::Cork;
 use super::executor::CallExecutor;
+use super::keepalive::Keepalive;
 use crate::origin::Origin;
+
+/// The flow-control window of a connection and of each stream, as in hyper.
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// Bytes that a stream may have waiting for the socket, as in hyper.
+const SEND_BUFFER_BYTES: usize = 400 << 10;
+
+/// Calls that are accepted before the first of them is answered. Doing one step for many calls keeps
+/// its code in the cache.
+const BATCH_MAX: usize = 64;
 
 /// What one HTTP/2 connection may use.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +47,7 @@ pub struct Http2Bounds {
     /// Streams that the peer opened and reset before they were served; more end the connection. At
     /// least `streams_max`: a peer may have to give up all of its calls at once.
     pub resets_max: usize,
-    /// A silent connection is pinged after this long…
+    /// A connection is pinged after this long without a new call…
     pub ping_after: Duration,
     /// …and closed when the ping is not answered in this time.
     pub ping_timeout: Duration,
@@ -61,12 +75,10 @@ impl Default for Http2Bounds {
     }
 }
 
-/// Serves gRPC connections with clones of one service, which must always be ready, as those that
-/// `tonic` generates are.
-#[derive(Clone, Debug)]
-pub struct GrpcServer<S> {
-    /// The service.
-    pub service: S,
+/// Serves one core's gRPC connections.
+pub struct GrpcServer {
+    /// The services.
+    pub router: Router,
     /// The bounds of each connection.
     pub bounds: Http2Bounds,
     /// The process-wide memory budget for pending calls.
@@ -79,38 +91,35 @@ pub struct GrpcServer<S> {
     pub draining: DrainSignal,
 }
 
-impl<S> Serve for GrpcServer<S>
-where
-    S: Service<
-            Request<MeteredBody<Incoming>>,
-            Response = Response<tonic::body::Body>,
-            Error = Infallible,
-        > + Clone
-        + 'static,
-    S::Future: Unpin + 'static,
-{
+impl GrpcServer {
+    /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
+    #[inline(never)]
+    pub fn boxed(self) -> BoxServe {
+        BoxServe::new(self)
+    }
+}
+
+impl Serve for GrpcServer {
     fn connection(
         &self,
         stream: Stream,
         peer: Peer,
         handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
-        let (service, bounds, acceptor) =
-            (self.service.clone(), self.bounds, self.acceptor.clone());
+        let (router, bounds, acceptor) = (self.router.clone(), self.bounds, self.acceptor.clone());
         let shutdown = CloseTriggers::new(handle.draining(&self.draining), self.age);
-        let calls = CallExecutor::new(self.budget, bounds.wait_max).with_connection(peer, handle);
+        let executor =
+            CallExecutor::for_connection(self.budget, bounds.wait_max, Some(peer), handle);
         async move {
             let accepted = unless_drained(acceptor.accept(stream, peer), &shutdown.draining).await;
             let Some(io) = accepted else { return };
             let origin = io.anonymous_address(peer).map(Origin::from);
-            let connection = bounds.builder(&calls).serve_connection(
-                TokioIo::new(TimeoutStream::new(io, bounds.io_timeouts)),
-                calls.wrap(service, origin),
-            );
+            let (calls, is_closing) =
+                (Calls::new(router, executor.clone(), origin), Cell::new(false));
             until_drained(
-                connection,
-                |one| one.graceful_shutdown(),
-                || !calls.has_pending(),
+                serve(TimeoutStream::new(io, bounds.io_timeouts), &bounds, calls, &is_closing),
+                |_| is_closing.set(true),
+                || !executor.has_pending(),
                 shutdown,
                 "decide",
                 peer,
@@ -120,18 +129,61 @@ where
     }
 }
 
+/// Serves calls until the connection ends. Setting `is_closing` starts a graceful shutdown.
+async fn serve(
+    io: impl AsyncRead + AsyncWrite + Unpin,
+    bounds: &Http2Bounds,
+    mut calls: Calls,
+    is_closing: &Cell<bool>,
+) -> io::Result<()> {
+    let io = Cork::new(io);
+    let handshake = bounds.builder().handshake::<_, Bytes>(&io);
+    let mut connection = handshake.await.map_err(io::Error::other)?;
+    let pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
+    let mut keepalive = Keepalive::new(pings, bounds.ping_after, bounds.ping_timeout);
+    poll_fn(|cx| {
+        if is_closing.take() {
+            connection.graceful_shutdown();
+        }
+        if keepalive.poll_timed_out(cx) {
+            connection.abrupt_shutdown(Reason::NO_ERROR);
+        }
+        io.cork();
+        // Accepting also sends what is answered. The socket is read until it is empty once, and
+        // tokio's budget bounds that, so this ends.
+        loop {
+            calls.poll(cx);
+            let mut accepted = 0;
+            while accepted < BATCH_MAX
+                && let Poll::Ready(call) = connection.poll_accept(cx)
+            {
+                // Ending has flushed.
+                let Some(call) = call else { return Poll::Ready(Ok(())) };
+                let (request, response) = call.map_err(io::Error::other)?;
+                calls.start(request, response);
+                accepted += 1;
+            }
+            if accepted == 0 {
+                io.uncork(cx)?;
+                return Poll::Pending;
+            }
+            keepalive.record_activity();
+        }
+    })
+    .await
+}
+
 impl Http2Bounds {
-    fn builder(&self, calls: &CallExecutor) -> http2::Builder<CallExecutor> {
-        let mut builder = http2::Builder::new(calls.clone());
+    fn builder(&self) -> h2::server::Builder {
+        let mut builder = h2::server::Builder::new();
         builder
-            .timer(TokioTimer::new())
-            .auto_date_header(false)
+            .initial_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES)
+            .max_send_buffer_size(SEND_BUFFER_BYTES)
             .max_concurrent_streams(self.streams_max)
             .max_header_list_size(self.header_bytes_max)
             .max_pending_accept_reset_streams(self.resets_max)
-            .max_local_error_reset_streams(self.resets_max)
-            .keep_alive_interval(self.ping_after)
-            .keep_alive_timeout(self.ping_timeout);
+            .max_local_error_reset_streams(Some(self.resets_max));
         builder
     }
 }

@@ -1,22 +1,21 @@
 //! Tests of abandoned connections, in plaintext and over TLS.
 
-use std::convert::Infallible;
 use std::fs;
 use std::sync::Arc;
 
-use http::{Request, Response};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
-use tokio::runtime::LocalOptions;
 use tokio_rustls::TlsConnector;
 use tollgate_core::time::ManualClock;
 use tollgate_listen::tls::pem::provider;
 use tollgate_listen::tls::{KeyPairFiles, Protocol, Tls};
-use tollgate_runtime::drain::Drain;
 
 use super::*;
+use crate::authorize::testing;
+use crate::grpc::fixture::{self, Client, head, run};
+use crate::grpc::unary::SHOULD_RATE_LIMIT;
 
 /// Far above every bound here: what takes this long has no end.
 const FOR_EVER: Duration = Duration::from_secs(20);
@@ -26,18 +25,17 @@ const SHORT: Duration = Duration::from_millis(20);
 /// The preface of HTTP/2, and settings with nothing in them.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// The head of a call that never ends: `POST http /`.
-const CALL: &[u8] = b"\0\0\x03\x01\x04\0\0\0\x01\x83\x86\x84";
-
-type Never = std::future::Pending<Result<Response<tonic::body::Body>, Infallible>>;
-
-fn never(_: Request<MeteredBody<Incoming>>) -> Never {
-    std::future::pending()
+/// The head of a call whose message never comes: `POST http` and a literal path.
+fn endless_call() -> Vec<u8> {
+    let path = SHOULD_RATE_LIMIT.as_bytes();
+    let length = u8::try_from(path.len()).unwrap();
+    [&[0, 0, length + 4, 1, 4, 0, 0, 0, 1, 0x83, 0x86, 4, length][..], path].concat()
 }
 
-fn run(test: impl Future<Output = ()>) {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder.enable_all().build_local(LocalOptions::default()).unwrap().block_on(test);
+async fn server(bounds: Http2Bounds) -> GrpcServer {
+    let clock = Arc::new(ManualClock::default());
+    let router = fixture::router(testing::decider(Arc::clone(&clock) as _), clock).await;
+    fixture::server(router, bounds, MemoryBudget::new(0))
 }
 
 /// Serves one connection, whose peer sends its first bytes and then neither reads nor writes.
@@ -47,16 +45,7 @@ async fn assert_closes(
     acceptor: TlsAcceptor,
     peer: impl AsyncFnOnce(UnixStream),
 ) {
-    let drain = Drain::new();
-    let service = tower::service_fn(never);
-    let serve = GrpcServer {
-        service,
-        bounds,
-        budget: MemoryBudget::new(0),
-        acceptor,
-        age,
-        draining: drain.watch(),
-    };
+    let serve = GrpcServer { acceptor, age, ..server(bounds).await };
     let (ours, theirs) = UnixStream::pair().unwrap();
     let served = serve.connection(Stream::Right(ours), Peer::Local, Connection::default());
     let abandoned = async {
@@ -118,6 +107,24 @@ fn ping_timeout_closes_the_connection() {
 }
 
 #[test]
+fn answered_pings_keep_the_connection() {
+    // The call without a message ends after many pings, each of which has longer than that.
+    let bounds = Http2Bounds {
+        ping_after: SHORT / 10,
+        ping_timeout: FOR_EVER,
+        wait_max: SHORT,
+        ..Http2Bounds::default()
+    };
+    run(async {
+        let client = Client::connect(&server(bounds).await, 1_000).await;
+        let (response, _open) = client.start(head(SHOULD_RATE_LIMIT), &[], false).await;
+        assert!(response.await.unwrap_err().is_reset());
+        let reply = client.call(head("/no/such"), &[fixture::frame(&[])]).await;
+        assert_eq!(reply.code(), tonic::Code::Unimplemented);
+    });
+}
+
+#[test]
 fn ping_timeout_closes_tls_connection() {
     let dir = tempfile::tempdir().unwrap();
     run(async {
@@ -140,7 +147,7 @@ fn old_connection_closes_after_grace() {
         let age = ConnectionAge { max: Some(SHORT), grace: Some(SHORT) };
         let mut open = None;
         assert_closes(Http2Bounds::default(), age, TlsAcceptor::plaintext(), async |mut stream| {
-            send(&mut stream, &[PREFACE, CALL].concat()).await;
+            send(&mut stream, &[PREFACE, &endless_call()].concat()).await;
             open = Some(stream);
         })
         .await;

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use http::HeaderMap;
 
+use super::frame::find_header;
+
 const HEADER: &str = "grpc-timeout";
 
 /// Digits of a timeout.
@@ -12,7 +14,7 @@ const DIGITS_MAX: usize = 8;
 /// The timeout that a call's head names; none if there is none or it is malformed. Source: the
 /// gRPC specification over HTTP/2, `Timeout`.
 pub(super) fn from_headers(head: &HeaderMap) -> Option<Duration> {
-    parse(head.get(HEADER)?.to_str().ok()?)
+    parse(find_header(head, HEADER)?.to_str().ok()?)
 }
 
 fn parse(text: &str) -> Option<Duration> {

@@ -5,30 +5,22 @@
 //! abandoned calls do not pile up.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http::{Request, Response};
-use hyper::body::Incoming;
 use hyper::rt::Executor;
 use pin_project_lite::pin_project;
 use tokio::time::Sleep;
-use tollgate_listen::budget::{BudgetError, BudgetPermit, MemoryBudget, MeteredBody};
+use tollgate_listen::budget::{BudgetError, BudgetPermit, MemoryBudget};
 use tollgate_listen::call_peer;
 use tollgate_runtime::connections::{Connection, RequestGuard};
 use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice::Owner;
-use tonic::Status;
-use tonic::body::Body;
-use tower::Service;
 
-use super::fail_closed::{RefuseFn, refuser_for};
 use crate::native::STREAM_IDLE_MAX;
-use crate::origin::Origin;
 
 /// Memory of a pending call besides its message: 16 KiB of head and its own state.
 const CALL_BYTES: usize = 16 * 1_024;
@@ -36,10 +28,6 @@ const CALL_BYTES: usize = 16 * 1_024;
 /// Calls of each connection that may wait outside the budget: a caller with one or two in flight is
 /// served whatever others hold. The bound on connections bounds these, too.
 const FREE_CALLS: u32 = 2;
-
-/// Header fields of a call. Envoy sends about ten; each costs about 100 bytes of memory, though a
-/// single byte of a compressed head can stand for one.
-const FIELDS_MAX: usize = 100;
 
 /// Streams responses for as long as the caller stays.
 const WATCH: &str = "/grpc.health.v1.Health/Watch";
@@ -50,37 +38,33 @@ const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 /// An edge has one as long as it runs.
 const ATTACH: &str = "/tollgate.edge.v1.Edges/Attach";
 
-/// The only call that needs the caller's origin; others skip that cost.
-const RESERVE: &str = "/tollgate.v1.Decisions/Reserve";
-
 /// A stream stalled this long is reset: its caller is not reading. Longer than the idle timeout,
 /// which closes a stream cleanly.
 const STREAM_STUCK_MAX: Duration = STREAM_IDLE_MAX.saturating_mul(2);
 
 /// What the calls of one connection share.
 #[derive(Clone, Debug)]
-pub struct CallExecutor {
+pub struct CallExecutor(Rc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
     budget: MemoryBudget,
     /// The connection whose time slices they use.
     owner: Owner,
     /// How long a call may wait.
     wait_max: Duration,
     /// Calls that wait now.
-    waiting: Rc<Cell<u32>>,
-    /// The timeout of the last accepted call. hyper calls the service and then the executor in one
-    /// step, so the service passes it through here.
-    timeout: Rc<Cell<CallTimeout>>,
+    waiting: Cell<u32>,
     /// The default source of the calls.
     peer: Option<Peer>,
     /// Their connection, which each marks as used.
-    connection: Rc<Connection>,
+    connection: Connection,
 }
 
 /// A call's timeout.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum CallTimeout {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CallTimeout {
     /// A fixed time for the message to arrive and the response to be read.
-    #[default]
     Fixed,
     /// This long without anything sent or read.
     Idle(Duration),
@@ -89,7 +73,7 @@ enum CallTimeout {
 }
 
 impl CallTimeout {
-    fn for_path(path: &str) -> Self {
+    pub(super) fn for_path(path: &str) -> Self {
         match path {
             CHECK_STREAM | ATTACH => Self::Idle(STREAM_STUCK_MAX),
             WATCH => Self::Never,
@@ -101,70 +85,80 @@ impl CallTimeout {
 impl CallExecutor {
     /// An executor for one connection. Each call may wait for `wait_max`, holding part of `budget`.
     pub fn new(budget: MemoryBudget, wait_max: Duration) -> Self {
-        let timeout = Rc::new(Cell::new(CallTimeout::Fixed));
-        let (waiting, connection, owner) = (Rc::default(), Rc::default(), Owner::current());
-        Self { budget, owner, wait_max, waiting, timeout, peer: None, connection }
+        Self::for_connection(budget, wait_max, None, Connection::default())
     }
 
-    /// Sets the connection and its peer.
-    pub(super) fn with_connection(self, peer: Peer, connection: Connection) -> Self {
-        Self { peer: Some(peer), connection: Rc::new(connection), ..self }
+    /// The same for calls that mark their connection as used, and know its peer.
+    pub(super) fn for_connection(
+        budget: MemoryBudget,
+        wait_max: Duration,
+        peer: Option<Peer>,
+        connection: Connection,
+    ) -> Self {
+        let (owner, waiting) = (Owner::current(), Cell::new(0));
+        Self(Rc::new(Shared { budget, owner, wait_max, waiting, peer, connection }))
+    }
+
+    pub(super) fn budget(&self) -> MemoryBudget {
+        self.0.budget
+    }
+
+    /// Marks the connection as used.
+    pub(super) fn touch_connection(&self) {
+        self.0.connection.touch();
     }
 
     /// Whether a call is in flight; those that need not wait finish on the first poll.
     pub(super) fn has_pending(&self) -> bool {
-        self.waiting.get() > 0
+        self.0.waiting.get() > 0
     }
 
     /// Whether one more call may wait.
-    fn check_capacity(&self) -> Result<(), BudgetError> {
-        if self.waiting.get() < FREE_CALLS {
+    pub(super) fn check_capacity(&self) -> Result<(), BudgetError> {
+        if self.0.waiting.get() < FREE_CALLS {
             Ok(())
         } else {
-            self.budget.check_capacity(CALL_BYTES)
+            self.0.budget.check_capacity(CALL_BYTES)
         }
+    }
+
+    /// Bounds a call, for a task that polls it.
+    pub(super) fn task<F: Future>(&self, call: F, timeout: CallTimeout) -> CallTask<F> {
+        CallTask { call, calls: self.clone(), timeout, wait: None }
+    }
+
+    /// Runs a call in a task of its own, on the core that the connection lives on.
+    #[expect(clippy::disallowed_methods, reason = "a call ends with its connection")]
+    pub(super) fn spawn(&self, call: impl Future + 'static, timeout: CallTimeout) {
+        tokio::task::spawn_local(self.task(call, timeout));
     }
 
     /// Counts one more call as waiting until the result is dropped.
     fn wait(&self) -> Result<WaitGuard, BudgetError> {
-        let waiting = self.waiting.get();
-        let held = (waiting >= FREE_CALLS).then(|| self.budget.acquire(CALL_BYTES)).transpose()?;
-        self.waiting.set(waiting + 1);
-        Ok(WaitGuard { waiting: Rc::clone(&self.waiting), _held: held })
-    }
-
-    /// Wraps a service for hyper within these bounds. `origin` is the address of a connection
-    /// without other credentials.
-    pub(super) fn wrap<S>(&self, service: S, origin: Option<Origin>) -> BoundedService<S> {
-        BoundedService { service, calls: self.clone(), origin }
+        let Shared { waiting, budget, .. } = &*self.0;
+        let held = (waiting.get() >= FREE_CALLS).then(|| budget.acquire(CALL_BYTES)).transpose()?;
+        waiting.update(|waiting| waiting + 1);
+        Ok(WaitGuard { calls: self.clone(), _held: held })
     }
 }
 
 /// A call that waits.
 #[derive(Debug)]
 struct WaitGuard {
-    waiting: Rc<Cell<u32>>,
+    calls: CallExecutor,
     _held: Option<BudgetPermit>,
 }
 
 impl Drop for WaitGuard {
     fn drop(&mut self) {
-        self.waiting.set(self.waiting.get().saturating_sub(1));
+        self.calls.0.waiting.update(|waiting| waiting.saturating_sub(1));
     }
 }
 
-/// Runs a connection's calls on the core that the connection lives on.
-impl<F> Executor<F> for CallExecutor
-where
-    F: Future + 'static,
-{
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "hyper owns the call: it ends with its connection"
-    )]
+/// For listeners that hyper serves.
+impl<F: Future + 'static> Executor<F> for CallExecutor {
     fn execute(&self, call: F) {
-        let timeout = self.timeout.replace(CallTimeout::Fixed);
-        tokio::task::spawn_local(call_task(call, self.clone(), timeout));
+        self.spawn(call, CallTimeout::Fixed);
     }
 }
 
@@ -172,7 +166,7 @@ pin_project! {
     /// A running call, bounded by budget and timeout if it has to wait. Dropping it early resets
     /// its stream. A task is allocated and moved for every call, so this holds the call once and
     /// little else.
-    struct CallTask<F> {
+    pub(super) struct CallTask<F> {
         #[pin]
         call: F,
         calls: CallExecutor,
@@ -188,18 +182,14 @@ struct WaitState {
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-fn call_task<F: Future>(call: F, calls: CallExecutor, timeout: CallTimeout) -> CallTask<F> {
-    CallTask { call, calls, timeout, wait: None }
-}
-
 impl<F: Future> Future for CallTask<F> {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.project();
-        this.calls.owner.set_current();
+        this.calls.0.owner.set_current();
         let call = this.call;
-        if call_peer::sync_scope(this.calls.peer, || call.poll(cx)).is_ready() {
+        if call_peer::sync_scope(this.calls.0.peer, || call.poll(cx)).is_ready() {
             return Poll::Ready(());
         }
         let wait = match this.wait {
@@ -207,7 +197,7 @@ impl<F: Future> Future for CallTask<F> {
             None => {
                 let Ok(waiting) = this.calls.wait() else { return Poll::Ready(()) };
                 let length = match this.timeout {
-                    CallTimeout::Fixed => Some(this.calls.wait_max),
+                    CallTimeout::Fixed => Some(this.calls.0.wait_max),
                     CallTimeout::Idle(length) => Some(*length),
                     CallTimeout::Never => None,
                 };
@@ -215,7 +205,7 @@ impl<F: Future> Future for CallTask<F> {
                 // A health watch does not count as using the connection; a stream does when it
                 // progresses.
                 let is_used = matches!(this.timeout, CallTimeout::Fixed);
-                let in_use = is_used.then(|| this.calls.connection.start_request());
+                let in_use = is_used.then(|| this.calls.0.connection.start_request());
                 this.wait.insert(Box::new(WaitState { _waiting: waiting, _in_use: in_use, timer }))
             }
         };
@@ -225,93 +215,11 @@ impl<F: Future> Future for CallTask<F> {
         }
         if let CallTimeout::Idle(length) = this.timeout {
             // It was woken, so something has moved.
-            this.calls.connection.touch();
+            this.calls.0.connection.touch();
             *timer = Box::pin(tokio::time::sleep(*length));
             return timer.as_mut().poll(cx);
         }
         Poll::Pending
-    }
-}
-
-/// A service whose calls are bounded.
-#[derive(Debug)]
-pub(super) struct BoundedService<S> {
-    service: S,
-    calls: CallExecutor,
-    origin: Option<Origin>,
-}
-
-impl<S> hyper::service::Service<Request<Incoming>> for BoundedService<S>
-where
-    S: Service<Request<MeteredBody<Incoming>>, Response = Response<Body>, Error = Infallible>
-        + Clone,
-    S::Future: Unpin,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoundedFuture<S::Future>;
-
-    fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        let (calls, refuse) = (self.calls.clone(), refuser_for(request.uri().path()));
-        if request.headers().len() > FIELDS_MAX {
-            let message = format!("more than {FIELDS_MAX} header fields");
-            let refused = Some(Status::resource_exhausted(message));
-            return BoundedFuture { call: Err(refused), refuse, calls, was_polled: false };
-        }
-        let timeout = CallTimeout::for_path(request.uri().path());
-        calls.timeout.set(timeout);
-        if let Some(origin) = self.origin.filter(|_| request.uri().path() == RESERVE) {
-            request.extensions_mut().insert(origin);
-        }
-        calls.connection.touch();
-        let request = match timeout {
-            CallTimeout::Idle(_) => {
-                request.map(|body| MeteredBody::grpc_stream(body, calls.budget))
-            }
-            CallTimeout::Fixed | CallTimeout::Never => {
-                request.map(|body| MeteredBody::grpc(body, calls.budget))
-            }
-        };
-        // The services behind it are always ready.
-        let call = self.service.clone().call(request);
-        BoundedFuture { call: Ok(call), refuse, calls, was_polled: false }
-    }
-}
-
-/// The future of a response's head.
-pub(super) struct BoundedFuture<F> {
-    /// The inner service's future, or the status of an early refusal.
-    call: Result<F, Option<Status>>,
-    refuse: RefuseFn,
-    calls: CallExecutor,
-    /// Whether it was polled before.
-    was_polled: bool,
-}
-
-impl<F> Future for BoundedFuture<F>
-where
-    F: Future<Output = Result<Response<Body>, Infallible>> + Unpin,
-{
-    type Output = Result<Response<Body>, Infallible>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        let polled = match &mut this.call {
-            Ok(call) => Pin::new(call).poll(cx),
-            Err(refused) => match refused.take() {
-                Some(status) => Poll::Ready(Ok((this.refuse)(status))),
-                None => Poll::Pending,
-            },
-        };
-        if polled.is_ready() || std::mem::replace(&mut this.was_polled, true) {
-            return polled;
-        }
-        // Here the caller can still get a status; the executor, which holds the budget, can only
-        // reset the stream.
-        match this.calls.check_capacity() {
-            Ok(()) => Poll::Pending,
-            Err(error) => Poll::Ready(Ok((this.refuse)(error.into()))),
-        }
     }
 }
 

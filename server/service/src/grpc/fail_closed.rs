@@ -4,21 +4,20 @@
 //! With `failure_mode_allow`, Envoy allows a request whose check ends in an error. A client that
 //! can make its own check fail could then do anything, so such a check gets a denial.
 
-use bytes::{BufMut as _, BytesMut};
-use http::{HeaderMap, HeaderValue, Response};
+use bytes::Bytes;
+use http::{HeaderMap, Response};
 use http_body_util::{BodyExt as _, Full};
-use prost::Message as _;
-use tollgate_auth::{AuthRequest, Denial, DenialKind};
+use tollgate_auth::{Denial, DenialKind};
+use tollgate_proto::Encoder;
 use tollgate_telemetry::metrics;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use super::frame::{self, FrameBuffer, STATUS};
 use crate::authorize::envoy_denial;
 
 /// Envoy's external authorization.
 pub(super) const AUTHORIZATION: &str = "/envoy.service.auth.v3.Authorization/";
-
-const STATUS: &str = "grpc-status";
 
 /// Builds the response for a refused call.
 pub(super) type RefuseFn = fn(Status) -> Response<Body>;
@@ -44,21 +43,14 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
         Some(_) => Denial::new(DenialKind::Invalid, "unreadable"),
     };
     metrics::count_unevaluated(denied.kind);
-    let message = envoy_denial(&AuthRequest::default(), &denied);
-    let length = message.encoded_len();
-    let mut frame = BytesMut::with_capacity(5 + length);
-    // Not compressed.
-    frame.put_u8(0);
-    frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    frame.put_slice(&message.encode_to_vec());
-    let trailers = async { Some(Ok(HeaderMap::from_iter([ok_status()]))) };
-    let body = Full::new(frame.freeze()).with_trailers(trailers);
-    let mut denied = Response::new(Body::new(body));
-    let kind = HeaderValue::from_static("application/grpc");
-    denied.headers_mut().insert(http::header::CONTENT_TYPE, kind);
-    denied
+    let trailers = async { Some(Ok(frame::ok_trailers())) };
+    let body = Full::new(denial_frame(&denied)).with_trailers(trailers);
+    frame::response_head(HeaderMap::new()).map(|()| Body::new(body))
 }
 
-fn ok_status() -> (http::HeaderName, HeaderValue) {
-    (http::HeaderName::from_static(STATUS), HeaderValue::from_static("0"))
+/// The frame of a denial without a verdict.
+pub(super) fn denial_frame(denial: &Denial) -> Bytes {
+    let mut frame = FrameBuffer::with_capacity(0);
+    envoy_denial(denial).encode(&mut Encoder::new(frame.buffer()));
+    frame.finish()
 }

@@ -1,15 +1,28 @@
 //! The decide listener: gRPC over HTTP/2, one connection on one core.
 
 mod authorization;
+mod calls;
 mod connection;
+mod cork;
 mod deadline;
 mod drain_body;
 mod executor;
 mod fail_closed;
+#[cfg(test)]
+mod fixture;
+mod frame;
 mod health;
+mod keepalive;
+#[cfg(test)]
+mod oracle_messages;
+#[cfg(test)]
+mod oracle_tests;
 mod ratelimit;
+mod recv_body;
+mod responder;
 mod router;
 mod timeout_body;
+mod unary;
 
 pub use tollgate_listen::drain::ConnectionAge;
 

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
-use tollgate_proto::ratelimit::{self, Bounds};
+use tollgate_proto::Encoder;
+use tollgate_proto::ratelimit::{self, Bounds, RequestView};
 use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::time_slice;
@@ -55,6 +57,48 @@ impl RateLimit {
         answer
     }
 
+    /// Answers an encoded message and appends the encoded response to `buffer`. `None`, at once and
+    /// with nothing counted, if the message needs [`Self::answer`] or a time slice.
+    pub async fn answer_encoded(
+        &self,
+        message: &[u8],
+        call: CallInfo,
+        buffer: &mut Vec<u8>,
+    ) -> Option<Result<(), CallError>> {
+        let active = self.decider.active();
+        // Dynamic metadata repeats the owned message.
+        if active.responses.dynamic_metadata {
+            return None;
+        }
+        let view = RequestView::decode(message, &self.bounds)?;
+        let descriptors = view.descriptors();
+        if descriptors.len() >= time_slice::SLICE_DECISIONS {
+            return None;
+        }
+        let request = view.request(&descriptors);
+        let checked = match self.decider.check(&active, &request, self.options(call)).await {
+            Ok(checked) => checked,
+            Err(error) => {
+                let error = error.into();
+                self.count_error(&error);
+                return Some(Err(error));
+            }
+        };
+        let (response, decision) = (&mut Encoder::new(buffer), &checked.decision);
+        ratelimit::encode_response(decision, response);
+        if let Some(domain) = checked.plan.domain {
+            let (style, names) = (active.headers(domain), &active.responses.header_names);
+            ratelimit::encode_headers(response, decision, style, names, checked.now);
+        }
+        self.decisions.count_verdict(decision.overall == Code::Ok);
+        Some(Ok(()))
+    }
+
+    fn options(&self, call: CallInfo) -> CallOptions {
+        let source = Some(CallSource { api: self.api, parent: call.parent });
+        CallOptions { deadline: call.deadline, idempotency_key: None, source }
+    }
+
     /// Whether an answer may have to wait for other nodes.
     pub(super) fn waits(&self) -> bool {
         self.decider.may_wait()
@@ -79,9 +123,7 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
-        let source = Some(CallSource { api: self.api, parent: call.parent });
-        let options = CallOptions { deadline: call.deadline, idempotency_key: None, source };
-        let checked = self.decider.check(&active, &request, options).await?;
+        let checked = self.decider.check(&active, &request, self.options(call)).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);

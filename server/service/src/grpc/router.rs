@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use futures_util::FutureExt as _;
 use http::{Request, Response};
 use http_body::Body as HttpBody;
 use tollgate_proto::agent::agents_server::AgentsServer;
@@ -13,7 +14,6 @@ use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
-use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
 use tonic::body::Body;
@@ -25,7 +25,8 @@ use tower::Service;
 use super::drain_body::DrainBody;
 use super::fail_closed::{AUTHORIZATION, deny_on_error};
 use super::timeout_body::TimeoutBody;
-use super::{ExtAuthz, GrpcServer, RateLimit, deadline};
+use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
+use super::{ExtAuthz, RateLimit, deadline};
 use crate::agent::AgentService;
 use crate::call_info::Deadline;
 use crate::edge_control;
@@ -34,9 +35,6 @@ use crate::native::{self, LeaseService, NativeApi};
 /// The packages of Tollgate's own services.
 const OWN: &str = "/tollgate.";
 const HEALTH: &str = "/grpc.health.v1.Health/";
-
-/// The one call of Envoy's service, which is measured.
-const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
 /// The control channel of standalone edges.
 const EDGES: &str = "/tollgate.edge.v1.Edges/";
@@ -56,7 +54,10 @@ const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 pub struct Router {
     rate_limit: RateLimitServiceServer<RateLimit>,
     authorization: AuthorizationServer<ExtAuthz>,
+    unary: UnaryServices,
     native: DecisionsServer<native::Service>,
+    /// `None` in an agent, which relays checks as owned messages.
+    check_stream: Option<native::EncodedCheckStream>,
     leases: LeasesServer<LeaseService>,
     agents: AgentsServer<AgentService>,
     edges: EdgesServer<edge_control::ControlService>,
@@ -109,12 +110,20 @@ impl Router {
         let Services { rate_limit, authorization, native, leases, agents, edges, health } =
             services;
         let is_replicated = rate_limit.waits();
+        let unary = UnaryServices {
+            rate_limit: rate_limit.clone(),
+            rate_limit_stopwatch: stopwatches.rls.clone(),
+            authorization: authorization.clone(),
+            authorization_stopwatch: stopwatches.authorization.clone(),
+            message_bytes_max,
+        };
+        let native = native::Service::new(native, draining.clone());
+        let check_stream = native::EncodedCheckStream::new(&native, message_bytes_max);
         let authorization =
             AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
         let rate_limit =
             RateLimitServiceServer::new(rate_limit).max_decoding_message_size(message_bytes_max);
-        let native = DecisionsServer::new(native::Service::new(native, draining.clone()))
-            .max_decoding_message_size(message_bytes_max);
+        let native = DecisionsServer::new(native).max_decoding_message_size(message_bytes_max);
         let leases = LeasesServer::new(leases).max_decoding_message_size(message_bytes_max);
         let agents = AgentsServer::new(agents).max_decoding_message_size(message_bytes_max);
         let edges = EdgesServer::new(edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
@@ -122,7 +131,9 @@ impl Router {
         Self {
             rate_limit,
             authorization,
+            unary,
             native,
+            check_stream,
             leases,
             agents,
             edges,
@@ -131,6 +142,17 @@ impl Router {
             stopwatches,
             is_replicated,
         }
+    }
+
+    /// The services that answer Envoy's calls without `tonic`.
+    pub(super) fn unary_services(&self) -> UnaryServices {
+        self.unary.clone()
+    }
+
+    /// Leaves `CheckStream` to the generated service too.
+    #[cfg(test)]
+    pub(super) fn without_encoded_stream(self) -> Self {
+        Self { check_stream: None, ..self }
     }
 
     fn call_own<B>(&mut self, request: Request<B>) -> RouterFuture
@@ -154,7 +176,11 @@ impl Router {
         B::Error: Into<StdError> + Send,
     {
         if request.uri().path() == CHECK_STREAM {
-            return RouterFuture { call: self.native.call(request), timer: None };
+            let call = match &self.check_stream {
+                Some(check_stream) => Box::pin(check_stream.clone().call(request).map(Ok)),
+                None => self.native.call(request),
+            };
+            return RouterFuture { call, timer: None };
         }
         let deadline = deadline::from_headers(request.headers());
         let timer = self.stopwatches.native.start(deadline);
@@ -235,14 +261,6 @@ impl Future for RouterFuture {
             timer.finish();
         }
         Poll::Ready(response)
-    }
-}
-
-impl GrpcServer<Router> {
-    /// Boxes the server here, so that this crate compiles it: see [`BoxServe`].
-    #[inline(never)]
-    pub fn boxed(self) -> BoxServe {
-        BoxServe::new(self)
     }
 }
 

@@ -11,39 +11,25 @@ use http_body_util::{Full, StreamBody};
 use prost::Message;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock};
-use tollgate_proto::Bounds;
 use tollgate_proto::authorization::{self, AttributeContext, HttpAttributes, attribute_context};
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{CheckRequest, NamedLimit, Subject};
 use tollgate_registry::Registry;
-use tollgate_registry::access::AccessControl;
-use tollgate_runtime::drain::Drain;
-use tollgate_telemetry::activity::Api;
 use tonic::Code;
 
 use super::*;
-use crate::authorize::{AuthzService, SharedAuthState, testing};
+use crate::authorize::{SharedAuthState, testing};
 use crate::decide::testing::FakeLedger;
-use crate::decide::{ActiveConfig, Decider, LedgerError};
-use crate::grpc::Health;
-use crate::native::Shared;
+use crate::decide::{ActiveConfig, LedgerError};
+use crate::grpc::fixture::{self, router};
 
 const CHECK: &str = "/tollgate.v1.Decisions/Check";
-
-const BOUNDS: Bounds = Bounds {
-    descriptors_max: 10,
-    entries_max: 10,
-    domain_bytes_max: 100,
-    key_bytes_max: 100,
-    value_bytes_max: 100,
-};
 
 /// A node whose ledger is replicated, and that ledger.
 async fn node() -> (Arc<FakeLedger>, Router) {
@@ -55,35 +41,6 @@ async fn node() -> (Arc<FakeLedger>, Router) {
     let fake = FakeLedger::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
     let decider = Arc::new(Arc::clone(&fake).decider(active, secret, Arc::clone(&clock)));
     (fake, router(decider, clock).await)
-}
-
-/// What answers by `decider`.
-async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Router {
-    let stopwatches = Stopwatches {
-        rls: decider.statistics().rls.stopwatch(Arc::clone(&clock)),
-        authorization: decider.statistics().authorization.stopwatch(Arc::clone(&clock)),
-        native: decider.statistics().native.stopwatch(Arc::clone(&clock)),
-    };
-    let authorization = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
-    let rate_limit = RateLimit::new(Arc::clone(&decider), BOUNDS, Api::Rls);
-    let access = Arc::new(AccessControl::open(None, Vec::new(), Arc::clone(&clock)).unwrap());
-    let listener = ListenerPermissions { listener: "tested", public: PermissionSet::NONE };
-    let (health, draining) = (Health::serving().await.service(), Drain::new().watch());
-    let edges = edge_control::ControlService::new(edge_control::ControlState {
-        registry: Registry::none(),
-        attached: Arc::default(),
-        access: Arc::clone(&access),
-        listener,
-        secret: None,
-        clock,
-        draining: draining.clone(),
-    });
-    let shared = Shared { decider, access, bounds: BOUNDS };
-    let agents = AgentService::new(shared.clone(), Registry::none(), listener);
-    let native = NativeApi::new(shared, listener);
-    let leases = LeaseService::new(native.clone(), Arc::default());
-    let services = Services { rate_limit, authorization, native, leases, agents, edges, health };
-    Router::new(services, 1_000, draining, stopwatches)
 }
 
 /// The status code of a call that fails.
@@ -98,8 +55,7 @@ where
 }
 
 fn message(message: &impl Message) -> Full<Bytes> {
-    let length = u32::try_from(message.encoded_len()).unwrap().to_be_bytes();
-    Full::from([&[0][..], &length, &message.encode_to_vec()].concat())
+    Full::from(fixture::frame(&message.encode_to_vec()))
 }
 
 #[tokio::test(start_paused = true)]

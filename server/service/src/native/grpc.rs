@@ -18,7 +18,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::batch::decision_count;
-use super::stream::ResponseStream;
+use super::stream::{ResponseStream, StreamCheck};
 use super::{CallContext, Deadline, NativeApi, NativeError};
 use crate::origin::Origin;
 
@@ -37,6 +37,21 @@ impl Service {
     /// A service whose streams end with the drain.
     pub fn new(native: NativeApi, draining: DrainSignal) -> Self {
         Self { native, draining }
+    }
+
+    pub(super) const fn native(&self) -> &NativeApi {
+        &self.native
+    }
+
+    /// Answers a stream of checks.
+    pub(super) fn stream<C: StreamCheck>(
+        &self,
+        request: Request<Streaming<C>>,
+    ) -> Response<ResponseStream<Streaming<C>, C>> {
+        let authorization = authorization(&request);
+        let (native, draining) = (self.native.clone(), self.draining.clone());
+        let checks = request.into_inner();
+        Response::new(ResponseStream::new(native, checks, authorization, draining, STREAM_IDLE_MAX))
     }
 }
 
@@ -94,18 +109,13 @@ impl Decisions for Service {
         respond(self.native.check_batch(request.get_ref(), metadata.call())).await
     }
 
-    type CheckStreamStream = ResponseStream<Streaming<CheckStreamRequest>>;
+    type CheckStreamStream = ResponseStream<Streaming<CheckStreamRequest>, CheckStreamRequest>;
 
     async fn check_stream(
         &self,
         request: Request<Streaming<CheckStreamRequest>>,
     ) -> Result<Response<Self::CheckStreamStream>, Status> {
-        let authorization = authorization(&request);
-        let (native, draining) = (self.native.clone(), self.draining.clone());
-        let checks = request.into_inner();
-        let responses =
-            ResponseStream::new(native, checks, authorization, draining, STREAM_IDLE_MAX);
-        Ok(Response::new(responses))
+        Ok(self.stream(request))
     }
 
     async fn peek(&self, request: Request<PeekRequest>) -> Result<Response<CheckResponse>, Status> {

@@ -4,6 +4,7 @@
 //! [`Decider`] and encoded. Only operations that need a permission read credentials.
 
 mod batch;
+mod encoded_stream;
 mod error;
 mod grpc;
 mod idempotency;
@@ -31,6 +32,7 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
 
+pub(crate) use self::encoded_stream::EncodedCheckStream;
 pub use self::error::NativeError;
 pub(crate) use self::grpc::STREAM_IDLE_MAX;
 pub use self::grpc::Service;
@@ -172,17 +174,7 @@ impl NativeApi {
         let subject = message.subject.as_ref();
         self.with_request(subject, message.hits, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
-            let checked = checked.map_err(|error| {
-                // In a non-atomic domain, some limits may have been charged already.
-                let domain = active.limits.domain(request.domain);
-                let is_non_atomic = domain.is_some_and(|domain| !domain.options.atomic);
-                match error {
-                    DecideError::LedgerFull => {
-                        NativeError::Unavailable { error, executed: is_non_atomic }
-                    }
-                    error => error.into(),
-                }
-            })?;
+            let checked = checked.map_err(|error| charge_error(error, active, request))?;
             Ok(v1::response(&checked.decision, subject))
         })
         .await
@@ -313,6 +305,19 @@ impl NativeApi {
         if let NativeError::Unavailable { error, .. } = failure {
             CallError::Unavailable(*error).count_by_origin(self.shared.decider.statistics());
         }
+    }
+}
+
+/// Why a charge has failed, and whether a part of it may have been executed.
+fn charge_error(error: DecideError, active: &ActiveConfig, request: &Request<'_>) -> NativeError {
+    match error {
+        DecideError::LedgerFull => {
+            // In a non-atomic domain, some limits may have been charged already.
+            let domain = active.limits.domain(request.domain);
+            let executed = domain.is_some_and(|domain| !domain.options.atomic);
+            NativeError::Unavailable { error, executed }
+        }
+        error => error.into(),
     }
 }
 

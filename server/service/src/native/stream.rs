@@ -19,6 +19,7 @@ use http::HeaderValue;
 use prost::Message as _;
 use tokio::time::Sleep;
 use tollgate_proto::v1::{self, CheckStreamRequest, CheckStreamResponse};
+use tollgate_runtime::boxed::pin_in_place;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::time_slice;
 use tonic::Status;
@@ -38,15 +39,37 @@ const IN_FLIGHT_MAX: usize = 256;
 /// Stop reading at this many bytes in flight, so that a stream holds few large messages.
 const IN_FLIGHT_BYTES_MAX: usize = 1_024 * 1_024;
 
+/// A check as a stream carries it.
+pub trait StreamCheck: Send + Sync + Unpin + 'static {
+    /// Its response.
+    type Response: Send + Unpin;
+
+    /// How many decisions it takes.
+    fn decision_count(&self) -> usize;
+
+    /// The length of its message.
+    fn bytes(&self) -> usize;
+
+    /// The response that reports a failure.
+    fn fail(&self, failure: &NativeError) -> Self::Response;
+
+    /// Decides it.
+    fn answer(
+        &self,
+        native: &NativeApi,
+        authorization: Option<&HeaderValue>,
+    ) -> impl Future<Output = Self::Response> + Send;
+}
+
 /// A check in flight, and the bytes of its message.
-type Pending = BoxFuture<'static, (usize, CheckStreamResponse)>;
+type Pending<R> = BoxFuture<'static, (usize, R)>;
 
 /// The answers of one stream.
-pub struct ResponseStream<S> {
+pub struct ResponseStream<S, C: StreamCheck> {
     native: Arc<NativeApi>,
     checks: S,
     /// In the order of the checks; empty where none has to wait.
-    pending: FuturesOrdered<Pending>,
+    pending: FuturesOrdered<Pending<C::Response>>,
     pending_bytes: usize,
     authorization: Option<HeaderValue>,
     idle_max: Duration,
@@ -75,7 +98,7 @@ enum CloseReason {
     Shutdown,
 }
 
-impl<S> ResponseStream<S> {
+impl<S, C: StreamCheck> ResponseStream<S, C> {
     pub(super) fn new(
         native: NativeApi,
         checks: S,
@@ -103,21 +126,16 @@ impl<S> ResponseStream<S> {
     }
 
     /// Starts a check and returns its response if that is ready immediately.
-    fn start_check(&mut self, request: CheckStreamRequest) -> Option<CheckStreamResponse> {
+    fn start_check(&mut self, check: C) -> Option<C::Response> {
         if !self.native.may_wait() {
-            let id = request.id;
-            let reply = run_check(&self.native, self.authorization.as_ref(), request);
-            return Some(reply.now_or_never().unwrap_or_else(|| {
-                let failure = v1::batch_error(NativeError::Internal.to_check_error());
-                CheckStreamResponse { id, result: Some(failure) }
-            }));
+            let response = check.answer(&self.native, self.authorization.as_ref()).now_or_never();
+            return Some(response.unwrap_or_else(|| check.fail(&NativeError::Internal)));
         }
-        let bytes = request.encoded_len();
+        let bytes = check.bytes();
         let (native, authorization) = (Arc::clone(&self.native), self.authorization.clone());
-        let reply =
-            async move { (bytes, run_check(&native, authorization.as_ref(), request).await) };
+        let reply = || async move { (bytes, check.answer(&native, authorization.as_ref()).await) };
         self.pending_bytes += bytes;
-        self.pending.push_back(reply.boxed());
+        self.pending.push_back(pin_in_place(reply));
         None
     }
 
@@ -126,7 +144,7 @@ impl<S> ResponseStream<S> {
     }
 
     /// The next answer of those in flight.
-    fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<Option<CheckStreamResponse>> {
+    fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<Option<C::Response>> {
         let reply = ready!(self.pending.poll_next_unpin(cx));
         Poll::Ready(reply.map(|(bytes, response)| {
             self.pending_bytes = self.pending_bytes.saturating_sub(bytes);
@@ -134,7 +152,7 @@ impl<S> ResponseStream<S> {
         }))
     }
 
-    fn finish(&mut self) -> Option<Result<CheckStreamResponse, Status>> {
+    fn finish(&mut self) -> Option<Result<C::Response, Status>> {
         self.is_closed = true;
         match self.close.take()? {
             CloseReason::Finished => None,
@@ -144,31 +162,50 @@ impl<S> ResponseStream<S> {
     }
 }
 
-async fn run_check(
-    native: &NativeApi,
-    authorization: Option<&HeaderValue>,
-    request: CheckStreamRequest,
-) -> CheckStreamResponse {
-    let CheckStreamRequest { id, check } = request;
-    let call = CallContext { authorization, ..CallContext::default() };
-    let started = native.shared.decider.clock().monotonic();
-    let result = match &check {
-        Some(check) => native.check_item(check, call, started).await,
-        None => {
-            let missing = v1::FieldErrorKind::Missing.at("check");
-            v1::batch_error(native.count_error(missing.into()).to_check_error())
+impl StreamCheck for CheckStreamRequest {
+    type Response = CheckStreamResponse;
+
+    fn decision_count(&self) -> usize {
+        decision_count(self.check.as_ref().and_then(|check| check.subject.as_ref()))
+    }
+
+    fn bytes(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn fail(&self, failure: &NativeError) -> CheckStreamResponse {
+        error_response(self.id, failure)
+    }
+
+    async fn answer(
+        &self,
+        native: &NativeApi,
+        authorization: Option<&HeaderValue>,
+    ) -> CheckStreamResponse {
+        let Some(check) = &self.check else {
+            return self.fail(&native.count_error(v1::FieldErrorKind::Missing.at("check").into()));
+        };
+        let call = CallContext { authorization, ..CallContext::default() };
+        let started = native.shared.decider.clock().monotonic();
+        CheckStreamResponse {
+            id: self.id,
+            result: Some(native.check_item(check, call, started).await),
         }
-    };
-    CheckStreamResponse { id, result: Some(result) }
+    }
 }
 
-impl<S> ResponseStream<S>
+/// The response to the check `id` that reports a failure.
+pub(super) fn error_response(id: u64, failure: &NativeError) -> CheckStreamResponse {
+    CheckStreamResponse { id, result: Some(v1::batch_error(failure.to_check_error())) }
+}
+
+impl<S, C: StreamCheck> ResponseStream<S, C>
 where
-    S: Stream<Item = Result<CheckStreamRequest, Status>> + Unpin,
+    S: Stream<Item = Result<C, Status>> + Unpin,
 {
     /// Reads checks until one has a response, capacity or the time slice runs out, or none is
     /// ready. Records why the stream ends, if it does.
-    fn read_checks(&mut self, cx: &mut Context<'_>) -> Option<CheckStreamResponse> {
+    fn read_checks(&mut self, cx: &mut Context<'_>) -> Option<C::Response> {
         while self.close.is_none() && self.has_capacity() && self.slice_used < SLICE_DECISIONS {
             if self.draining.has_started() {
                 if self.drain_budget == 0 {
@@ -179,8 +216,7 @@ where
             }
             match Pin::new(&mut self.checks).poll_next(cx) {
                 Poll::Ready(Some(Ok(check))) => {
-                    let subject = check.check.as_ref().and_then(|check| check.subject.as_ref());
-                    self.slice_used += decision_count(subject);
+                    self.slice_used += check.decision_count();
                     self.idle = None;
                     if let Some(response) = self.start_check(check) {
                         return Some(response);
@@ -201,11 +237,11 @@ where
     }
 }
 
-impl<S> Stream for ResponseStream<S>
+impl<S, C: StreamCheck> Stream for ResponseStream<S, C>
 where
-    S: Stream<Item = Result<CheckStreamRequest, Status>> + Unpin,
+    S: Stream<Item = Result<C, Status>> + Unpin,
 {
-    type Item = Result<CheckStreamResponse, Status>;
+    type Item = Result<C::Response, Status>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();

@@ -23,7 +23,7 @@ fn responses(
     checks: Checks,
     drain: &Drain,
     idle_max: Duration,
-) -> ResponseStream<Checks> {
+) -> ResponseStream<Checks, CheckStreamRequest> {
     let (_, native) = native(kind, PermissionSet::NONE);
     ResponseStream::new(native, checks, None, drain.watch(), idle_max)
 }

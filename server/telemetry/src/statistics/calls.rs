@@ -103,6 +103,11 @@ impl CallTimer {
         self.deadline.map(|deadline| self.started_at.plus(deadline))
     }
 
+    /// Ends it without recording anything.
+    pub fn discard(mut self) {
+        self.open = None;
+    }
+
     /// Records that the response is ready.
     pub fn finish(&mut self) {
         let Some(Stopwatch(inner)) = self.open.take() else { return };

@@ -1,0 +1,242 @@
+//! HOT PATH: an upstream HTTP/1.1 connection, driven by its holder.
+//!
+//! It keeps its buffers from one request to the next, and has no task or channel. hyper's client
+//! has both between a request and its socket, which took a fifth of a forwarded request.
+
+mod decoder;
+mod encoder;
+mod head;
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+use std::{fmt, mem};
+
+use bytes::{Bytes, BytesMut};
+use http::{Response, StatusCode};
+use http_body::{Frame, SizeHint};
+use tokio::io::{AsyncRead as _, ReadBuf};
+use tokio_util::io::poll_read_buf;
+use tollgate_core::time::Monotonic;
+use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
+
+pub use self::decoder::{Decoded, ResponseDecoder};
+use self::encoder::RequestEncoder;
+pub use self::head::ResponseError;
+use super::attempt_error::{AttemptError, Delivery, cause};
+use super::pool::Pool;
+use super::request_body::UploadError;
+use super::response_body::UpstreamBody;
+use super::transport::Transport;
+use super::tunnel::{UpgradeResponse, UpgradedStream};
+use super::{ReplayBody, RequestHead, UpstreamError};
+
+/// I/O timeouts during a request; reads allow longer than any response timeout.
+pub(super) const REQUEST_TIMEOUTS: IoTimeouts =
+    IoTimeouts { read: Duration::from_secs(11 * 60), write: Duration::from_secs(30) };
+
+/// I/O timeouts of a tunnel, which may be idle for long.
+const TUNNEL_TIMEOUTS: IoTimeouts =
+    IoTimeouts { read: Duration::from_secs(60 * 60), write: Duration::from_secs(30) };
+
+/// The read buffer's size. It doubles while reads fill it, up to the maximum.
+const READ_BYTES_MIN: usize = 8 * 1024;
+const READ_BYTES_MAX: usize = 64 * 1024;
+
+/// Why a request or its response ended early.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Http1Error {
+    #[error("connection error")]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Response(#[from] ResponseError),
+    #[error(transparent)]
+    Upload(#[from] UploadError),
+    #[error("the request's body is not as long as it was declared")]
+    BodyLength,
+}
+
+/// A connection for one request at a time. Boxed, because it is large and moves often.
+pub(super) struct Http1Connection {
+    stream: TimeoutStream<Transport>,
+    encoder: RequestEncoder,
+    /// Why the request cannot be completed. What the server has sent until then still counts.
+    request_error: Option<Http1Error>,
+    decoder: ResponseDecoder,
+    /// Read and not decoded yet. Headers and body share its memory, which is reused after them.
+    buffer: BytesMut,
+    read_bytes: usize,
+    /// Whether read timeouts are ignored for this request.
+    pub(super) no_timeout: bool,
+    was_reused: bool,
+    /// When its last response finished.
+    pub(super) last_used: Monotonic,
+}
+
+impl Http1Connection {
+    /// A connection for normal requests, or for an upgrade.
+    pub(super) fn new(transport: Transport, is_upgrade: bool) -> Box<Self> {
+        let timeouts = if is_upgrade { TUNNEL_TIMEOUTS } else { REQUEST_TIMEOUTS };
+        Box::new(Self {
+            stream: TimeoutStream::new(transport, timeouts),
+            encoder: RequestEncoder::default(),
+            request_error: None,
+            decoder: ResponseDecoder::new(false),
+            buffer: BytesMut::new(),
+            read_bytes: READ_BYTES_MIN,
+            no_timeout: false,
+            was_reused: false,
+            last_used: Monotonic::from_nanos(0),
+        })
+    }
+
+    /// Whether it has served a request before.
+    pub(super) const fn was_reused(&self) -> bool {
+        self.was_reused
+    }
+
+    /// Whether the server of an idle connection has neither closed it nor sent anything. Registers
+    /// no waker.
+    pub(super) fn is_ready(&mut self) -> bool {
+        let (cx, mut byte) = (&mut Context::from_waker(Waker::noop()), [0]);
+        Pin::new(self.stream.get_mut()).poll_read(cx, &mut ReadBuf::new(&mut byte)).is_pending()
+    }
+
+    /// Returns it to its pool, if the next request can tell its response from what came before.
+    pub(super) fn release(mut self: Box<Self>, pool: &Pool) {
+        let is_clean = self.encoder.is_complete() && self.request_error.is_none();
+        if is_clean && self.decoder.is_reusable() && self.buffer.is_empty() {
+            if mem::replace(&mut self.read_bytes, READ_BYTES_MIN) > READ_BYTES_MIN {
+                self.buffer = BytesMut::new();
+            }
+            self.was_reused = true;
+            pool.put(self);
+        }
+    }
+
+    /// Sends a request and returns the response head. The body returns the connection to the pool.
+    pub(super) async fn send(
+        mut self: Box<Self>,
+        head: &RequestHead,
+        body: ReplayBody,
+        pool: Rc<Pool>,
+    ) -> Result<Response<UpstreamBody>, AttemptError> {
+        self.start(head, body);
+        let response = poll_fn(|cx| self.poll_response(cx)).await?;
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            // What follows is no HTTP.
+            return Err(AttemptError::broken("it changed the protocol without a request for that"));
+        }
+        Ok(response.map(|()| UpstreamBody::http1(self, pool)))
+    }
+
+    /// Sends an upgrade request.
+    pub(super) async fn upgrade(
+        mut self: Box<Self>,
+        head: &RequestHead,
+        body: ReplayBody,
+        pool: Rc<Pool>,
+    ) -> Result<UpgradeResponse, AttemptError> {
+        self.start(head, body);
+        let response = poll_fn(|cx| self.poll_response(cx)).await?;
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return Ok(UpgradeResponse::Declined(
+                response.map(|()| UpstreamBody::http1(self, pool)),
+            ));
+        }
+        let upgraded = UpgradedStream { stream: self.stream, buffered: self.buffer.freeze() };
+        Ok(UpgradeResponse::Accepted(response, upgraded))
+    }
+
+    /// The next part of the response's body. The rest of the request is sent meanwhile.
+    pub(super) fn poll_frame(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Http1Error>>> {
+        Poll::Ready(match ready!(self.poll_decoded(cx))? {
+            Decoded::Data(data) => Some(Ok(Frame::data(data))),
+            Decoded::Trailers(trailers) => Some(Ok(Frame::trailers(trailers))),
+            Decoded::Head(_) | Decoded::End => None,
+        })
+    }
+
+    /// Whether the response is complete.
+    pub(super) const fn is_end_stream(&self) -> bool {
+        self.decoder.is_done()
+    }
+
+    /// What remains of the response's body.
+    pub(super) fn size_hint(&self) -> SizeHint {
+        self.decoder.remaining().map_or_else(SizeHint::default, SizeHint::with_exact)
+    }
+
+    fn start(&mut self, head: &RequestHead, body: ReplayBody) {
+        self.decoder = ResponseDecoder::new(head.method == http::Method::HEAD);
+        self.encoder.start(head, body);
+    }
+
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, AttemptError>> {
+        let error = match ready!(self.poll_decoded(cx)) {
+            Ok(Decoded::Head(response)) => return Poll::Ready(Ok(response)),
+            Ok(_) => ResponseError::Incomplete.into(),
+            Err(error) => error,
+        };
+        let is_late = matches!(&error, Http1Error::Io(io) if io.kind() == io::ErrorKind::TimedOut);
+        Poll::Ready(Err(AttemptError {
+            failed: if is_late { UpstreamError::Late } else { UpstreamError::Broken },
+            delivery: if self.encoder.has_written() {
+                Delivery::Unknown
+            } else {
+                Delivery::Unwritten
+            },
+            cause: cause(&error),
+        }))
+    }
+
+    /// Writes what can be written, and reads until the next part of the response is there.
+    fn poll_decoded(&mut self, cx: &mut Context<'_>) -> Poll<Result<Decoded, Http1Error>> {
+        if let Poll::Ready(Err(error)) = self.encoder.poll_write(cx, &mut self.stream) {
+            self.request_error = Some(error);
+        }
+        loop {
+            if let Some(decoded) = self.decoder.decode(&mut self.buffer)? {
+                return Poll::Ready(Ok(decoded));
+            }
+            match self.poll_read(cx) {
+                Poll::Ready(Ok(0)) => return Poll::Ready(Ok(self.decoder.decode_eof()?)),
+                Poll::Ready(Ok(_)) => {}
+                // The socket wakes the waiting task, as before.
+                Poll::Ready(Err(error))
+                    if error.kind() == io::ErrorKind::TimedOut && self.no_timeout =>
+                {
+                    break;
+                }
+                Poll::Ready(Err(error)) => return Poll::Ready(Err(error.into())),
+                Poll::Pending => break,
+            }
+        }
+        self.request_error.take().map_or(Poll::Pending, |error| Poll::Ready(Err(error)))
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if self.buffer.capacity() - self.buffer.len() < self.read_bytes / 2 {
+            self.buffer.reserve(self.read_bytes);
+        }
+        let count = ready!(poll_read_buf(Pin::new(&mut self.stream), cx, &mut self.buffer))?;
+        if self.buffer.len() == self.buffer.capacity() {
+            self.read_bytes = (2 * self.read_bytes).min(READ_BYTES_MAX);
+        }
+        Poll::Ready(Ok(count))
+    }
+}
+
+impl fmt::Debug for Http1Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Http1Connection")
+            .field("was_reused", &self.was_reused)
+            .finish_non_exhaustive()
+    }
+}

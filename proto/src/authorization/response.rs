@@ -1,0 +1,164 @@
+//! HOT PATH: the fields of a `CheckResponse` that Tollgate sets, as a message or encoded.
+
+use std::borrow::Cow;
+
+use super::{
+    BoolValue, CheckResponse, DeniedHttpResponse, HeaderAppendAction, HeaderValue,
+    HeaderValueOption, HttpResponse, HttpStatus, OkHttpResponse, Status, Struct, Value, ValueKind,
+};
+use crate::protobuf::Encoder;
+
+/// A name and its value.
+pub type TextPair<'a> = (&'a str, Cow<'a, str>);
+
+/// A verdict for Envoy.
+#[derive(Clone, Debug)]
+pub struct CheckResponseView<'a> {
+    /// What happens to the request.
+    pub http: HttpResponseView<'a>,
+    /// Dynamic metadata; of two with one name, the later counts.
+    pub metadata: Vec<TextPair<'a>>,
+}
+
+/// What happens to a request.
+#[derive(Clone, Debug)]
+pub enum HttpResponseView<'a> {
+    /// Envoy forwards it.
+    Ok {
+        /// Request headers to overwrite.
+        headers: Vec<TextPair<'a>>,
+        /// Request headers to remove.
+        headers_to_remove: Vec<&'a str>,
+        /// Query parameters to remove.
+        query_parameters_to_remove: Vec<&'a str>,
+        /// Response headers to overwrite.
+        response_headers: Vec<TextPair<'a>>,
+    },
+    /// Envoy responds itself.
+    Denied {
+        /// The gRPC code. Envoy allows a request if it is zero.
+        code: u8,
+        /// The gRPC message.
+        message: &'a str,
+        /// The HTTP status.
+        status: u16,
+        /// The response's headers.
+        headers: Vec<TextPair<'a>>,
+        /// The response's body.
+        body: Cow<'a, str>,
+    },
+}
+
+impl CheckResponseView<'_> {
+    /// The owned message.
+    pub fn to_message(&self) -> CheckResponse {
+        let options = |headers: &[TextPair<'_>]| {
+            headers.iter().map(|(name, value)| header_option(name, value)).collect()
+        };
+        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let (status, http) = match &self.http {
+            HttpResponseView::Ok {
+                headers,
+                headers_to_remove,
+                query_parameters_to_remove,
+                response_headers,
+            } => {
+                let ok = OkHttpResponse {
+                    headers: options(headers),
+                    headers_to_remove: owned(headers_to_remove),
+                    response_headers_to_add: options(response_headers),
+                    query_parameters_to_remove: owned(query_parameters_to_remove),
+                    ..OkHttpResponse::default()
+                };
+                (Status::default(), HttpResponse::OkResponse(ok))
+            }
+            HttpResponseView::Denied { code, message, status, headers, body } => {
+                let denied = DeniedHttpResponse {
+                    status: Some(HttpStatus { code: (*status).into() }),
+                    headers: options(headers),
+                    body: body.to_string(),
+                };
+                let (code, message) = ((*code).into(), (*message).to_owned());
+                let status = Status { code, message, details: Vec::new() };
+                (status, HttpResponse::DeniedResponse(denied))
+            }
+        };
+        let text = |value: &str| Value { kind: Some(ValueKind::StringValue(value.to_owned())) };
+        let fields = self.metadata.iter().map(|(name, value)| ((*name).to_owned(), text(value)));
+        let metadata = (!self.metadata.is_empty()).then(|| Struct { fields: fields.collect() });
+        CheckResponse {
+            status: Some(status),
+            http_response: Some(http),
+            dynamic_metadata: metadata,
+        }
+    }
+
+    /// Encodes the same message.
+    pub fn encode(&self, response: &mut Encoder<'_>) {
+        match &self.http {
+            HttpResponseView::Ok {
+                headers,
+                headers_to_remove,
+                query_parameters_to_remove,
+                response_headers,
+            } => {
+                response.message(1, |_| {});
+                response.message(3, |ok| {
+                    encode_headers(ok, 2, headers);
+                    headers_to_remove.iter().for_each(|name| ok.present_string(5, name));
+                    encode_headers(ok, 6, response_headers);
+                    query_parameters_to_remove.iter().for_each(|name| ok.present_string(8, name));
+                });
+            }
+            HttpResponseView::Denied { code, message, status, headers, body } => {
+                response.message(1, |rpc| {
+                    rpc.varint(1, *code);
+                    rpc.string(2, message);
+                });
+                response.message(2, |denied| {
+                    denied.message(1, |http| http.varint(1, *status));
+                    encode_headers(denied, 2, headers);
+                    denied.string(3, body);
+                });
+            }
+        }
+        if self.metadata.is_empty() {
+            return;
+        }
+        response.message(4, |metadata| {
+            for (name, text) in &self.metadata {
+                metadata.message(1, |entry| {
+                    entry.string(1, name);
+                    entry.message(2, |value| value.present_string(3, text));
+                });
+            }
+        });
+    }
+}
+
+/// A header that overwrites the incoming one; Envoy reads one of the two flags, depending on its
+/// version.
+fn header_option(name: &str, value: &str) -> HeaderValueOption {
+    let (key, value) = (name.to_owned(), value.to_owned());
+    #[expect(deprecated, reason = "Envoy up to 1.40 reads only this one")]
+    HeaderValueOption {
+        header: Some(HeaderValue { key, value, ..HeaderValue::default() }),
+        append: Some(BoolValue { value: false }),
+        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
+        keep_empty_value: false,
+    }
+}
+
+/// Encodes a [`header_option`] for each.
+fn encode_headers(message: &mut Encoder<'_>, number: u32, headers: &[TextPair<'_>]) {
+    for (name, value) in headers {
+        message.message(number, |option| {
+            option.message(1, |header| {
+                header.string(1, name);
+                header.string(2, value);
+            });
+            option.message(2, |_| {});
+            option.varint(3, HeaderAppendAction::OverwriteIfExistsOrAdd as u32);
+        });
+    }
+}

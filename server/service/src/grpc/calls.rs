@@ -1,0 +1,171 @@
+//! HOT PATH: starts the calls of one connection.
+//!
+//! Envoy's unary calls run in the connection's own task, so a read of the socket is answered with
+//! one write and no task is made. Every other call gets a task, in which `tonic` answers it.
+
+use std::cell::RefCell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use h2::RecvStream;
+use h2::server::SendResponse;
+use http::Request;
+use http::request::Parts;
+use tollgate_listen::budget::MeteredBody;
+use tollgate_runtime::boxed::pin_in_place;
+use tonic::Status;
+use tower::Service as _;
+
+use super::Router;
+use super::executor::{CallExecutor, CallTask, CallTimeout};
+use super::fail_closed::refuser_for;
+use super::recv_body::RecvBody;
+use super::responder::{Interrupted, Responder};
+use super::unary::{UnaryMethod, UnaryServices};
+use crate::origin::Origin;
+
+/// Header fields of a call. Envoy sends about ten; each costs about 100 bytes of memory, though a
+/// single byte of a compressed head can stand for one.
+const FIELDS_MAX: usize = 100;
+
+/// The only call that needs the caller's origin; others skip that cost.
+const RESERVE: &str = "/tollgate.v1.Decisions/Reserve";
+
+/// The calls of one connection.
+pub(super) struct Calls {
+    handlers: Rc<Handlers>,
+    /// Unary calls that have not finished.
+    unary: FuturesUnordered<CallTask<LocalBoxFuture<'static, ()>>>,
+}
+
+/// What answers them.
+struct Handlers {
+    router: RefCell<Router>,
+    unary: UnaryServices,
+    executor: CallExecutor,
+    /// The address of a connection without other credentials.
+    origin: Option<Origin>,
+}
+
+/// A call whose head has arrived.
+struct Call {
+    head: Parts,
+    body: RecvBody,
+    responder: Responder,
+}
+
+impl Calls {
+    pub(super) fn new(router: Router, executor: CallExecutor, origin: Option<Origin>) -> Self {
+        let unary = router.unary_services();
+        let handlers = Handlers { router: RefCell::new(router), unary, executor, origin };
+        Self { handlers: Rc::new(handlers), unary: FuturesUnordered::new() }
+    }
+
+    /// Starts a call; a unary one runs in the next [`Self::poll`].
+    pub(super) fn start(&self, request: Request<RecvStream>, response: SendResponse<Bytes>) {
+        let (head, body) = request.into_parts();
+        let mut call =
+            Call { head, body: RecvBody::new(body), responder: Responder::new(response) };
+        let handlers = Rc::clone(&self.handlers);
+        if call.head.headers.len() > FIELDS_MAX {
+            let status =
+                Status::resource_exhausted(format!("more than {FIELDS_MAX} header fields"));
+            return handlers.refuse(call, status);
+        }
+        handlers.executor.touch_connection();
+        let method = UnaryMethod::for_head(&call.head);
+        // A future for each, so that the smaller does not take the size of the larger.
+        let unary: LocalBoxFuture<'static, ()> =
+            match method.filter(|_| call.body.peek_complete().is_some()) {
+                Some(UnaryMethod::ShouldRateLimit) => {
+                    pin_in_place(|| run_unary(handlers, call, UnaryServices::should_rate_limit))
+                }
+                Some(UnaryMethod::Check) => {
+                    pin_in_place(|| run_unary(handlers, call, UnaryServices::check))
+                }
+                None => return handlers.route(call),
+            };
+        self.unary.push(self.handlers.executor.task(unary, CallTimeout::Fixed));
+    }
+
+    /// Runs the unary calls that can proceed.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
+        while let Poll::Ready(Some(())) = self.unary.poll_next_unpin(cx) {}
+    }
+}
+
+/// Answers a call whose body is complete, or routes it if `answer` declines.
+#[expect(clippy::manual_async_fn, reason = "an async fn would hold its arguments twice")]
+fn run_unary(
+    handlers: Rc<Handlers>,
+    mut call: Call,
+    answer: impl AsyncFnOnce(&UnaryServices, &http::HeaderMap, &[u8]) -> Option<Result<Bytes, Status>>,
+) -> impl Future<Output = ()> {
+    async move {
+        let response = {
+            let body = call.body.complete().unwrap_or_default();
+            let handler = pin!(answer(&handlers.unary, &call.head.headers, body));
+            call.responder.run_handler(handler, &handlers.executor).await
+        };
+        match response {
+            Ok(Some(Ok(frame))) => {
+                let headers = std::mem::take(&mut call.head.headers);
+                // The caller may be gone.
+                drop(call.responder.send_frame(headers, frame).await);
+            }
+            Ok(Some(Err(status))) => handlers.refuse(call, status),
+            Ok(None) => handlers.route(call),
+            Err(Interrupted::OverBudget(error)) => handlers.refuse(call, error.into()),
+            Err(Interrupted::Reset) => {}
+        }
+    }
+}
+
+impl Handlers {
+    /// Has `tonic` answer a call, in a task.
+    fn route(self: Rc<Self>, call: Call) {
+        let Call { mut head, body, mut responder } = call;
+        let path = head.uri.path();
+        let (refuse, timeout) = (refuser_for(path), CallTimeout::for_path(path));
+        if let Some(origin) = self.origin.filter(|_| path == RESERVE) {
+            head.extensions.insert(origin);
+        }
+        let budget = self.executor.budget();
+        let body = match timeout {
+            CallTimeout::Idle(_) => MeteredBody::grpc_stream(body, budget),
+            CallTimeout::Fixed | CallTimeout::Never => MeteredBody::grpc(body, budget),
+        };
+        // The router is always ready.
+        let handler = self.router.borrow_mut().call(Request::from_parts(head, body));
+        let handlers = Rc::clone(&self);
+        let call = async move {
+            let response = responder.run_handler(pin!(handler), &handlers.executor).await;
+            let response = match response {
+                Ok(Ok(response)) => response,
+                Err(Interrupted::OverBudget(error)) => refuse(error.into()),
+                Err(Interrupted::Reset) => return,
+            };
+            // The caller may be gone.
+            drop(responder.send(response).await);
+        };
+        self.executor.spawn(call, timeout);
+    }
+
+    /// Fails a call with a status; one of ext_authz gets a denial.
+    fn refuse(&self, call: Call, status: Status) {
+        let Call { head, mut responder, .. } = call;
+        let response = refuser_for(head.uri.path())(status);
+        // The caller may be gone.
+        self.executor
+            .spawn(async move { drop(responder.send(response).await) }, CallTimeout::Fixed);
+    }
+}
+
+#[cfg(test)]
+#[path = "calls_tests.rs"]
+mod tests;

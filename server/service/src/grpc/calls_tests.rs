@@ -1,0 +1,137 @@
+//! Unary calls that wait, for the ledger or for their caller: what they hold, and how they end.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use prost::Message as _;
+use tollgate_config::{Config, ResponseOptions};
+use tollgate_core::key::KeySecret;
+use tollgate_core::store;
+use tollgate_core::time::{Clock, ManualClock};
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_proto::authorization::CheckResponse;
+use tollgate_proto::rls::rate_limit_descriptor::Entry;
+use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
+use tonic::Code;
+
+use super::*;
+use crate::decide::ActiveConfig;
+use crate::decide::testing::FakeLedger;
+use crate::grpc::Http2Bounds;
+use crate::grpc::fixture::{self, Client, Reply, head, run};
+use crate::grpc::unary::{CHECK, SHOULD_RATE_LIMIT};
+
+/// Longer than any test.
+const FOR_EVER: Duration = Duration::from_secs(3_600);
+
+/// More calls than may wait outside the budget.
+const CALLS: usize = 5;
+
+/// A client of a node whose ledger answers after `delay`.
+async fn client(delay: Duration, bounds: Http2Bounds, budget: MemoryBudget, window: u32) -> Client {
+    let config = Config::parse("tested", "limits: {one: {rate: 100/d}}", Path::new("")).unwrap();
+    let secret = KeySecret::new([9; 16]);
+    let active = ActiveConfig::new(config.domains().unwrap(), ResponseOptions::default(), &secret);
+    let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
+    let fake = FakeLedger::new(store::Bounds { keys_max: 1_000, bytes_max: 1 << 20 }, 1, &clock);
+    fake.delay(delay);
+    let decider = Arc::new(fake.decider(active, secret, Arc::clone(&clock)));
+    let server = fixture::server(fixture::router(decider, clock).await, bounds, budget);
+    Client::connect(&server, window).await
+}
+
+fn request() -> [Bytes; 1] {
+    let entries = vec![Entry { key: "limit".into(), value: "one".into() }];
+    let descriptors = vec![RateLimitDescriptor { entries, ..Default::default() }];
+    let request = RateLimitRequest { domain: "tollgate".into(), descriptors, hits_addend: 0 };
+    [fixture::frame(&request.encode_to_vec())]
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let met = async {
+        while !condition() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), met).await.expect("it never holds");
+}
+
+#[test]
+fn call_over_budget_gets_a_status() {
+    run(async {
+        let client = client(FOR_EVER, Http2Bounds::default(), MemoryBudget::new(0), 1_000).await;
+        let mut waiting = Vec::new();
+        for _ in 0..CALLS {
+            waiting.push(client.start(head(SHOULD_RATE_LIMIT), &request(), true).await);
+        }
+        let (last, _) = waiting.pop().unwrap();
+        assert_eq!(Reply::read(last).await.unwrap().code(), Code::ResourceExhausted);
+        let (routed, _open) = client.start(head(SHOULD_RATE_LIMIT), &[], false).await;
+        assert_eq!(Reply::read(routed).await.unwrap().code(), Code::ResourceExhausted);
+        // E8: an error would allow the request if Envoy fails open.
+        let (check, _open) = client.start(head(CHECK), &[], false).await;
+        let reply = Reply::read(check).await.unwrap();
+        let denial = CheckResponse::decode(&reply.body[5..]).unwrap();
+        assert_eq!(
+            (reply.code(), denial.status.unwrap().code),
+            (Code::Ok, Code::Unavailable as i32)
+        );
+    });
+}
+
+#[test]
+fn cancelled_call_returns_its_budget() {
+    run(async {
+        let budget = MemoryBudget::new(1 << 20);
+        let client = client(FOR_EVER, Http2Bounds::default(), budget, 1_000).await;
+        let mut waiting = Vec::new();
+        for _ in 0..CALLS {
+            waiting.push(client.start(head(SHOULD_RATE_LIMIT), &request(), true).await);
+        }
+        until(|| budget.used() > 0).await;
+        drop(waiting);
+        until(|| budget.used() == 0).await;
+    });
+}
+
+#[test]
+fn unread_response_holds_budget_until_reset() {
+    run(async {
+        let budget = MemoryBudget::new(1 << 20);
+        let bounds = Http2Bounds { wait_max: Duration::from_millis(300), ..Http2Bounds::default() };
+        let client = client(Duration::ZERO, bounds, budget, 0).await;
+        let mut bodies = Vec::new();
+        for _ in 0..CALLS {
+            bodies.push(client.start(head(SHOULD_RATE_LIMIT), &request(), true).await.0);
+        }
+        until(|| budget.used() > 0).await;
+        for response in bodies {
+            assert!(Reply::read(response).await.unwrap_err().is_reset());
+        }
+        assert_eq!(budget.used(), 0);
+    });
+}
+
+#[test]
+fn tiny_window_gets_the_whole_response() {
+    run(async {
+        let client = client(Duration::ZERO, Http2Bounds::default(), MemoryBudget::new(0), 1).await;
+        let reply = client.call(head(SHOULD_RATE_LIMIT), &request()).await;
+        assert_eq!(reply.code(), Code::Ok);
+        assert!(crate::grpc::frame::single_message(&reply.body).is_some());
+    });
+}
+
+#[test]
+fn too_many_fields_are_refused() {
+    run(async {
+        let client =
+            client(Duration::ZERO, Http2Bounds::default(), MemoryBudget::new(0), 1_000).await;
+        let mut head = head(SHOULD_RATE_LIMIT);
+        for _ in 0..FIELDS_MAX {
+            head.headers_mut().append("a", 1.into());
+        }
+        assert_eq!(client.call(head, &request()).await.code(), Code::ResourceExhausted);
+    });
+}

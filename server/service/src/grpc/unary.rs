@@ -1,0 +1,121 @@
+//! HOT PATH: answers Envoy's two calls from their bytes, without `tonic` or an owned message.
+//!
+//! It takes only what is ordinary: one small, uncompressed, valid message that has arrived with its
+//! head. It declines everything else before anything is counted, and `tonic` then answers, so every
+//! protocol error has one source.
+
+use bytes::Bytes;
+use http::HeaderMap;
+use http::request::Parts;
+use tollgate_runtime::time_slice;
+use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
+use tollgate_telemetry::trace::Tracer;
+use tonic::Status;
+
+use super::authorization::PANIC_DENIAL;
+use super::fail_closed::denial_frame;
+use super::frame::{self, FrameBuffer, find_header};
+use super::{ExtAuthz, RateLimit, deadline};
+use crate::call_info::CallInfo;
+
+/// The one call of Envoy's rate-limit service.
+pub(super) const SHOULD_RATE_LIMIT: &str =
+    "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
+
+/// The one call of its authorization service.
+pub(super) const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
+
+/// Room for most responses of each call.
+const RATE_LIMIT_BYTES: usize = 128;
+const AUTHORIZATION_BYTES: usize = 2_048;
+
+/// A call that can be answered here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum UnaryMethod {
+    ShouldRateLimit,
+    Check,
+}
+
+impl UnaryMethod {
+    /// The method of a call whose head needs nothing of `tonic`.
+    pub(super) fn for_head(head: &Parts) -> Option<Self> {
+        let method = match head.uri.path() {
+            SHOULD_RATE_LIMIT => Self::ShouldRateLimit,
+            CHECK => Self::Check,
+            _ => return None,
+        };
+        find_header(&head.headers, "grpc-encoding")
+            .is_none_or(|name| name == "identity")
+            .then_some(method)
+    }
+}
+
+/// One core's services for these calls.
+#[derive(Clone)]
+pub(super) struct UnaryServices {
+    pub(super) rate_limit: RateLimit,
+    pub(super) rate_limit_stopwatch: Stopwatch,
+    pub(super) authorization: ExtAuthz,
+    pub(super) authorization_stopwatch: Stopwatch,
+    pub(super) message_bytes_max: usize,
+}
+
+impl UnaryServices {
+    /// Answers `ShouldRateLimit` with a frame or a status; `None`, at once, declines the call.
+    pub(super) async fn should_rate_limit(
+        &self,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Option<Result<Bytes, Status>> {
+        let message = self.message(body)?;
+        let (timer, call) = start(&self.rate_limit_stopwatch, self.rate_limit.tracer(), headers);
+        let answer = async {
+            let mut frame = FrameBuffer::with_capacity(RATE_LIMIT_BYTES);
+            let result = self.rate_limit.answer_encoded(message, call, frame.buffer()).await?;
+            Some(result.map(|()| frame.finish()).map_err(Status::from))
+        };
+        let panicked = || Some(Err(Status::internal("internal error")));
+        finish(timer, catch_panic_async(answer, panicked).await)
+    }
+
+    /// The same for `Check`, which never fails with a status.
+    pub(super) async fn check(
+        &self,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Option<Result<Bytes, Status>> {
+        let message = self.message(body)?;
+        let (timer, call) =
+            start(&self.authorization_stopwatch, self.authorization.tracer(), headers);
+        let answer = async {
+            let mut frame = FrameBuffer::with_capacity(AUTHORIZATION_BYTES);
+            self.authorization.answer_encoded(message, call, frame.buffer()).await?;
+            Some(Ok(frame.finish()))
+        };
+        let panicked = || Some(Ok(denial_frame(&PANIC_DENIAL)));
+        finish(timer, catch_panic_async(answer, panicked).await)
+    }
+
+    /// The message of a body, if it is allowed and needs no time slice.
+    fn message<'a>(&self, body: &'a [u8]) -> Option<&'a [u8]> {
+        let message = frame::single_message(body)?;
+        (message.len() <= self.message_bytes_max && body.len() < time_slice::SLICE_BYTES)
+            .then_some(message)
+    }
+}
+
+fn start(stopwatch: &Stopwatch, tracer: &Tracer, headers: &HeaderMap) -> (CallTimer, CallInfo) {
+    let timer = stopwatch.start(deadline::from_headers(headers));
+    let call = CallInfo { deadline: timer.deadline(), parent: tracer.parent(headers) };
+    (timer, call)
+}
+
+fn finish<T>(mut timer: CallTimer, response: Option<T>) -> Option<T> {
+    match response {
+        Some(_) => timer.finish(),
+        // The router times it again.
+        None => timer.discard(),
+    }
+    response
+}
