@@ -8,6 +8,7 @@ mod failover;
 mod lease;
 mod ledger;
 mod neighbours;
+mod peers;
 mod rls;
 mod start;
 
@@ -29,6 +30,7 @@ enum Driver {
     Lease(lease::Arguments),
     Failover(failover::Arguments),
     Edge(edge::Arguments),
+    Peers(peers::Arguments),
     Neighbours(neighbours::Arguments),
     Start(start::Arguments),
 }
@@ -43,6 +45,7 @@ fn main() -> anyhow::Result<()> {
         Driver::Lease(arguments) => lease::run(arguments),
         Driver::Failover(arguments) => failover::run(arguments),
         Driver::Edge(arguments) => edge::run(arguments),
+        Driver::Peers(arguments) => peers::run(arguments),
         Driver::Neighbours(arguments) => neighbours::run(arguments),
         Driver::Start(arguments) => start::run(arguments),
     }

@@ -122,16 +122,16 @@ impl Load {
 fn goals(api: Api, full: &[Pair<'_>], half: &[Pair<'_>]) -> Vec<Goal> {
     let value = |stats: &Stats, name| stats.get(name).copied().unwrap_or_default();
     let rates = full.iter().map(|(stats, _)| value(stats, name::RATE));
-    let beyond = full.iter().map(|(all, single)| value(all, name::CPU) - value(single, name::CPU));
+    let cpu = full.iter().map(|(stats, _)| value(stats, name::CPU));
     let late = half.iter().map(|(stats, _)| value(stats, name::P99));
-    let rate = match api {
-        Api::Rls => 50_000.0,
-        Api::Stream => 300_000.0,
+    let (rate, micros) = match api {
+        Api::Rls => (60_000.0, 20.0),
+        Api::Stream => (100_000.0, 12.0),
     };
     vec![
         Goal::at_least("decisions/s", rate, Spread::from_values(rates)),
         Goal::at_most("p99 ms at half load", 5.0, Spread::from_values(late)),
-        Goal::at_most("CPU µs beyond single", 8.0, Spread::from_values(beyond)),
+        Goal::at_most("CPU µs, nodes summed", micros, Spread::from_values(cpu)),
     ]
 }
 
@@ -198,7 +198,7 @@ mod tests {
         assert_eq!(row.full.figures[name::RATE].median, 45_000.0);
         let results: Vec<_> =
             row.goals.iter().map(|goal| (goal.figure.median, goal.is_met)).collect();
-        assert_eq!(results, [(45_000.0, false), (4.0, true), (13.5, false)]);
+        assert_eq!(results, [(45_000.0, false), (4.0, true), (22.5, false)]);
         assert!(Row::from_rounds(&CASES[0], Target::Single, &rounds).goals.is_empty());
     }
 }

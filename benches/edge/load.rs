@@ -1,14 +1,15 @@
 //! The load driver: each connection sends requests in sequence and checks every response.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use hdrhistogram::Histogram;
+use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
-use tollgate_benches::clock::Stopwatch;
+use tollgate_benches::callers::{self, Caller, Pace, RunLength};
+use tollgate_benches::measurement::{RUN_TIME_MAX, Sample, check};
 
 use super::origin::BODY_BYTES;
 use super::servers::Case;
@@ -20,55 +21,44 @@ pub(crate) struct Load {
     pub(crate) length: Duration,
 }
 
-/// One measurement of one proxy.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Sample {
-    pub(crate) cpu_us: f64,
-    pub(crate) per_second: f64,
-    pub(crate) p50_us: f64,
-    pub(crate) p99_us: f64,
-    pub(crate) p999_us: f64,
-    pub(crate) resident_mib: f64,
+impl Load {
+    /// Measures a proxy with as many requests as it answers.
+    pub(crate) async fn saturate(&self, case: &Case) -> anyhow::Result<Sample> {
+        self.run(case, Pace::ClosedLoop(RunLength::Time(self.length))).await
+    }
+
+    /// Measures a proxy at half the rate of a saturated run.
+    pub(crate) async fn halve(&self, case: &Case, saturated: &Sample) -> anyhow::Result<Sample> {
+        self.run(case, saturated.half_load(self.length)).await
+    }
+
+    async fn run(&self, case: &Case, pace: Pace) -> anyhow::Result<Sample> {
+        // Connect and check the first responses before measuring.
+        let (shared, mut clients) = (Arc::new(case.clone()), Vec::new());
+        for _ in 0..self.connections {
+            let (stream, case) = (connect(case).await?, Arc::clone(&shared));
+            clients.push(HttpCaller { stream, case, buffer: Vec::new() });
+        }
+        let before = case.cpu_time()?;
+        let outcome = callers::run(clients, pace, RUN_TIME_MAX).await?;
+        let cpu = case.cpu_time()?.saturating_sub(before);
+        check(&outcome, Code::Ok).context(case.name)?;
+        Ok(Sample::new(&outcome, cpu, case.resident_bytes()?))
+    }
 }
 
-impl Load {
-    /// Runs the load for one measurement.
-    pub(crate) async fn run(&self, case: &Case) -> anyhow::Result<Sample> {
-        // Connect and check the first responses before measuring.
-        let mut streams = Vec::new();
-        for _ in 0..self.connections {
-            streams.push(connect(case).await?);
-        }
-        let cpu = case.cpu_time()?;
-        let (stopwatch, length) = (Stopwatch::start(), self.length);
-        let mut clients = JoinSet::new();
-        for mut stream in streams {
-            let case = case.clone();
-            clients.spawn(async move {
-                let mut times = Histogram::<u64>::new(2)?;
-                let mut buffer = Vec::new();
-                while stopwatch.elapsed() < length {
-                    let sent = Stopwatch::start();
-                    send_request(&mut stream, &case, &mut buffer).await.context(case.name)?;
-                    times.record(sent.elapsed().as_micros() as u64)?;
-                }
-                anyhow::Ok(times)
-            });
-        }
-        let mut times = Histogram::<u64>::new(2)?;
-        while let Some(ended) = clients.join_next().await {
-            times.add(ended??)?;
-        }
-        let (elapsed, count) = (stopwatch.elapsed().as_secs_f64(), times.len() as f64);
-        let used = case.cpu_time()?.saturating_sub(cpu);
-        Ok(Sample {
-            cpu_us: used.as_secs_f64() * 1e6 / count,
-            per_second: count / elapsed,
-            p50_us: times.value_at_quantile(0.5) as f64,
-            p99_us: times.value_at_quantile(0.99) as f64,
-            p999_us: times.value_at_quantile(0.999) as f64,
-            resident_mib: case.resident_mib()?,
-        })
+/// A client that keeps its connection.
+struct HttpCaller {
+    stream: TcpStream,
+    case: Arc<Case>,
+    buffer: Vec<u8>,
+}
+
+impl Caller for HttpCaller {
+    type Error = anyhow::Error;
+
+    async fn call(&mut self, _: u64) -> anyhow::Result<Code> {
+        send_request(&mut self.stream, &self.case, &mut self.buffer).await.map(|()| Code::Ok)
     }
 }
 

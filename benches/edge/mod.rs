@@ -24,10 +24,12 @@ use std::time::Duration;
 
 use clap::Parser;
 use tollgate_benches::machine::Machine;
+use tollgate_benches::measurement::rotation;
 use tollgate_benches::{pair, run};
 
 use self::load::Load;
-use self::report::{CaseResult, Report, Row};
+pub(crate) use self::report::Report;
+use self::report::{CaseResult, Row};
 use self::servers::Fleet;
 
 /// Headroom for pooled upstream connections and closing ones.
@@ -38,21 +40,8 @@ const EXTRA_CONNECTIONS: usize = 128;
 pub(crate) struct Arguments {
     #[command(flatten)]
     pair: pair::Options,
-    /// Tollgate; default: the one built beside this program.
-    #[arg(long, value_name = "PATH")]
-    server_bin: Option<PathBuf>,
-    /// Turns of each proxy. With `--against`, 9 are needed at least to see small differences.
-    #[arg(long, default_value = "5")]
-    rounds: u32,
-    /// How long each turn takes.
-    #[arg(long, default_value = "1", value_name = "SECONDS")]
-    seconds: f64,
-    /// Connections that ask all the time, one request after the other.
-    #[arg(long, default_value = "32", value_name = "COUNT")]
-    connections: usize,
-    /// Connections that stay after one request, as far as the limit of open files allows. 0: none.
-    #[arg(long, default_value = "10000", value_name = "COUNT")]
-    idle: usize,
+    #[command(flatten)]
+    options: Options,
     /// Print one JSON object; the table goes to standard error.
     #[arg(long)]
     json: bool,
@@ -65,6 +54,27 @@ pub(crate) struct Arguments {
     /// Be a proxy that only forwards: listen here, and ask there.
     #[arg(long, hide = true, num_args = 2)]
     bare: Vec<SocketAddr>,
+}
+
+/// What is measured, and for how long.
+#[derive(Debug, clap::Args)]
+#[group(id = "edge")]
+pub(crate) struct Options {
+    /// Tollgate; default: the one built beside this program.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) server_bin: Option<PathBuf>,
+    /// Turns of each server. Many short ones even out a noisy machine better than a few long ones.
+    #[arg(long, default_value = "15")]
+    pub(crate) rounds: u32,
+    /// How long each turn takes.
+    #[arg(long, default_value = "0.2", value_name = "SECONDS")]
+    pub(crate) seconds: f64,
+    /// Clients of a proxy that ask all the time, one request after the other.
+    #[arg(long, default_value = "32", value_name = "COUNT")]
+    connections: usize,
+    /// Connections that stay after one request, as far as the limit of open files allows. 0: none.
+    #[arg(long, default_value = "10000", value_name = "COUNT")]
+    idle: usize,
 }
 
 // One thread: the driver is one core's load, whatever the machine.
@@ -80,10 +90,11 @@ pub(crate) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     if arguments.pair.against.is_some() {
         return run::run(paired::measure(arguments), time_max, arguments.json).await;
     }
-    run::run(measure(arguments), time_max, arguments.json).await
+    run::run(measure(&arguments.options), time_max, arguments.json).await
 }
 
-async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
+/// Measures every proxy that is there.
+pub(crate) async fn measure(arguments: &Options) -> anyhow::Result<Report> {
     // Read first: afterwards the load average includes this run itself.
     let machine = Machine::read();
     // Raise the limit first, so that child processes inherit it.
@@ -94,12 +105,16 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let length = Duration::try_from_secs_f64(arguments.seconds)?;
     let load = Load { connections: arguments.connections, length };
     let mut results: Vec<_> = fleet.cases.iter().map(CaseResult::empty).collect();
-    for round in 0..arguments.rounds as usize {
-        eprintln!("round {} of {}", round + 1, arguments.rounds);
-        // Rotate the order to cancel any bias.
-        for turn in 0..fleet.cases.len() {
-            let at = (turn + round) % fleet.cases.len();
-            results[at].samples.push(load.run(&fleet.cases[at]).await?);
+    for round in 0..arguments.rounds {
+        eprintln!("proxies: round {} of {}", round + 1, arguments.rounds);
+        // All at full load first, so that the readings of a ratio are close in time.
+        let mut saturated = Vec::new();
+        for at in rotation(round, fleet.cases.len()) {
+            saturated.push((at, load.saturate(&fleet.cases[at]).await?));
+        }
+        for (at, full) in saturated {
+            let half = load.halve(&fleet.cases[at], &full).await?;
+            results[at].samples.push(full.with_latency_of(&half));
         }
     }
     if idle_count > 0 {
@@ -115,7 +130,7 @@ async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
         idle_connections: idle_count,
         composed: report::composed(&results),
         rows: Row::all(&results),
-        absent: fleet.absent,
+        skipped: fleet.skipped,
     })
 }
 

@@ -33,15 +33,15 @@ pub(crate) async fn measure(arguments: &Arguments) -> anyhow::Result<Report> {
     let own: PathBuf = env::current_exe()?;
     let upstream = origin(&own).await?;
     let issuer = Issuer::rsa("bench")?;
-    let nodes = NodeLauncher::new(arguments.server_bin.as_deref(), &issuer)?;
+    let nodes = NodeLauncher::new(arguments.options.server_bin.as_deref(), &issuer)?;
     let dir = TempDir::with_prefix("tollgate-bench-")?;
     let text = nodes.edge_config(([127, 0, 0, 1], 0).into(), upstream.address(), "");
     let config = PathBuf::from(file(&dir, "tollgate.yaml", &text)?);
-    let length = Duration::try_from_secs_f64(arguments.seconds)?;
-    let load = Load { connections: arguments.connections, length };
+    let length = Duration::try_from_secs_f64(arguments.options.seconds)?;
+    let load = Load { connections: arguments.options.connections, length };
     let loads =
         scenarios(&issuer)?.map(|scenario| EdgeWorkload { scenario, load, config: &config });
-    pair::measure(&loads, nodes.binary(), arguments.rounds, &arguments.pair).await
+    pair::measure(&loads, nodes.binary(), arguments.options.rounds, &arguments.pair).await
 }
 
 impl EdgeWorkload<'_> {
@@ -66,15 +66,7 @@ impl pair::Load for EdgeWorkload<'_> {
     }
 
     async fn read(&self, server: &ServerProcess, _round: u32) -> anyhow::Result<Sample> {
-        let sample = self.load.run(&self.case(server)).await?;
-        Ok(Sample {
-            requests_per_second: sample.per_second,
-            p50_us: sample.p50_us,
-            p99_us: sample.p99_us,
-            p999_us: sample.p999_us,
-            cpu_us_per_decision: sample.cpu_us,
-            rss_bytes: (sample.resident_mib * f64::from(1 << 20)) as u64,
-        })
+        self.load.saturate(&self.case(server)).await
     }
 
     async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()> {

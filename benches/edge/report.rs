@@ -5,11 +5,12 @@ use std::fmt;
 
 use serde::Serialize;
 use tollgate_benches::machine::Machine;
+use tollgate_benches::measurement::{Sample, SampleStats, cpu_ratio};
 use tollgate_benches::spread::Spread;
 
 use super::idle::IdleMemory;
-use super::load::{Load, Sample};
-use super::servers::{COMPOSED, Case, LEGS, PLAIN};
+use super::load::Load;
+use super::servers::{COMPOSED, Case, HYPER, LEGS, PLAIN};
 
 /// All of one run.
 #[derive(Debug, Serialize)]
@@ -22,10 +23,10 @@ pub(crate) struct Report {
     /// Fewer where the limit of open files allows no more.
     pub(crate) idle_connections: usize,
     pub(crate) rows: Vec<Row>,
-    pub(crate) absent: Vec<&'static str>,
+    pub(crate) skipped: Vec<String>,
     /// CPU of an answer from several legs, divided by that of as many single requests in the same
     /// round.
-    pub(crate) composed: Option<Spread>,
+    pub(crate) composed: Option<f64>,
 }
 
 /// One case's measurements.
@@ -33,36 +34,21 @@ pub(crate) struct Report {
 pub(crate) struct CaseResult {
     name: &'static str,
     compare_with: Option<&'static str>,
+    /// Rate and cost at saturation, latency at half of that rate.
     pub(crate) samples: Vec<Sample>,
     pub(crate) idle: Option<IdleMemory>,
 }
 
-/// One proxy, or one of its scenarios.
+/// One proxy, or one of its scenarios. Ratios are of the CPU per request, within each round.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     name: &'static str,
-    cpu_us_per_request: Spread,
-    requests_per_second: Spread,
-    p50_us: Spread,
-    p99_us: Spread,
-    p999_us: Spread,
-    resident_mib: Spread,
+    #[serde(flatten)]
+    stats: SampleStats,
     idle: Option<IdleMemory>,
-    tollgate: Option<Ratios>,
-}
-
-/// Tollgate's figures, each divided by this proxy's in the same round.
-#[derive(Debug, Serialize)]
-struct Ratios {
-    /// What Tollgate did.
-    case: &'static str,
-    cpu: Spread,
-    requests_per_second: Spread,
-    p50: Spread,
-    p99: Spread,
-    p999: Spread,
-    resident: Spread,
-    resident_with_idle: Option<f64>,
+    to_hyper: Option<Spread>,
+    /// To the case in which Tollgate does the same.
+    to_tollgate: Option<Spread>,
 }
 
 impl CaseResult {
@@ -72,57 +58,29 @@ impl CaseResult {
     }
 }
 
+fn samples<'a>(all: &'a [CaseResult], name: &str) -> Option<&'a [Sample]> {
+    all.iter().find(|result| result.name == name).map(|result| &*result.samples)
+}
+
 /// The cost of a composed response, relative to as many single requests.
-pub(crate) fn composed(found: &[CaseResult]) -> Option<Spread> {
-    let of = |name| found.iter().find(|found| found.name == name);
-    let (composed, single) = (of(COMPOSED)?, of(PLAIN)?);
-    let rounds = composed.samples.iter().zip(&single.samples);
-    Some(Spread::from_values(
-        rounds.map(|(one, other)| one.cpu_us / (other.cpu_us * f64::from(LEGS))),
-    ))
+pub(crate) fn composed(all: &[CaseResult]) -> Option<f64> {
+    Some(cpu_ratio(samples(all, COMPOSED)?, samples(all, PLAIN)?).median / f64::from(LEGS))
 }
 
 impl Row {
     /// Sums the rounds up.
-    pub(crate) fn all(found: &[CaseResult]) -> Vec<Self> {
-        found.iter().map(|one| Self::from_result(one, found)).collect()
-    }
-
-    fn from_result(own: &CaseResult, all: &[CaseResult]) -> Self {
-        let of = |figure: fn(&Sample) -> f64| Spread::from_values(own.samples.iter().map(figure));
-        let tollgate =
-            own.compare_with.and_then(|name| all.iter().find(|found| found.name == name));
-        Self {
-            name: own.name,
-            cpu_us_per_request: of(|sample| sample.cpu_us),
-            requests_per_second: of(|sample| sample.per_second),
-            p50_us: of(|sample| sample.p50_us),
-            p99_us: of(|sample| sample.p99_us),
-            p999_us: of(|sample| sample.p999_us),
-            resident_mib: of(|sample| sample.resident_mib),
-            idle: own.idle,
-            tollgate: tollgate.map(|tollgate| Ratios::between(tollgate, own)),
-        }
-    }
-}
-
-impl Ratios {
-    fn between(tollgate: &CaseResult, other: &CaseResult) -> Self {
-        let of = |figure: fn(&Sample) -> f64| {
-            let rounds = tollgate.samples.iter().zip(&other.samples);
-            Spread::from_values(rounds.map(|(tollgate, other)| figure(tollgate) / figure(other)))
+    pub(crate) fn all(all: &[CaseResult]) -> Vec<Self> {
+        let row = |own: &CaseResult| {
+            let ratio = |name| Some(cpu_ratio(&own.samples, samples(all, name)?));
+            Self {
+                name: own.name,
+                stats: SampleStats::from_samples(own.samples.iter().copied()),
+                idle: own.idle,
+                to_hyper: ratio(HYPER),
+                to_tollgate: own.compare_with.and_then(ratio),
+            }
         };
-        let idle = tollgate.idle.zip(other.idle);
-        Self {
-            case: tollgate.name,
-            cpu: of(|sample| sample.cpu_us),
-            requests_per_second: of(|sample| sample.per_second),
-            p50: of(|sample| sample.p50_us),
-            p99: of(|sample| sample.p99_us),
-            p999: of(|sample| sample.p999_us),
-            resident: of(|sample| sample.resident_mib),
-            resident_with_idle: idle.map(|(own, other)| own.resident_mib / other.resident_mib),
-        }
+        all.iter().map(row).collect()
     }
 }
 
@@ -134,51 +92,36 @@ impl fmt::Display for Report {
         writeln!(out, "{}\nbeside: {}", self.machine, versions.join(", "))?;
         writeln!(
             out,
-            "{} rounds of {length:?}, {connections} connections that ask one after the other, 1 KiB a body, one \
-             worker; median (min-max)",
+            "{} rounds of {length:?}; {connections} connections, 1 KiB a body, one worker; latency at \
+             half load; median (min-max)",
             self.rounds
         )?;
-        write!(out, "idle: with {} connections that stay", self.idle_connections)?;
+        write!(out, "idle KiB: each of {} idle connections", self.idle_connections)?;
         if self.idle_connections < self.idle_wanted {
             write!(out, "; {} need a higher limit of open files", self.idle_wanted)?;
         }
-        writeln!(out, "\n÷: Tollgate's CPU for the same, divided by this\n")?;
-        let [name, cpu, rate] = ["", "CPU µs/request", "requests/s"];
-        let [p50, p99, p999] = ["p50 µs", "p99 µs", "p99.9 µs"];
-        let [resident, idle, each, ratio] = ["MiB", "MiB idle", "KiB each", "÷"];
-        writeln!(
-            out,
-            "{name:<26} {cpu:>22} {rate:>10} {p50:>7} {p99:>7} {p999:>8} {resident:>6} {idle:>8} \
-             {each:>8} {ratio:>5}"
-        )?;
+        let [name, idle, hyper, tollgate] = ["", "idle KiB", "÷ hyper (CPU)", "÷ tollgate"];
+        let head = SampleStats::TABLE_HEADER;
+        writeln!(out, "\n\n{name:<26} {head} {idle:>8} {hyper:>17} {tollgate:>10}")?;
         self.rows.iter().try_for_each(|row| writeln!(out, "{row}"))?;
         if let Some(composed) = &self.composed {
             writeln!(
                 out,
-                "CPU of {LEGS} legs in one answer ÷ that of {LEGS} requests: {composed}"
+                "CPU of {LEGS} legs in one answer ÷ that of {LEGS} requests: {composed:.2}"
             )?;
         }
-        if !self.absent.is_empty() {
-            writeln!(out, "not here: {}", self.absent.join(", "))?;
-        }
-        Ok(())
+        self.skipped.iter().try_for_each(|peer| writeln!(out, "skipped {peer}"))
     }
 }
 
 impl fmt::Display for Row {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, cpu) = (self.name, self.cpu_us_per_request.to_string());
-        let [rate, resident] = [self.requests_per_second, self.resident_mib].map(|of| of.median);
-        let [p50, p99, p999] = [self.p50_us, self.p99_us, self.p999_us].map(|of| of.median);
-        let or_dash = |figure: Option<String>| figure.unwrap_or_else(|| "-".to_owned());
-        let idle = or_dash(self.idle.map(|idle| format!("{:.1}", idle.resident_mib)));
-        let each = or_dash(self.idle.map(|idle| format!("{:.1}", idle.kib_per_connection)));
-        let ratio = self.tollgate.as_ref().map(|ratios| format!("{:.2}", ratios.cpu.median));
-        let ratio = or_dash(ratio);
-        write!(
-            out,
-            "{name:<26} {cpu:>22} {rate:>10.0} {p50:>7.0} {p99:>7.0} {p999:>8.0} {resident:>6.1} {idle:>8} \
-             {each:>8} {ratio:>5}"
-        )
+        let [idle, hyper, tollgate] = [
+            self.idle.map(|idle| format!("{:.1}", idle.kib_per_connection)),
+            self.to_hyper.map(|ratio| ratio.to_string()),
+            self.to_tollgate.map(|ratio| format!("{:.2}", ratio.median)),
+        ]
+        .map(|figure| figure.unwrap_or_else(|| "-".to_owned()));
+        write!(out, "{:<26} {} {idle:>8} {hyper:>17} {tollgate:>10}", self.name, self.stats)
     }
 }

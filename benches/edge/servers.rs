@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::env;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::json;
 use tempfile::TempDir;
-use tollgate_benches::usage;
+use tollgate_benches::{program, usage};
 use tollgate_tests::issuer::{self, Issuer};
 use tollgate_tests::proxy::Proxy;
 
@@ -22,6 +22,9 @@ const TOKEN_SECONDS: u64 = 12 * 60 * 60;
 
 /// Tollgate, forwarding only.
 pub(crate) const PLAIN: &str = "tollgate";
+
+/// The floor of a proxy in Rust.
+pub(crate) const HYPER: &str = "hyper alone";
 
 /// Tollgate with authentication and limits.
 const DECIDING: &str = "tollgate: token, 3 limits";
@@ -77,9 +80,13 @@ impl Case {
     }
 
     /// What its processes keep in memory.
+    pub(crate) fn resident_bytes(&self) -> io::Result<u64> {
+        self.pids.iter().map(|pid| usage::resident_bytes(*pid)).sum()
+    }
+
+    /// The same in MiB.
     pub(crate) fn resident_mib(&self) -> io::Result<f64> {
-        let bytes: io::Result<u64> = self.pids.iter().map(|pid| usage::resident_bytes(*pid)).sum();
-        Ok(bytes? as f64 / f64::from(1 << 20))
+        Ok(self.resident_bytes()? as f64 / f64::from(1 << 20))
     }
 }
 
@@ -117,8 +124,8 @@ pub(crate) struct Fleet {
     pub(crate) cases: Vec<Case>,
     /// The third-party proxies' versions.
     pub(crate) versions: BTreeMap<&'static str, String>,
-    /// Those that this machine lacks.
-    pub(crate) absent: Vec<&'static str>,
+    /// Those that this machine lacks, each with where it was looked for.
+    pub(crate) skipped: Vec<String>,
     running: Vec<Proxy>,
     decision_nodes: Vec<DecisionNode>,
 }
@@ -149,15 +156,12 @@ pub(crate) async fn start(tollgate: Option<&Path>, open: usize) -> anyhow::Resul
         unknown,
         spent,
         Case::for_proxy(COMPOSED, &tollgate, &request("/composed", ""), 200),
-        Case {
-            compare_with: Some(PLAIN),
-            ..Case::for_proxy("hyper alone", &bare, &forwarding, 200)
-        },
+        Case { compare_with: Some(PLAIN), ..Case::for_proxy(HYPER, &bare, &forwarding, 200) },
     ];
     let mut fleet = Fleet {
         cases,
         versions: BTreeMap::new(),
-        absent: Vec::new(),
+        skipped: Vec::new(),
         running: vec![origin, bare, tollgate, logging],
         decision_nodes: Vec::new(),
     };
@@ -167,14 +171,15 @@ pub(crate) async fn start(tollgate: Option<&Path>, open: usize) -> anyhow::Resul
 }
 
 impl Fleet {
+    fn or_skip(&mut self, name: &str, program: Result<PathBuf, String>) -> Option<PathBuf> {
+        program.map_err(|why| self.skipped.push(format!("{name}: {why}"))).ok()
+    }
+
     /// Other people's proxies, which only forward.
     async fn add_other_proxies(&mut self, setup: ProxySetup, request: &[u8]) -> anyhow::Result<()> {
         for OtherProxy { name, program, version, prepare } in other_proxies::all() {
-            let Some(program) = program.filter(|program| program.is_file()) else {
-                self.absent.push(name);
-                continue;
-            };
-            self.versions.insert(name, other_proxies::version(&program, version));
+            let Some(program) = self.or_skip(name, program) else { continue };
+            self.versions.insert(name, program::version(&program, version));
             let peer = Proxy::start(&program, |dir, at| prepare(dir, at, setup)).await?;
             self.cases.push(Case {
                 compare_with: Some(PLAIN),
@@ -192,9 +197,7 @@ impl Fleet {
         upstream: SocketAddr,
         request: &[u8],
     ) -> anyhow::Result<()> {
-        let Some(program) = other_proxies::envoy_program().filter(|program| program.is_file())
-        else {
-            self.absent.push(VIA_ENVOY);
+        let Some(program) = self.or_skip(VIA_ENVOY, other_proxies::envoy_program()) else {
             return Ok(());
         };
         let node = nodes.decision_node()?;

@@ -14,7 +14,7 @@ use crate::workspace::Workspace;
 use crate::{build_time, setup};
 
 /// The subcommands of the program `bench`.
-const DRIVERS: [&str; 10] = [
+const DRIVERS: [&str; 11] = [
     "rls",
     "authz",
     "ledger",
@@ -23,6 +23,7 @@ const DRIVERS: [&str; 10] = [
     "lease",
     "failover",
     "edge",
+    "peers",
     "neighbours",
     "start",
 ];
@@ -55,13 +56,14 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     }
     let mut driver = Command::new(binary(workspace, "release", "bench"));
     driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
-    if name == "edge" {
-        driver.env("TOLLGATE_ENVOY", setup::envoy(workspace)?);
-        // Measured if installed; the driver knows their location.
-        let _ = setup::proxies(workspace);
-        if let Some(haproxy) = setup::haproxy(workspace)? {
-            driver.env("TOLLGATE_HAPROXY", haproxy);
+    if name == "edge" || name == "peers" {
+        // The driver knows where these are installed, and names those that it lacks.
+        match setup::envoy(workspace) {
+            Ok(envoy) => drop(driver.env("TOLLGATE_ENVOY", envoy)),
+            Err(error) => eprintln!("xtask: without Envoy: {error:#}"),
         }
+        let _ = setup::proxies(workspace);
+        setup::haproxy(workspace);
     }
     process::run(&mut driver)?;
     Ok(ExitCode::SUCCESS)
