@@ -152,11 +152,10 @@ impl ResponseDecoder {
                 return Ok(None);
             };
             let Head { response, framing, keep_alive } = head::parse(&bytes, self.is_head_request)?;
-            let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-            if response.status().is_informational() && !is_upgrade {
+            if head::is_interim(response.status()) {
                 continue;
             }
-            self.keep_alive = keep_alive && !is_upgrade;
+            self.keep_alive = keep_alive && response.status() != StatusCode::SWITCHING_PROTOCOLS;
             self.state = match framing {
                 Framing::Length(0) => State::Done,
                 Framing::Length(length) => State::Length(length),

@@ -119,6 +119,7 @@ fn trailers_end_a_chunked_body() {
 fn ambiguous_framing_is_refused() {
     let twice = "content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
     assert_eq!(ok(twice), Err(ResponseError::FramedTwice));
+    assert_eq!(decode(&format!("HTTP/1.1 101 X\r\n{twice}")), Err(ResponseError::FramedTwice));
     for length in ["5, 6", "5\r\ncontent-length: 6", "+5", "-5", "0x5", "", "9223372036854775808"] {
         let error = ok(&format!("content-length: {length}\r\n\r\nhello")).unwrap_err();
         assert_eq!(error, ResponseError::Invalid("content-length"), "{length:?}");

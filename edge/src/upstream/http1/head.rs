@@ -87,7 +87,7 @@ pub(super) fn parse(bytes: &Bytes, is_head_request: bool) -> Result<Head, Respon
     let declared = Declared::read(response.headers());
     let has_body = !is_head_request && !matches!(status.as_u16(), 100..=199 | 204 | 304);
     let framing = match (declared.is_chunked, declared.length) {
-        (Some(_), Some(_)) if !status.is_informational() => return Err(ResponseError::FramedTwice),
+        (Some(_), Some(_)) if !is_interim(status) => return Err(ResponseError::FramedTwice),
         _ if !has_body => Framing::Length(0),
         (Some(_), _) if version == Version::HTTP_10 || declared.has_invalid_coding => {
             return Err(ResponseError::Invalid("transfer-encoding"));
@@ -100,6 +100,11 @@ pub(super) fn parse(bytes: &Bytes, is_head_request: bool) -> Result<Head, Respon
     };
     let keep_alive = !declared.close && (version == Version::HTTP_11 || declared.keep_alive);
     Ok(Head { response, framing, keep_alive })
+}
+
+/// Whether another response follows this one.
+pub(super) fn is_interim(status: StatusCode) -> bool {
+    status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS
 }
 
 /// Parses complete trailers, with the empty line after them.
