@@ -61,7 +61,7 @@ pub async fn serve<D: Decide>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     client: Downstream,
     negotiated: Option<Protocol>,
-    settings: Settings,
+    settings: &Settings,
     draining: DrainSignal,
 ) {
     let (mut stream, mut timer) = (DetectStream::new(stream), ReadTimer::new(settings.timeouts));

@@ -131,7 +131,7 @@ async fn send(
     let client =
         Downstream { peer: Some(Ipv4Addr::LOCALHOST.into()), port: 80, ..Downstream::default() };
     let (settings, drain) = (Settings::default(), Drain::new());
-    let served = serve(edge, far, client, Some(Protocol::Http1), settings, drain.watch());
+    let served = serve(edge, far, client, Some(Protocol::Http1), &settings, drain.watch());
     let (output, ()) = tokio::join!(drive_client(near, bytes, expected), served);
     output
 }

@@ -80,14 +80,9 @@ impl Serve for ServeEdge {
             Peer::Local => None,
         };
         let client = Downstream { peer, port: 8000, ..self.client.clone() };
-        serve(
-            Rc::clone(&self.edge),
-            stream,
-            client,
-            self.agreed,
-            self.settings,
-            self.draining.clone(),
-        )
+        let (edge, draining) = (Rc::clone(&self.edge), self.draining.clone());
+        let (agreed, settings) = (self.agreed, self.settings);
+        async move { serve(edge, stream, client, agreed, &settings, draining).await }
     }
 }
 

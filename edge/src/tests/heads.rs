@@ -29,8 +29,8 @@ fn exchange(bytes: &[u8], half_closes: bool) -> (String, Vec<AccessRecord>) {
     let edge = Edge::new(AllowAll(Arc::new(table)), [7; 16], clock, Rc::new(records.clone()));
     let (near, far) = duplex(1 << 20);
     let client = Downstream { peer: Some(Ipv4Addr::LOCALHOST.into()), ..Downstream::default() };
-    let drain = Drain::new();
-    let served = serve(Rc::new(edge), far, client, None, Settings::default(), drain.watch());
+    let (settings, drain) = (Settings::default(), Drain::new());
+    let served = serve(Rc::new(edge), far, client, None, &settings, drain.watch());
     let peer = async {
         let (mut reader, mut writer) = tokio::io::split(near);
         let _ = writer.write_all(bytes).await;

@@ -104,7 +104,7 @@ impl EdgeServer {
                 BoxServe::new(EdgeHandler {
                     edge: Rc::clone(&edge),
                     address: Rc::new(address.clone()),
-                    settings,
+                    settings: Rc::new(settings),
                 })
             };
             addresses.iter().map(serve).collect()
@@ -165,7 +165,8 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
 struct EdgeHandler {
     edge: Rc<Edge<EdgeDecider>>,
     address: Rc<ListenerState>,
-    settings: Settings,
+    /// Shared, so that an idle connection holds no copy.
+    settings: Rc<Settings>,
 }
 
 impl Serve for EdgeHandler {
@@ -176,7 +177,8 @@ impl Serve for EdgeHandler {
         own: Connection,
     ) -> impl Future<Output = ()> + 'static {
         let (edge, address) = (Rc::clone(&self.edge), Rc::clone(&self.address));
-        let (settings, draining) = (self.settings, own.draining(&self.address.draining));
+        let (settings, draining) =
+            (Rc::clone(&self.settings), own.draining(&self.address.draining));
         async move {
             let ListenerState { tls, proxy_protocol, client, .. } = &*address;
             let handshake = async {
@@ -206,7 +208,7 @@ impl Serve for EdgeHandler {
             let alpn = io
                 .negotiated_h2()
                 .map(|is_h2| if is_h2 { Protocol::Http2 } else { Protocol::Http1 });
-            tollgate_edge::serve(edge, io, client, alpn, settings, draining).await;
+            tollgate_edge::serve(edge, io, client, alpn, &settings, draining).await;
         }
     }
 }
