@@ -17,7 +17,7 @@ use tollgate_core::time::Clock;
 use super::attempt_error::cause;
 use super::endpoint::Endpoint;
 use super::service::Service;
-use super::{dns, outlier_detection, transport};
+use super::{dns, jitter, outlier_detection, transport};
 use crate::grpc::grpc_status;
 use crate::protocol::Protocol;
 
@@ -68,7 +68,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
     let Some(check) = &service.check else { return };
     // Per endpoint, the consecutive results that contradict its current state.
     let mut streaks = std::collections::HashMap::<Arc<str>, u32>::new();
-    for round in 0_u32.. {
+    loop {
         let members = Arc::clone(&service.members());
         streaks
             .retain(|address, _| members.endpoints.iter().any(|one| one.addr.address == *address));
@@ -100,9 +100,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
                 );
             }
         }
-        // Jitter, so that nodes started together do not check together.
-        let part = check.interval / 5;
-        sleep(check.interval - part / 2 + part * (round % 5) / 5).await;
+        sleep(jitter::around(check.interval)).await;
     }
 }
 

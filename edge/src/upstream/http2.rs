@@ -60,6 +60,7 @@ struct Http2Connection {
     peer: Rc<PeerState>,
     /// Its sequence number on this core.
     number: u64,
+    has_request: Cell<bool>,
     has_responded: Cell<bool>,
     /// When the last request on it was over.
     last_used: Cell<Monotonic>,
@@ -71,8 +72,8 @@ struct Http2Connection {
 struct PeerState {
     /// Requests at once: as many as it takes, and [`STREAMS_MAX`] at most.
     streams_max: Cell<u32>,
-    /// Whether it closed the connection with GOAWAY.
-    got_goaway: Cell<bool>,
+    /// Whether it is closing the connection without an error.
+    is_closing: Cell<bool>,
 }
 
 /// One request's stream on a shared connection.
@@ -101,6 +102,11 @@ impl Http2Connection {
     fn has_capacity(&self) -> bool {
         self.streams.get() < self.peer.streams_max.get()
     }
+
+    /// Whether it takes no more requests. hyper notices a GOAWAY only with the next request.
+    fn is_closed(&self) -> bool {
+        self.sender.is_closed() || self.peer.is_closing.get()
+    }
 }
 
 impl Http2Pool {
@@ -111,7 +117,7 @@ impl Http2Pool {
 
     fn try_take(&self, reuse: Reuse, is_fresh: impl Fn(Monotonic) -> bool) -> Option<StreamGuard> {
         let mut open = self.open.borrow_mut();
-        open.retain(|one| !one.sender.is_closed());
+        open.retain(|one| !one.is_closed());
         let eligible = |one: &&Rc<Http2Connection>| match reuse {
             Reuse::Any => one.streams.get() > 0 || is_fresh(one.last_used.get()),
             Reuse::NewerThan(number) => one.number > number,
@@ -158,6 +164,7 @@ impl Http2Pool {
             streams,
             peer,
             number,
+            has_request: Cell::default(),
             has_responded: Cell::default(),
             last_used,
             clock,
@@ -171,7 +178,7 @@ impl Http2Pool {
     pub(super) fn sweep(&self, is_fresh: impl Fn(Monotonic) -> bool) {
         let is_live =
             |one: &Rc<Http2Connection>| one.streams.get() > 0 || is_fresh(one.last_used.get());
-        self.open.borrow_mut().retain(|one| !one.sender.is_closed() && is_live(one));
+        self.open.borrow_mut().retain(|one| !one.is_closed() && is_live(one));
     }
 }
 
@@ -182,6 +189,7 @@ impl StreamGuard {
         self,
         request: Request<ReplayBody>,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
+        let is_first = !self.0.has_request.replace(true);
         let mut sender = self.0.sender.clone();
         match sender.try_send_request(request).await {
             Ok(response) => {
@@ -191,8 +199,17 @@ impl StreamGuard {
             Err(error) => {
                 let was_written = error.message().is_none();
                 let error = error.into_error();
-                let delivery = if was_written { delivery(&error) } else { Delivery::Unwritten };
-                let was_used = self.0.has_responded.get() || self.0.peer.got_goaway.get();
+                if h2_error(&error).is_some_and(is_graceful_goaway) {
+                    self.0.peer.is_closing.set(true);
+                }
+                let is_closing = self.0.peer.is_closing.get();
+                let mut delivery = if was_written { delivery(&error) } else { Delivery::Unwritten };
+                // GOAWAY may come before any response, so only the connection's first request
+                // shows whether the server accepts any.
+                if delivery == Delivery::Unwritten && is_closing && is_first {
+                    delivery = Delivery::Declined;
+                }
+                let was_used = self.0.has_responded.get() || is_closing;
                 let is_connection_error = !h2_error(&error).is_some_and(h2::Error::is_reset);
                 let cause = cause(&error);
                 let error = AttemptError { failed: classify_error(&error), delivery, cause };
@@ -211,6 +228,10 @@ fn delivery(error: &hyper::Error) -> Delivery {
         Some(error) if error.is_go_away() && error.is_remote() => Delivery::Unwritten,
         _ => Delivery::Unknown,
     }
+}
+
+fn is_graceful_goaway(error: &h2::Error) -> bool {
+    error.is_go_away() && error.is_remote() && error.reason() == Some(h2::Reason::NO_ERROR)
 }
 
 /// Distinguishes an I/O timeout from a closed connection.
@@ -243,8 +264,8 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<ReplayBody>,
         .keep_alive_interval(Duration::from_secs(30))
         .keep_alive_timeout(Duration::from_secs(20));
     let (sender, mut connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
-    let (streams_max, got_goaway) = (Cell::new(STREAMS_MAX), Cell::default());
-    let peer = Rc::new(PeerState { streams_max, got_goaway });
+    let (streams_max, is_closing) = (Cell::new(STREAMS_MAX), Cell::default());
+    let peer = Rc::new(PeerState { streams_max, is_closing });
     let state = Rc::clone(&peer);
     // The task ends when the last sender is dropped.
     local.execute(async move {
@@ -253,7 +274,9 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<ReplayBody>,
             let allowed = u32::try_from(connection.current_max_send_streams());
             state.streams_max.set(allowed.unwrap_or(STREAMS_MAX).min(STREAMS_MAX));
             // Set before queued requests are returned to their senders.
-            state.got_goaway.set(matches!(polled, Poll::Ready(Ok(()))));
+            if matches!(polled, Poll::Ready(Ok(()))) {
+                state.is_closing.set(true);
+            }
             polled
         });
         if let Err(error) = closed.await {

@@ -16,6 +16,7 @@ mod grpc_client;
 mod health_check;
 mod http1;
 mod http2;
+mod jitter;
 mod load_balancer;
 mod maglev;
 mod outlier_detection;

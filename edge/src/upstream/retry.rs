@@ -19,11 +19,9 @@ use super::endpoint::{Endpoint, InFlightGuard};
 use super::load_balancer::{Balance, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
-    Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,
+    Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, jitter,
+    maglev,
 };
-
-/// Maximum backoff before the first retry; doubles after that.
-const BACKOFF: Duration = Duration::from_millis(25);
 
 /// Maximum resends of an unprocessed request. Under load, a server that closes its connections may
 /// hit one request repeatedly.
@@ -79,6 +77,16 @@ impl RetryState {
             reuse: Reuse::Any,
             unprocessed: 0,
             failures: Failures::default(),
+        }
+    }
+
+    /// Counts an unprocessed attempt, which costs no retry.
+    const fn resend(&mut self, is_stale: bool) -> RetryAction {
+        self.unprocessed += 1;
+        match self.unprocessed {
+            1 if is_stale => RetryAction::Retry,
+            ..=UNPROCESSED_MAX => RetryAction::Backoff,
+            _ => RetryAction::Stop,
         }
     }
 }
@@ -157,7 +165,7 @@ impl Upstreams {
             match next {
                 RetryAction::Stop => return Err(state.failures.last),
                 RetryAction::Retry => {}
-                RetryAction::Backoff => self.back_off(attempts.count).await,
+                RetryAction::Backoff => sleep(jitter::backoff(attempts.count)).await,
             }
             started = self.clock.monotonic();
         }
@@ -234,19 +242,25 @@ impl Upstreams {
             }
             return RetryAction::Stop;
         }
+        // A server that declines a connection may be reloading: another endpoint is preferred, but
+        // the last one gets more attempts.
+        let mut is_resent = is_stale || delivery == Delivery::Refused;
+        if !is_resent {
+            state.failures.endpoints.push(endpoint);
+            if delivery == Delivery::Declined
+                && !service.has_untried(&state.failures.endpoints, now)
+            {
+                state.failures.endpoints.pop();
+                is_resent = true;
+            }
+        }
         if is_stale {
             // The request itself may cause the close, so do not let it burn through the pool.
             state.reuse = Reuse::NewerThan(self.pools.opened());
         }
-        if is_stale || delivery == Delivery::Refused {
-            state.unprocessed += 1;
-            return match state.unprocessed {
-                1 if is_stale => RetryAction::Retry,
-                ..=UNPROCESSED_MAX => RetryAction::Backoff,
-                _ => RetryAction::Stop,
-            };
+        if is_resent {
+            return state.resend(is_stale);
         }
-        state.failures.endpoints.push(endpoint);
         match delivery {
             Delivery::Unknown => {
                 let can_retry =
@@ -289,20 +303,9 @@ impl Upstreams {
         Ok((endpoint, pass))
     }
 
-    /// Another number each time, as [`Self::random`].
+    /// A well-distributed, non-cryptographic random number.
     pub(crate) fn next_random(&self) -> u64 {
         self.counter.set(self.counter.get().wrapping_add(1));
-        self.random()
-    }
-
-    /// A well-distributed, non-cryptographic random number.
-    fn random(&self) -> u64 {
         maglev::hash(&self.counter.get().to_ne_bytes())
-    }
-
-    /// Jittered exponential backoff, to avoid a thundering herd.
-    async fn back_off(&self, count: u32) {
-        let max = BACKOFF.saturating_mul(1 << count.min(4)) / 2;
-        sleep(max.mul_f64(self.random() as f64 / u64::MAX as f64)).await;
     }
 }

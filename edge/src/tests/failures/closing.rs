@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use http::Method;
 use parking_lot::Mutex;
 
+use super::frames::{FrameServer, NO_ERROR};
 use super::servers::{BodyEnd, edge, fetch, request};
 use super::{PROTOCOLS, run};
 use crate::Protocol;
@@ -101,58 +102,39 @@ fn http1(
     }
 }
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = (payload.len() as u32).to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
-
 fn http2(
     stream: &TcpStream,
     mode: CloseMode,
     processed: &Processed,
     is_third: impl Fn() -> bool,
 ) -> Option<()> {
-    const SETTINGS: u8 = 4;
-    let mut reader = BufReader::new(stream);
-    let send = |bytes: Vec<u8>| (&*stream).write_all(&bytes).ok();
-    let goaway = |last: u32| frame(7, 0, 0, &[last.to_be_bytes(), [0; 4]].concat());
-    let (mut bodies, mut is_closing) = (HashMap::<u32, Vec<u8>>::new(), false);
-    reader.read_exact(&mut [0; 24]).ok()?;
-    send(frame(SETTINGS, 0, 0, &[]))?;
+    let mut server = FrameServer::accept(stream)?;
+    // As named by GOAWAY: streams up to it are still served.
+    let mut last_stream = None;
     loop {
-        let mut head = [0; 9];
-        reader.read_exact(&mut head).ok()?;
-        let [first, second, third, kind, flags, id @ ..] = head;
-        let mut payload = vec![0; u32::from_be_bytes([0, first, second, third]) as usize];
-        reader.read_exact(&mut payload).ok()?;
-        let id = u32::from_be_bytes(id);
-        match kind {
-            SETTINGS if flags == 0 => send(frame(SETTINGS, 1, 0, &[]))?,
-            0 => bodies.entry(id).or_default().extend(payload),
+        let (id, body) = server.next_request()?;
+        if last_stream.is_some_and(|last| id > last) {
+            continue;
+        }
+        let close = (last_stream.is_none() && is_third()).then_some(mode);
+        match close {
+            Some(CloseMode::Refuses) => server.refuse(id)?,
+            Some(CloseMode::Unprocessed) => {
+                server.go_away(*last_stream.insert(id.saturating_sub(2)), NO_ERROR)?;
+            }
+            Some(CloseMode::Breaks) => {
+                processed.count(body);
+                return None;
+            }
+            Some(CloseMode::Silently | CloseMode::Gracefully) | None => {
+                processed.count(body);
+                server.respond(id)?;
+            }
+        }
+        match close {
+            Some(CloseMode::Silently) => return None,
+            Some(CloseMode::Gracefully) => server.go_away(*last_stream.insert(id), NO_ERROR)?,
             _ => {}
-        }
-        // The end of a request.
-        if kind > 1 || flags & 1 == 0 || is_closing {
-            continue;
-        }
-        let is_third = is_third();
-        if is_third && [CloseMode::Unprocessed, CloseMode::Refuses].contains(&mode) {
-            is_closing = mode == CloseMode::Unprocessed;
-            send(if is_closing { goaway(id - 2) } else { frame(3, 0, id, &[0, 0, 0, 7]) })?;
-            continue;
-        }
-        processed.count(bodies.remove(&id).unwrap_or_default());
-        if is_third && mode == CloseMode::Breaks {
-            return None;
-        }
-        // `:status: 200`, and nothing more.
-        send(frame(1, 5, id, &[0x88]))?;
-        if is_third && mode == CloseMode::Silently {
-            return None;
-        }
-        if is_third {
-            is_closing = true;
-            send(goaway(id))?;
         }
     }
 }

@@ -2,6 +2,8 @@
 
 mod breakers;
 mod closing;
+mod frames;
+mod goaway;
 mod servers;
 
 use std::sync::atomic::Ordering::SeqCst;
