@@ -67,8 +67,8 @@ impl IdleTimer {
             if !std::mem::take(&mut self.progressed) {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
-            // Count from the previous deadline, to avoid reading a clock.
-            timer.reset(timer.deadline() + timeout);
+            // From now: only a pending poll gets here, so the deadline may be long past.
+            timer.reset_after(timeout);
         }
         Poll::Pending
     }
@@ -135,8 +135,8 @@ mod tests {
         IoTimeouts { read: Duration::from_millis(20), write: Duration::from_millis(20) };
 
     fn run(test: impl Future<Output = ()>) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(test);
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_time().start_paused(true).build().unwrap().block_on(test);
     }
 
     #[test]
@@ -156,6 +156,23 @@ mod tests {
             let mut stream = TimeoutStream::new(ours, SHORT);
             let error = stream.write_all(&[0; 1_000]).await.unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        });
+    }
+
+    #[test]
+    fn each_stall_gets_full_timeout() {
+        run(async {
+            let (ours, mut theirs) = duplex(1);
+            let mut stream = TimeoutStream::new(ours, SHORT);
+            for _ in 0..3 {
+                let reader = async {
+                    tokio::time::advance(SHORT.write / 2).await;
+                    theirs.read_u16().await
+                };
+                tokio::try_join!(stream.write_u16(1), reader).unwrap();
+                // No write is pending meanwhile, so nothing restarts the timer.
+                tokio::time::advance(SHORT.write * 10).await;
+            }
         });
     }
 

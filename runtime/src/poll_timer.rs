@@ -1,11 +1,12 @@
 //! A timer that is cheap to poll on every step of a task and rarely fires.
 
 use std::future::Future as _;
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::pin::{Pin, pin};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::task::coop;
+use tokio::time::{Sleep, sleep};
 
 /// Fires at its deadline. Polling it again from the same task costs two comparisons.
 #[derive(Debug)]
@@ -27,7 +28,8 @@ impl PollTimer {
         if is_registered && !self.timer.is_elapsed() {
             return false;
         }
-        if let Poll::Ready(()) = self.timer.as_mut().poll(cx) {
+        // In a task that has spent its budget, as under a flood, the timer would not start.
+        if pin!(coop::unconstrained(self.timer.as_mut())).poll(cx).is_ready() {
             return true;
         }
         self.waker = Some(cx.waker().clone());
@@ -39,22 +41,12 @@ impl PollTimer {
         self.timer.set(sleep(time));
         self.waker = None;
     }
-
-    /// The current deadline.
-    pub fn deadline(&self) -> Instant {
-        self.timer.deadline()
-    }
-
-    /// Restarts it with a new deadline.
-    pub fn reset(&mut self, deadline: Instant) {
-        self.timer.set(sleep_until(deadline));
-        self.waker = None;
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::future::poll_fn;
+    use std::task::Poll;
 
     use super::*;
 
@@ -77,8 +69,24 @@ mod tests {
                     }
                 })
                 .await;
-                alarm.reset(alarm.deadline() + SHORT);
+                alarm.reset_after(SHORT);
             }
         });
+    }
+
+    /// As in the task of a flooded connection.
+    #[tokio::test(start_paused = true)]
+    async fn fires_despite_exhausted_task_budget() {
+        let mut alarm = PollTimer::after(SHORT);
+        poll_fn(|cx| {
+            while let Poll::Ready(budget) = coop::poll_proceed(cx) {
+                budget.made_progress();
+            }
+            assert!(!alarm.poll_elapsed(cx));
+            Poll::Ready(())
+        })
+        .await;
+        tokio::time::advance(SHORT * 2).await;
+        assert!(poll_fn(|cx| Poll::Ready(alarm.poll_elapsed(cx))).await);
     }
 }

@@ -76,8 +76,38 @@ impl ReadTimer {
             Phase::Head => head,
             Phase::Idle => idle,
             Phase::Body => body,
-            Phase::Linger => 0,
+            // The next tick may be imminent.
+            Phase::Linger => 1,
         };
         self.ticks > max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::task::Poll;
+
+    use tokio::time::advance;
+
+    use super::*;
+
+    async fn is_expired(timer: &mut ReadTimer, phase: Phase) -> bool {
+        poll_fn(|cx| Poll::Ready(timer.is_expired(cx, Some(phase)))).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn linger_lasts_a_whole_tick() {
+        let timeouts = ReadTimeouts::default();
+        let (mut timer, step) = (ReadTimer::new(timeouts), timeouts.tick / 10);
+        assert!(!is_expired(&mut timer, Phase::Idle).await);
+        // Just before the next tick.
+        advance(step * 9).await;
+        let mut steps = 0;
+        while !is_expired(&mut timer, Phase::Linger).await {
+            advance(step).await;
+            steps += 1;
+        }
+        assert!((10..=20).contains(&steps), "{steps}");
     }
 }

@@ -33,7 +33,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a client may send nothing.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const READ_TIMEOUTS: ReadTimeouts =
-    ReadTimeouts { tick: Duration::from_millis(50), head: 100, idle: 100, body: 20 };
+    ReadTimeouts { tick: Duration::from_millis(500), head: 10, idle: 10, body: 2 };
 
 /// Bytes of the answer at `/large`: more than anybody keeps for a client that does not read.
 const LARGE: usize = 8 << 20;
