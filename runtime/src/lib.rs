@@ -21,3 +21,11 @@ pub mod time_slice;
 pub mod unix;
 pub mod wake_batch;
 mod write_through;
+
+/// Held by tests that start a process, and by tests that need a descriptor to be closed: a child
+/// shares all descriptors until it executes its program.
+#[cfg(test)]
+fn exclude_forks() -> std::sync::MutexGuard<'static, ()> {
+    static FORKS: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    FORKS.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -101,6 +101,7 @@ mod tests {
             drop(open_lock(&inner.join("lock")).unwrap());
             return;
         }
+        let _forks = crate::exclude_forks();
         for umask in ["000", "022", "077"] {
             let dir = tempfile::tempdir().unwrap();
             let output = Command::new("sh")

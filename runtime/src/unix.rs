@@ -207,6 +207,7 @@ mod tests {
 
     #[test]
     fn socket_gets_mode_and_is_removed() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         for mode in [0o600, 0o660] {
@@ -231,6 +232,7 @@ mod tests {
 
     #[test]
     fn only_stale_sockets_are_replaced() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let first = UnixSocket::bind(&path, 0o600).unwrap();
@@ -301,6 +303,7 @@ mod tests {
 
     #[test]
     fn symlink_or_fifo_lock_is_refused() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let lock = dir.path().join("node.sock.lock");

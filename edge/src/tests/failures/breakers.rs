@@ -141,17 +141,21 @@ fn hung_endpoint_gets_single_probes() {
     run(async {
         for upstream in PROTOCOLS {
             let fixture = Fixture::new(Protocol::Http1, upstream, |_| {}, |forward| forward).await;
-            let flood = || join_all((0..500).map(|_| fixture.status("/never")));
-            let first = flood().await;
-            assert!(first.iter().all(|status| *status == 504), "{upstream:?}");
-            let started = fixture.servers.started.load(SeqCst) as u64;
-            while fixture.openings() < 4 {
-                flood().await;
+            // The number of admitted requests; on a slow machine the breaker opens during the first
+            // flood.
+            let flood = async || {
+                let statuses = join_all((0..500).map(|_| fixture.status("/never"))).await;
+                assert!(statuses.iter().all(|status| [503, 504].contains(status)), "{upstream:?}");
+                statuses.iter().filter(|status| **status == 504).count() as u64
+            };
+            let (first, opened) = (flood().await, fixture.openings());
+            assert!(opened >= 1, "{upstream:?}");
+            let mut probes = 0;
+            while fixture.openings() < opened + 3 {
+                probes += flood().await;
             }
-            // The first opening had no probe before it; one may be on its way.
-            let probes = fixture.servers.started.load(SeqCst) as u64 - started;
-            let openings = fixture.openings();
-            assert!((openings - 1..=openings).contains(&probes), "{probes} in {openings}");
+            assert_eq!(probes, fixture.openings() - opened, "each probe reopens the breaker");
+            assert!(fixture.servers.started.load(SeqCst) as u64 <= first + probes, "{upstream:?}");
         }
     });
 }
