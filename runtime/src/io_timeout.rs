@@ -67,7 +67,7 @@ impl IdleTimer {
             if !std::mem::take(&mut self.progressed) {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
-            // From now: only a pending poll gets here, so the deadline may be long past.
+            // Restart from now: the old deadline may be long past, as only pending polls see it.
             timer.reset_after(timeout);
         }
         Poll::Pending

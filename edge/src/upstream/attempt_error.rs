@@ -24,8 +24,8 @@ pub(super) enum Delivery {
     Unconnected,
     /// Nothing was written, or GOAWAY marked it as unprocessed (RFC 9113 §6.8).
     Unwritten,
-    /// The server closed a new connection gracefully, without accepting any request.
-    Declined,
+    /// A graceful GOAWAY marked even the connection's first request as unprocessed.
+    EarlyGoaway,
     /// The server refused it unprocessed (REFUSED_STREAM, RFC 9113 §8.7).
     Refused,
     /// The server may have processed it.

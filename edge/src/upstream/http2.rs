@@ -207,7 +207,7 @@ impl StreamGuard {
                 // GOAWAY may come before any response, so only the connection's first request
                 // shows whether the server accepts any.
                 if delivery == Delivery::Unwritten && is_closing && is_first {
-                    delivery = Delivery::Declined;
+                    delivery = Delivery::EarlyGoaway;
                 }
                 let was_used = self.0.has_responded.get() || is_closing;
                 let is_connection_error = !h2_error(&error).is_some_and(h2::Error::is_reset);

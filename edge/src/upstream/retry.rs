@@ -242,30 +242,24 @@ impl Upstreams {
             }
             return RetryAction::Stop;
         }
-        // A server that declines a connection may be reloading: another endpoint is preferred, but
-        // the last one gets more attempts.
-        let mut is_resent = is_stale || delivery == Delivery::Refused;
-        if !is_resent {
-            state.failures.endpoints.push(endpoint);
-            if delivery == Delivery::Declined
-                && !service.has_untried(&state.failures.endpoints, now)
-            {
-                state.failures.endpoints.pop();
-                is_resent = true;
-            }
-        }
         if is_stale {
             // The request itself may cause the close, so do not let it burn through the pool.
             state.reuse = Reuse::NewerThan(self.pools.opened());
         }
-        if is_resent {
+        if is_stale || delivery == Delivery::Refused {
             return state.resend(is_stale);
         }
+        state.failures.endpoints.push(endpoint);
         match delivery {
             Delivery::Unknown => {
                 let can_retry =
                     attempts.count <= service.retries_max && service.live().budget.withdraw(now);
                 if can_retry { RetryAction::Backoff } else { RetryAction::Stop }
+            }
+            // The last endpoint gets more attempts, because it may be reloading.
+            Delivery::EarlyGoaway if !service.has_untried(&state.failures.endpoints, now) => {
+                state.failures.endpoints.pop();
+                state.resend(false)
             }
             _ => RetryAction::Retry,
         }

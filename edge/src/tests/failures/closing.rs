@@ -12,10 +12,11 @@ use futures_util::future::join_all;
 use http::Method;
 use parking_lot::Mutex;
 
-use super::frames::{FrameServer, NO_ERROR};
+use super::frames::FrameServer;
 use super::servers::{BodyEnd, edge, fetch, request};
 use super::{PROTOCOLS, run};
 use crate::Protocol;
+use crate::tests::h2::wire::NO_ERROR;
 
 /// How a server closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,19 +4,7 @@ use std::collections::HashMap;
 use std::io::{BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const GOAWAY: u8 = 7;
-
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
-const ACK: u8 = 1;
-
-pub(super) const NO_ERROR: u32 = 0;
-pub(super) const INTERNAL_ERROR: u32 = 2;
-const REFUSED_STREAM: u32 = 7;
+use crate::tests::h2::wire::*;
 
 /// Every method returns `None` once the connection is closed.
 pub(super) struct FrameServer<'a> {
@@ -28,8 +16,8 @@ impl<'a> FrameServer<'a> {
     /// Reads the preface and sends the settings.
     pub(super) fn accept(stream: &'a TcpStream) -> Option<Self> {
         let mut server = Self { reader: BufReader::new(stream), bodies: HashMap::new() };
-        server.reader.read_exact(&mut [0; 24]).ok()?;
-        server.send(SETTINGS, 0, 0, &[])?;
+        server.reader.read_exact(&mut [0; PREFACE.len()]).ok()?;
+        server.send(&settings(&[]))?;
         Some(server)
     }
 
@@ -43,7 +31,7 @@ impl<'a> FrameServer<'a> {
             self.reader.read_exact(&mut payload).ok()?;
             let id = u32::from_be_bytes(id);
             match kind {
-                SETTINGS if flags == 0 => self.send(SETTINGS, ACK, 0, &[])?,
+                SETTINGS if flags == 0 => self.send(&frame(SETTINGS, ACK, 0, &[]))?,
                 DATA => self.bodies.entry(id).or_default().extend(payload),
                 _ => {}
             }
@@ -55,21 +43,19 @@ impl<'a> FrameServer<'a> {
 
     /// Sends `:status: 200`, and nothing more.
     pub(super) fn respond(&self, id: u32) -> Option<()> {
-        self.send(HEADERS, END_STREAM | END_HEADERS, id, &[0x88])
+        self.send(&headers(id, END_BOTH, &[0x88]))
     }
 
     pub(super) fn refuse(&self, id: u32) -> Option<()> {
-        self.send(RST_STREAM, 0, id, &REFUSED_STREAM.to_be_bytes())
+        self.send(&reset(id, REFUSED_STREAM))
     }
 
     pub(super) fn go_away(&self, last_stream: u32, code: u32) -> Option<()> {
-        self.send(GOAWAY, 0, 0, &[last_stream.to_be_bytes(), code.to_be_bytes()].concat())
+        self.send(&frame(GO_AWAY, 0, 0, &[last_stream.to_be_bytes(), code.to_be_bytes()].concat()))
     }
 
-    fn send(&self, kind: u8, flags: u8, id: u32, payload: &[u8]) -> Option<()> {
-        let length = (payload.len() as u32).to_be_bytes();
-        let frame = [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat();
+    fn send(&self, frame: &[u8]) -> Option<()> {
         let mut stream = *self.reader.get_ref();
-        stream.write_all(&frame).ok()
+        stream.write_all(frame).ok()
     }
 }

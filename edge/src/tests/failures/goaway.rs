@@ -6,9 +6,10 @@ use std::sync::{Arc, Barrier};
 
 use futures_util::future::join_all;
 
-use super::frames::{FrameServer, INTERNAL_ERROR, NO_ERROR};
+use super::frames::FrameServer;
 use super::run;
 use super::servers::{BodyEnd, edge, fetch, request};
+use crate::tests::h2::wire::{INTERNAL_ERROR, NO_ERROR};
 use crate::{Balance, Protocol};
 
 /// Runs `script` on each connection, with the connection's index. Also returns the connection
@@ -43,7 +44,7 @@ fn respond_to_all(server: &mut FrameServer<'_>) -> Option<()> {
 }
 
 /// Waits for the first request, and marks it as unprocessed.
-fn decline(server: &mut FrameServer<'_>, code: u32) -> Option<()> {
+fn early_goaway(server: &mut FrameServer<'_>, code: u32) -> Option<()> {
     server.next_request()?;
     server.go_away(0, code)
 }
@@ -80,7 +81,7 @@ fn goaway_before_first_response_resends() {
 #[test]
 fn only_endpoint_gets_another_connection() {
     let (address, connections) = serve(|index, server| match index {
-        0..3 => decline(server, NO_ERROR),
+        0..3 => early_goaway(server, NO_ERROR),
         _ => respond_to_all(server),
     });
     run(async {
@@ -93,7 +94,7 @@ fn only_endpoint_gets_another_connection() {
 #[test]
 fn endless_goaways_end_in_502() {
     for (code, expected) in [(NO_ERROR, 11), (INTERNAL_ERROR, 1)] {
-        let (address, connections) = serve(move |_, server| decline(server, code));
+        let (address, connections) = serve(move |_, server| early_goaway(server, code));
         run(async {
             let (edge, _drain) = edge(vec![address], Protocol::Http1, Protocol::Http2, |_| ());
             assert_eq!(post(edge).await, 502);
@@ -105,7 +106,7 @@ fn endless_goaways_end_in_502() {
 #[test]
 fn endpoint_accepting_nothing_is_ejected() {
     for code in [NO_ERROR, INTERNAL_ERROR] {
-        let (closing, connections) = serve(move |_, server| decline(server, code));
+        let (closing, connections) = serve(move |_, server| early_goaway(server, code));
         let (healthy, _) = serve(|_, server| respond_to_all(server));
         run(async {
             let endpoints = vec![closing, healthy];

@@ -13,7 +13,7 @@ mod refusals;
 mod requests;
 mod stalls;
 mod streams;
-mod wire;
+pub(super) mod wire;
 
 use std::collections::BTreeSet;
 

@@ -1,33 +1,34 @@
 //! Builds raw HTTP/2 frames (RFC 9113 §4.1, §6) and HPACK fields (RFC 7541 §5, §6), including
 //! invalid ones.
 
-pub(super) const DATA: u8 = 0x0;
-pub(super) const HEADERS: u8 = 0x1;
+pub(crate) const DATA: u8 = 0x0;
+pub(crate) const HEADERS: u8 = 0x1;
 pub(super) const PRIORITY: u8 = 0x2;
 pub(super) const RESET: u8 = 0x3;
-pub(super) const SETTINGS: u8 = 0x4;
+pub(crate) const SETTINGS: u8 = 0x4;
 pub(super) const PUSH: u8 = 0x5;
 pub(super) const PING: u8 = 0x6;
-pub(super) const GO_AWAY: u8 = 0x7;
+pub(crate) const GO_AWAY: u8 = 0x7;
 pub(super) const WINDOW: u8 = 0x8;
 pub(super) const CONTINUATION: u8 = 0x9;
 /// An unassigned frame type.
 pub(super) const UNKNOWN: u8 = 0x16;
 
-pub(super) const ACK: u8 = 0x1;
-pub(super) const END_STREAM: u8 = 0x1;
+pub(crate) const ACK: u8 = 0x1;
+pub(crate) const END_STREAM: u8 = 0x1;
 pub(super) const END_HEADERS: u8 = 0x4;
 /// A head that is whole, and all of its request.
-pub(super) const END_BOTH: u8 = END_STREAM | END_HEADERS;
+pub(crate) const END_BOTH: u8 = END_STREAM | END_HEADERS;
 pub(super) const PADDED: u8 = 0x8;
 pub(super) const WITH_PRIORITY: u8 = 0x20;
 
-pub(super) const NO_ERROR: u32 = 0x0;
+pub(crate) const NO_ERROR: u32 = 0x0;
 pub(super) const PROTOCOL: u32 = 0x1;
+pub(crate) const INTERNAL_ERROR: u32 = 0x2;
 pub(super) const FLOW_CONTROL: u32 = 0x3;
 pub(super) const STREAM_CLOSED: u32 = 0x5;
 pub(super) const FRAME_SIZE: u32 = 0x6;
-pub(super) const REFUSED_STREAM: u32 = 0x7;
+pub(crate) const REFUSED_STREAM: u32 = 0x7;
 pub(super) const CANCEL: u32 = 0x8;
 pub(super) const COMPRESSION: u32 = 0x9;
 pub(super) const ENHANCE_YOUR_CALM: u32 = 0xb;
@@ -40,7 +41,7 @@ pub(super) const MAX_FRAME_SIZE: u16 = 0x5;
 pub(super) const LIST_SIZE: u16 = 0x6;
 
 /// The client preface.
-pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// What pings carry here.
 pub(super) const PING_PAYLOAD: [u8; 8] = *b"tollgate";
@@ -51,12 +52,12 @@ pub(super) const FRAME_BYTES: usize = 16 * 1024;
 /// The exclusive dependency flag.
 pub(super) const EXCLUSIVE: u32 = 1 << 31;
 
-pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-pub(super) fn headers(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
+pub(crate) fn headers(stream: u32, flags: u8, block: &[u8]) -> Vec<u8> {
     frame(HEADERS, flags, stream, block)
 }
 
@@ -92,11 +93,11 @@ pub(super) fn priority(stream: u32, on: u32, weight: u8) -> Vec<u8> {
     frame(PRIORITY, 0, stream, &dependency(on, weight))
 }
 
-pub(super) fn reset(stream: u32, code: u32) -> Vec<u8> {
+pub(crate) fn reset(stream: u32, code: u32) -> Vec<u8> {
     frame(RESET, 0, stream, &code.to_be_bytes())
 }
 
-pub(super) fn settings(all: &[(u16, u32)]) -> Vec<u8> {
+pub(crate) fn settings(all: &[(u16, u32)]) -> Vec<u8> {
     let one = |(name, value): &(u16, u32)| [&name.to_be_bytes()[..], &value.to_be_bytes()].concat();
     frame(SETTINGS, 0, 0, &all.iter().flat_map(one).collect::<Vec<_>>())
 }
