@@ -22,6 +22,15 @@ use crate::types::NodeId;
 /// Longest wait for a new leader.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long a change is retried while no leader answers. An election takes well under a second.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Interval between attempts at a change.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Longest wait for this node to apply what an unanswered attempt may have committed.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Interval for polling the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -120,24 +129,68 @@ impl ClusterChange {
     }
 }
 
-/// Makes a change locally, or forwards it to the leader.
+/// Makes a change locally, or forwards it to the leader. Retries during an election, which is safe
+/// because every change is idempotent.
 pub(super) async fn submit_change(
     node: &NodeInner,
-    submit_change: ClusterChange,
+    change: ClusterChange,
 ) -> Result<(), ChangeError> {
     if node.is_removed() {
         return Err(ChangeError::Refused(node.removal_message()));
     }
     let running = node.running().ok_or(ChangeError::NoResponse)?;
-    if let Ok(result) = apply(&running, &submit_change).await {
+    let deadline = node.clock.monotonic().plus(RETRY_TIMEOUT);
+    let mut result = attempt_change(node, &running, &change).await;
+    if result != Err(ChangeError::NoResponse) {
+        return result;
+    }
+    while result == Err(ChangeError::NoResponse) && node.clock.monotonic() < deadline {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        result = attempt_change(node, &running, &change).await;
+    }
+    match result {
+        // If only a response was lost, the retry is refused because the change is already made.
+        Err(ChangeError::Refused(_)) if wait_change_applied(&running, &change).await => Ok(()),
+        // The unanswered attempt may have removed this node, which then gets no more entries.
+        Err(ChangeError::Refused(reason)) if reason == NOT_A_MEMBER => Err(ChangeError::NoResponse),
+        result => result,
+    }
+}
+
+async fn attempt_change(
+    node: &NodeInner,
+    running: &RunningGroups,
+    change: &ClusterChange,
+) -> Result<(), ChangeError> {
+    if let Ok(result) = apply(running, change).await {
         return result.map_err(ChangeError::Refused);
     }
-    let request = submit_change.to_message(running.cluster, running.id);
+    let request = change.to_message(running.cluster, running.id);
     match bootstrap::request_change(&node.peers, &node.local(), &request).await {
         Some(refused) if refused.is_empty() => Ok(()),
         Some(refused) => Err(ChangeError::Refused(refused)),
         None => Err(ChangeError::NoResponse),
     }
+}
+
+/// Waits until this node has applied a change of members; false if that takes too long.
+async fn wait_change_applied(running: &RunningGroups, change: &ClusterChange) -> bool {
+    let (name, should_be_known) = match change {
+        ClusterChange::Invite(name) => (name, true),
+        ClusterChange::Remove(name) => (name, false),
+        // A transfer to the current leader succeeds, so its refusal has another cause.
+        ClusterChange::Lead { .. } => return false,
+    };
+    let is_known = || {
+        let spec = running.membership.spec();
+        spec.by_name(name).is_some() || spec.invited().contains(name)
+    };
+    let applied = async {
+        while is_known() != should_be_known {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(APPLY_TIMEOUT, applied).await.is_ok()
 }
 
 /// Handles a change forwarded by another node.

@@ -9,6 +9,8 @@ mod admission;
 mod backup;
 mod bootstrap;
 #[cfg(test)]
+mod change_tests;
+#[cfg(test)]
 mod cluster_tests;
 mod conflicts;
 mod data_dir;
