@@ -13,6 +13,10 @@ use crate::process::{Process, Signal};
 use crate::rls::RateLimitServiceClient;
 use crate::startup::{self, Addresses};
 use crate::tollgate::ADMIN_SOCKET_VARIABLE;
+use crate::wait::{self, Probe};
+
+/// Far above the time that members need to catch up.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// For connecting, and for one call on the typed client.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -152,5 +156,22 @@ impl Node {
         let endpoint = endpoint.connect_timeout(CALL_TIMEOUT).timeout(CALL_TIMEOUT);
         let channel = endpoint.connect().await.with_context(|| self.process.log_tail())?;
         Ok(RateLimitServiceClient::new(channel))
+    }
+
+    /// Removes a member. Retries as an operator would: on a busy machine the other members may
+    /// lag for a moment, and then the removal is refused.
+    ///
+    /// # Errors
+    /// When it is refused for too long.
+    pub async fn remove_member(&self, name: &str) -> anyhow::Result<()> {
+        let unknown = format!("no member is called {name}");
+        wait::until(&format!("the removal of {name}"), REMOVAL_TIMEOUT, async || {
+            match self.run_json(&["cluster", "remove", name, "--yes"]) {
+                Ok(_) => Probe::Ready(()),
+                Err(error) if error.to_string().contains(&unknown) => Probe::Ready(()),
+                Err(error) => Probe::NotYet(format!("{error:#}")),
+            }
+        })
+        .await
     }
 }

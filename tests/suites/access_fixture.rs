@@ -187,7 +187,7 @@ impl AccessFixture {
         let node = cluster.nodes().first().context("no node")?;
         let cluster_credentials = Credentials::create(|arguments| node.run_json(arguments))?;
         let single_credentials = Credentials::create(|arguments| single.run_json(arguments))?;
-        node.run_json(&["cluster", "remove", "c", "--yes"])?;
+        node.remove_member("c").await?;
         cluster.stop("c").await?;
         cluster.wait_members(&["a", "b"]).await?;
         Ok(Self { cluster, single, folder: dir, cluster_credentials, single_credentials })

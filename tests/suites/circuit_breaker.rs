@@ -15,6 +15,9 @@ use tollgate_tests::wait::{self, Probe};
 /// Wait timeout, sized for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Unanswered requests at which [`load`] pauses.
+const IN_FLIGHT_MAX: usize = 40;
+
 /// A node that forwards everything to one service with these keys.
 async fn node(servers: &[SocketAddr], keys: &str) -> anyhow::Result<Tollgate> {
     let endpoints: Vec<_> = servers.iter().map(SocketAddr::to_string).collect();
@@ -104,7 +107,8 @@ async fn hung_upstream_gets_only_probes() -> anyhow::Result<()> {
     wait_ok(edge, TIMEOUT).await
 }
 
-/// Sends a thousand requests a second for ten seconds.
+/// Sends 10,000 requests, at most a thousand a second. A busy machine takes longer, instead of
+/// queueing requests until they time out.
 async fn load(edge: SocketAddr) -> anyhow::Result<usize> {
     let (mut clients, mut failed) = (JoinSet::new(), 0);
     let mut ticks = interval(Duration::from_millis(10));
@@ -113,6 +117,11 @@ async fn load(edge: SocketAddr) -> anyhow::Result<usize> {
         ticks.tick().await;
         (0..10).for_each(|_| drop(clients.spawn(async move { status(edge).await })));
         while let Some(result) = clients.try_join_next() {
+            failed += usize::from(result?? != 200);
+        }
+        while clients.len() > IN_FLIGHT_MAX
+            && let Some(result) = clients.join_next().await
+        {
             failed += usize::from(result?? != 200);
         }
     }

@@ -1,6 +1,7 @@
 //! Nodes on both sides of a cluster fault report it, in the log and in `status`.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -38,6 +39,16 @@ async fn wait_trouble(cluster: &Cluster, name: &str, text: &str) -> anyhow::Resu
             Ok(status) if status["troubles"].to_string().contains(text) => Probe::Ready(status),
             Ok(status) => Probe::NotYet(status.to_string()),
             Err(error) => Probe::NotYet(format!("{error:#}")),
+        }
+    })
+    .await
+}
+
+async fn wait_metric(admin: SocketAddr, series: &str, expected: u64) -> anyhow::Result<()> {
+    wait::until(&format!("{series} {expected}"), REPORT_TIMEOUT, async || {
+        match http::get(admin, "/metrics", &[]).await.map(|page| page.metric(series)) {
+            Ok(Some(value)) if value == expected => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
         }
     })
     .await
@@ -122,10 +133,11 @@ async fn lone_survivor_suggests_recovery() -> anyhow::Result<()> {
     let late =
         cluster.run_json("c", &["cluster", "status", "--exit-code"]).err().context("whole")?;
     ensure!(late.to_string().contains("exit status: 10"), "{late:#}");
-    let metrics = http::get(cluster.node("c")?.addresses().admin, "/metrics", &[]).await?;
-    let metrics = metrics.text();
-    let mut led = metrics.lines().filter(|line| line.starts_with("tollgate_raft_has_leader{"));
-    ensure!(led.clone().count() == 4 && led.all(|line| line.ends_with(" 0")), "{metrics}");
+    // The advice comes with the first group that loses its leader, and the others follow.
+    let admin = cluster.node("c")?.addresses().admin;
+    for group in 0..=3 {
+        wait_metric(admin, &format!("tollgate_raft_has_leader{{group=\"{group}\"}}"), 0).await?;
+    }
     wait_logged(cluster.node("c")?.process(), "cluster_majority_lost", advice).await?;
     // New incarnations cannot join, and report where the counters are.
     let _launched = launch(&cluster, &["a", "b"])?;

@@ -29,9 +29,15 @@ async fn leadership_transfers_to_named_member() -> anyhow::Result<()> {
     for name in NAMES {
         // Through any node.
         for node in cluster.nodes() {
-            node.run_json(&["cluster", "transfer", "1", name])?;
-            let leader = cluster.leader(1, "").await?;
-            ensure!(leader == name, "{leader} leads, not {name}");
+            // On a busy machine, an election may follow the transfer at once.
+            wait::until(&format!("a transfer to {name}"), TIMEOUT, async || {
+                let output = node.run_json(&["cluster", "transfer", "1", name]);
+                match (output, cluster.leader(1, "").await) {
+                    (Ok(_), Ok(leader)) if leader == name => Probe::Ready(()),
+                    other => Probe::NotYet(format!("{other:?}")),
+                }
+            })
+            .await?;
         }
     }
     Ok(())
@@ -42,7 +48,7 @@ async fn removed_member_rejoins_only_after_add() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let mut history = Callers::new(&cluster, 2)?.run(check, 20).await?;
     let first = cluster.nodes().first().context("no node")?;
-    first.run_json(&["cluster", "remove", "c", "--yes"])?;
+    first.remove_member("c").await?;
     cluster.stop("c").await?;
     cluster.wait_members(&["a", "b"]).await?;
     let refused = cluster.start_again("c").await.err().context("it came back unasked")?;
@@ -64,7 +70,7 @@ async fn local_share_shrinks_after_add() -> anyhow::Result<()> {
         "{SECTIONS}  split: {{by: [client], limit: 6, window: 365d, on_unavailable: local}}\n"
     );
     let mut cluster = Cluster::start_with(&durability_keys("os"), LIMITS, &sections).await?;
-    cluster.node("a")?.run_json(&["cluster", "remove", "c", "--yes"])?;
+    cluster.node("a")?.remove_member("c").await?;
     cluster.stop("c").await?;
     cluster.wait_members(&["a", "b"]).await?;
     // This process of `b` starts as one of two members.

@@ -57,18 +57,6 @@ async fn wait_status(node: &Node, key: &str, expected: u64) -> anyhow::Result<()
     .await
 }
 
-/// Removes c. Under load the others may seem to be behind for a moment, and then it is refused.
-async fn remove(by: &Node) -> anyhow::Result<()> {
-    wait::until("a removal", PROPAGATION_TIMEOUT, async || {
-        match by.run_json(&["cluster", "remove", "c", "--yes"]) {
-            Ok(_) => Probe::Ready(()),
-            Err(error) if error.to_string().contains("no member is called c") => Probe::Ready(()),
-            Err(error) => Probe::NotYet(format!("{error:#}")),
-        }
-    })
-    .await
-}
-
 async fn wait_not_ready(node: &Node, words: &str) -> anyhow::Result<()> {
     wait::until("a node that is not ready", PROPAGATION_TIMEOUT, async || {
         match http::get(node.addresses().admin, "/readyz", &[]).await {
@@ -110,7 +98,7 @@ async fn removed_member_is_refused_until_added() -> anyhow::Result<()> {
     }
     let callers = Callers::with_timeout(&cluster, "c", 2, CALL_TIMEOUT)?.in_background(check);
     callers.wait_calls(CALLS).await?;
-    remove(cluster.node("a")?).await?;
+    cluster.node("a")?.remove_member("c").await?;
     let removed = cluster.node("c")?;
     wait_not_ready(removed, ADD).await?;
     wait_logged(removed.process(), "cluster_removed_this_node", ADD).await?;

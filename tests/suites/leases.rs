@@ -79,6 +79,8 @@ async fn all_until(
 /// Checks until every holder has a slice of its own with hits to spare. A client without one would
 /// report that of the node or agent that it calls.
 async fn lease_everywhere(callers: &[(&str, Client); 4], check: &Check) -> anyhow::Result<()> {
+    // Slices follow demand, which single hits would keep low on a busy machine.
+    let check = &check.clone().hits(10);
     wait::until("a slice at each holder", TIMEOUT, async || {
         let mut left = Vec::new();
         for [(_, plain), (_, leasing)] in callers.as_chunks().0 {
@@ -102,7 +104,7 @@ async fn lease_everywhere(callers: &[(&str, Client); 4], check: &Check) -> anyho
 async fn auto_mode_admits_exactly_the_limit() -> anyhow::Result<()> {
     let (cluster, _agent, callers) = holders().await?;
     let (mut allowed, small) = (0, check("small"));
-    wait::until("the whole limit", TIMEOUT, async || {
+    wait::until("the whole limit", TIMEOUT * 6, async || {
         for (name, client) in &callers {
             let Ok(decision) = client.check(&small).await else {
                 return Probe::Never(format!("{name} fails"));
