@@ -31,7 +31,7 @@ const CHECKS: [Stage; 6] = [
     Stage { name: "clippy", about: "lints, warnings are errors", run: clippy },
     Stage { name: "deny", about: "licences, bans and sources of dependencies", run: deny },
     Stage { name: "advisories", about: "known faults of dependencies", run: advisories },
-    Stage { name: "build", about: "the test programs", run: build },
+    Stage { name: "build", about: "the test programs, and their tools", run: build },
 ];
 
 const TESTS: [Stage; 2] = [
@@ -204,9 +204,15 @@ fn toolchain_mismatch(workspace: &Workspace) -> Result<Option<Skip>> {
     Ok((!is_pinned).then(|| Skip { name: format!("rustc {pinned}, as releases have it"), reason }))
 }
 
-fn build(_workspace: &Workspace) -> Result<Option<String>> {
-    test::build()?;
-    process::run(cargo().args(["test", "--workspace", "--locked", "--no-run"])).map(|()| None)
+/// The tools are downloaded meanwhile. If the tests had to wait for them, `doc` would lock the
+/// target directory first.
+fn build(workspace: &Workspace) -> Result<Option<String>> {
+    thread::scope(|scope| {
+        let tools = scope.spawn(|| test::install_tools(workspace));
+        test::build()?;
+        process::run(cargo().args(["test", "--workspace", "--locked", "--no-run"]))?;
+        tools.join().unwrap_or_else(|panic| resume_unwind(panic)).map(|_| None)
+    })
 }
 
 fn test(workspace: &Workspace) -> Result<Option<String>> {

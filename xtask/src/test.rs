@@ -3,6 +3,7 @@
 //! The tests start real processes; they find them through the environment that is set here and
 //! never search for them. Arguments go to `cargo test` as they are.
 
+use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -25,7 +26,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
 /// Runs the tests; the caller clears the log of skips before and reads it after.
 pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
     let vectors = vectors()?;
-    let envoy = setup::envoy(workspace)?;
+    let tools = install_tools(workspace)?;
     build()?;
     let mut tests = cargo();
     tests.arg("test");
@@ -34,22 +35,9 @@ pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
     }
     tests.arg("--locked").args(args);
     tests
-        .env("TOLLGATE_ENVOY", envoy)
         .env("TOLLGATE_BIN", binary(workspace, "debug", "tollgate"))
         .env("TOLLGATE_SKIP_LOG", skips::log(workspace))
-        .envs(test_tools::variables(workspace));
-    if let Some(python) = setup::python(workspace) {
-        tests.env("TOLLGATE_PYTHON", python);
-    }
-    if let Some(proxies) = setup::proxies(workspace) {
-        tests.env("TOLLGATE_PROXIES", proxies);
-    }
-    if let Some(envoy) = setup::older_envoy(workspace) {
-        tests.env("TOLLGATE_OLDER_ENVOY", envoy);
-    }
-    if let Some(caddy) = setup::older_caddy(workspace) {
-        tests.env("TOLLGATE_OLDER_CADDY", caddy);
-    }
+        .envs(tools);
     if let Some(vectors) = vectors {
         tests.env("TOLLGATE_VECTORS", vectors);
     }
@@ -59,6 +47,19 @@ pub(crate) fn run_tests(workspace: &Workspace, args: &[String]) -> Result<()> {
     }
     let (outcome, output) = process::run_tee(&mut tests)?;
     outcome.map_err(|error| anyhow!("{error:#}{}", failures::summarize(&output)))
+}
+
+/// Installs the tools that the tests run, and returns the variables that name them.
+pub(crate) fn install_tools(workspace: &Workspace) -> Result<Vec<(&'static str, OsString)>> {
+    let tools = [
+        ("TOLLGATE_ENVOY", Some(setup::envoy(workspace)?)),
+        ("TOLLGATE_PYTHON", setup::python(workspace)),
+        ("TOLLGATE_PROXIES", setup::proxies(workspace)),
+        ("TOLLGATE_OLDER_ENVOY", setup::older_envoy(workspace)),
+        ("TOLLGATE_OLDER_CADDY", setup::older_caddy(workspace)),
+    ];
+    let found = tools.into_iter().filter_map(|(variable, path)| Some((variable, path?.into())));
+    Ok(found.chain(test_tools::variables(workspace)).collect())
 }
 
 /// Builds these test targets of the whole workspace, so that dependencies have the features of
