@@ -141,8 +141,8 @@ impl Reloader {
         let issues = report.issues().len() + report.omitted();
         let refused = (content, report.to_string());
         if self.refused.as_ref() != Some(&refused) {
-            log_rejected(issues, &refused.1, self.node.decider.active().is_loaded());
             self.node.status.reject(&refused.1, self.node.clock.wall());
+            log_rejected(issues, &refused.1, self.node.decider.active().is_loaded());
             self.refused = Some(refused);
         }
         ReloadOutcome::Stable

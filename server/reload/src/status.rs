@@ -1,6 +1,7 @@
 //! Configuration status: what is active, since when, and the last load error.
 //!
 //! One writer, many readers; mirrored in the metrics. It does not hold the configuration itself.
+//! A load is counted after its status is stored, so a reader that saw the count sees the status.
 
 use std::sync::Arc;
 
@@ -119,8 +120,6 @@ impl ConfigStatus {
 
     /// Records a successful load.
     pub(crate) fn accept(&self, hash: u64, at: Wall) {
-        metrics::config_accepted(at);
-        metrics::set_config_hash(hash);
         let before = self.snapshot();
         self.shared.store(Arc::new(StatusSnapshot {
             hash,
@@ -129,6 +128,8 @@ impl ConfigStatus {
             error: None,
             ..StatusSnapshot::clone(&before)
         }));
+        metrics::set_config_hash(hash);
+        metrics::config_accepted(at);
     }
 
     /// Updates the active hash without counting a load.
@@ -140,13 +141,13 @@ impl ConfigStatus {
 
     /// Records a failed load.
     pub(crate) fn reject(&self, report: &str, at: Wall) {
-        metrics::config_rejected();
         let before = self.snapshot();
         self.shared.store(Arc::new(StatusSnapshot {
             loads_failed: before.loads_failed + 1,
             error: Some(FailedLoad { at, report: truncate(report) }),
             ..StatusSnapshot::clone(&before)
         }));
+        metrics::config_rejected();
     }
 
     /// Clears the error: the files match the active configuration again.

@@ -159,19 +159,20 @@ pub(crate) fn set_ledger(totals: &Totals) {
     counter!(RESERVATIONS_ENDED).absolute(totals.reservations_expired);
 }
 
-/// A configuration has been applied.
+/// A configuration has been applied. The counter comes last: scripts wait for it, and then read
+/// the gauges.
 pub fn config_accepted(at: Wall) {
-    counter!(CONFIG_LOADS, "result" => "ok").increment(1);
     // Exported from the start, so that an alert on its increase works.
     counter!(CONFIG_LOADS, "result" => "failed").increment(0);
     gauge!(CONFIG_LOADED_AT).set((at.as_nanos() / NANOS_PER_SECOND) as f64);
     gauge!(CONFIG_SUCCESS).set(1.0);
+    counter!(CONFIG_LOADS, "result" => "ok").increment(1);
 }
 
 /// A configuration has been refused.
 pub fn config_rejected() {
-    counter!(CONFIG_LOADS, "result" => "failed").increment(1);
     gauge!(CONFIG_SUCCESS).set(0.0);
+    counter!(CONFIG_LOADS, "result" => "failed").increment(1);
 }
 
 /// The files match the active configuration again.

@@ -345,9 +345,9 @@ impl Client {
         };
         let result = if accepted > 0 { XdsResponse::Partial } else { XdsResponse::Rejected };
         metrics::count_xds_response(result);
-        log_refused(&refused, is_loaded);
         let detail = report.to_string();
         self.status.reject(&detail, self.clock.wall());
+        log_refused(&refused, is_loaded);
         Verdict::Refused { detail }
     }
 
