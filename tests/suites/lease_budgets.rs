@@ -208,7 +208,7 @@ async fn failing_holders_never_exceed_limits() -> anyhow::Result<()> {
     scene.agents[1].process.signal(Signal::Continue)?;
     scene.run_for(1.0).await?;
     // Stopped within a term, and across an election.
-    let leader = scene.cluster.nodes()[0].leader(1)?.context("no leader")?;
+    let leader = scene.cluster.leader(1, "").await?;
     scene.agents[0].process.signal(Signal::Stop)?;
     scene.callers[3].signal(Signal::Stop)?;
     scene.cluster.kill(&leader)?;
