@@ -16,6 +16,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 
+use crate::wait::{self, Probe};
+
 /// For connecting and the whole exchange; a peer that needs longer hangs.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -76,6 +78,23 @@ pub async fn get(
     headers: &[(&str, &str)],
 ) -> anyhow::Result<HttpResponse> {
     send(address, Method::GET, path, headers, Bytes::new()).await
+}
+
+/// Waits until `/metrics` of an admin listener has this line.
+///
+/// # Errors
+/// When the bound is over, with the last values of that metric.
+pub async fn wait_metric(admin: SocketAddr, line: &str, bound: Duration) -> anyhow::Result<()> {
+    let name = line.split(['{', ' ']).next().unwrap_or_default();
+    wait::until(line, bound, async || match get(admin, "/metrics", &[]).await {
+        Ok(response) => {
+            let text = response.text();
+            let found: Vec<_> = text.lines().filter(|found| found.starts_with(name)).collect();
+            if found.contains(&line) { Probe::Ready(()) } else { Probe::NotYet(found.join("; ")) }
+        }
+        Err(error) => Probe::NotYet(format!("{error:#}")),
+    })
+    .await
 }
 
 /// Sends a POST with the given headers and body.

@@ -1,7 +1,6 @@
 //! Nodes on both sides of a cluster fault report it, in the log and in `status`.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -39,16 +38,6 @@ async fn wait_trouble(cluster: &Cluster, name: &str, text: &str) -> anyhow::Resu
             Ok(status) if status["troubles"].to_string().contains(text) => Probe::Ready(status),
             Ok(status) => Probe::NotYet(status.to_string()),
             Err(error) => Probe::NotYet(format!("{error:#}")),
-        }
-    })
-    .await
-}
-
-async fn wait_metric(admin: SocketAddr, series: &str, expected: u64) -> anyhow::Result<()> {
-    wait::until(&format!("{series} {expected}"), REPORT_TIMEOUT, async || {
-        match http::get(admin, "/metrics", &[]).await.map(|page| page.metric(series)) {
-            Ok(Some(value)) if value == expected => Probe::Ready(()),
-            other => Probe::NotYet(format!("{other:?}")),
         }
     })
     .await
@@ -136,7 +125,8 @@ async fn lone_survivor_suggests_recovery() -> anyhow::Result<()> {
     // The advice comes with the first group that loses its leader, and the others follow.
     let admin = cluster.node("c")?.addresses().admin;
     for group in 0..=3 {
-        wait_metric(admin, &format!("tollgate_raft_has_leader{{group=\"{group}\"}}"), 0).await?;
+        let line = format!("tollgate_raft_has_leader{{group=\"{group}\"}} 0");
+        http::wait_metric(admin, &line, REPORT_TIMEOUT).await?;
     }
     wait_logged(cluster.node("c")?.process(), "cluster_majority_lost", advice).await?;
     // New incarnations cannot join, and report where the counters are.

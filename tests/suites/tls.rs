@@ -101,17 +101,7 @@ async fn expect_decisions(envoy: &Envoy) -> anyhow::Result<()> {
 
 /// Waits for a line of the node's metrics.
 async fn wait_metric(node: &Tollgate, line: &str) -> anyhow::Result<()> {
-    wait::until(line, TIMEOUT, async || match node.admin_get("/metrics").await {
-        Ok(response) if response.text().lines().any(|found| found == line) => Probe::Ready(()),
-        Ok(response) => {
-            let name = line.split('{').next().unwrap_or_default();
-            let text = response.text();
-            let found: Vec<_> = text.lines().filter(|line| line.starts_with(name)).collect();
-            Probe::NotYet(format!("{found:?}"))
-        }
-        Err(error) => Probe::NotYet(format!("{error:#}")),
-    })
-    .await
+    tollgate_tests::http::wait_metric(node.admin_addr(), line, TIMEOUT).await
 }
 
 #[tokio::test]

@@ -133,16 +133,7 @@ impl XdsNode {
 
     /// Waits for a line of the metrics.
     pub(crate) async fn expect_metric(&self, line: &str) -> anyhow::Result<()> {
-        wait::until(line, TIMEOUT, async || match http::get(self.admin, "/metrics", &[]).await {
-            Ok(response) if response.text().lines().any(|found| found == line) => Probe::Ready(()),
-            Ok(response) => {
-                let page = response.text();
-                let ours = page.lines().filter(|line| line.contains("xds"));
-                Probe::NotYet(ours.collect::<Vec<_>>().join("; "))
-            }
-            Err(error) => Probe::NotYet(format!("{error:#}")),
-        })
-        .await
+        http::wait_metric(self.admin, line, TIMEOUT).await
     }
 
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {

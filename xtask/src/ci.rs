@@ -204,8 +204,8 @@ fn toolchain_mismatch(workspace: &Workspace) -> Result<Option<Skip>> {
     Ok((!is_pinned).then(|| Skip { name: format!("rustc {pinned}, as releases have it"), reason }))
 }
 
-/// The tools are downloaded meanwhile. If the tests had to wait for them, `doc` would lock the
-/// target directory first.
+/// Installs the tests' tools during the build. If `test` installed them, `doc` would take the lock
+/// on the target directory meanwhile, and the tests would wait for it.
 fn build(workspace: &Workspace) -> Result<Option<String>> {
     thread::scope(|scope| {
         let tools = scope.spawn(|| test::install_tools(workspace));
