@@ -108,6 +108,13 @@ impl Validator<'_> {
             Action::Redirect(self.redirect(&key_path.key("redirect"), redirect, matches))
         } else if let Some(answer) = &raw.answer {
             Action::Reply(self.reply(&key_path.key("answer"), answer))
+        } else if raw.require == "deny" {
+            // The edge decides only on routes with an action. Without one, it would return 404
+            // and log no denial.
+            Action::Reply(DirectResponse {
+                status: StatusCode::FORBIDDEN,
+                body: String::new().into(),
+            })
         } else {
             Action::None
         }
