@@ -71,6 +71,15 @@ fn used(fixture: &Fixture, query: &str) -> Vec<(u32, u32)> {
 }
 
 #[test]
+fn usage_finds_user_counted_as_client() {
+    let fixture = fixture();
+    spend(&fixture, "plan", "user:ann", None, 3);
+    spend(&fixture, "plan", "user:anna", None, 1);
+    spend(&fixture, "plan", "ann", None, 2);
+    assert_eq!(used(&fixture, "user=ann"), [(10, 7)]);
+}
+
+#[test]
 fn counters_use_key_and_tier_quotas() {
     let fixture = fixture();
     create_key(&fixture, "tiered", Some("large"), None);

@@ -71,6 +71,16 @@ impl Api {
         };
         let mut limits: Vec<_> = single_key.iter().zip(found).map(row).collect();
         limits.extend(multi_key.into_iter().flat_map(live));
+        if fact == LimitAttribute::User {
+            // A limit by client counts a user without a client under this name.
+            let as_client = format!("user:{name}");
+            for charged in personal {
+                let key = charged.by.iter().find(|(_, by)| *by == LimitAttribute::Client);
+                if let Some((key, _)) = key.filter(|_| !counts(&charged)) {
+                    limits.extend(self.live_usage(charged, Some((key, &as_client)), tier));
+                }
+            }
+        }
         let (client, user) = match fact {
             LimitAttribute::User => (None, Some(name.to_owned())),
             _ => (Some(name.to_owned()), None),
