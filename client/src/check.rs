@@ -17,10 +17,15 @@ use tollgate_proto::v1::subject::Kind;
 /// # let _ = (check, keyed, hurried);
 /// ```
 ///
-/// Nothing is validated here: a node answers what is malformed with
-/// [`Reason::BadRequest`](crate::Reason::BadRequest), and says which field it is. So does a
-/// [`Fake`](crate::testing::Fake). Unless configured otherwise a node takes values of up to 8 KiB,
-/// keys and domains of up to 256 bytes, 100 descriptors, and 32 entries in each.
+/// This type validates nothing. A node or a [`Fake`](crate::testing::Fake) rejects a malformed
+/// check with [`Reason::BadRequest`](crate::Reason::BadRequest) and names the field.
+///
+/// | bound of a node | default |
+/// |---|---|
+/// | length of a value | 8 KiB |
+/// | length of a key or domain | 256 bytes |
+/// | descriptors per check | 100 |
+/// | entries per descriptor | 32 |
 #[derive(Clone, Debug, PartialEq)]
 pub struct Check {
     pub(crate) request: v1::CheckRequest,
@@ -29,8 +34,7 @@ pub struct Check {
 }
 
 impl Check {
-    /// Checks a limit of `tollgate.yaml` by its name. An unknown name is an error, so that nothing
-    /// passes for want of a limit.
+    /// Checks a named limit of `tollgate.yaml`. An unknown name is an error.
     pub fn limit(name: impl Into<String>) -> Self {
         Self::from_kind(Kind::Limit(v1::NamedLimit {
             name: name.into(),
@@ -38,7 +42,7 @@ impl Check {
         }))
     }
 
-    /// Checks descriptors of a domain, as a rate-limit file has them. At least one.
+    /// Checks one or more descriptors against the rate-limit file of a domain.
     pub fn descriptors(
         domain: impl Into<String>,
         descriptors: impl IntoIterator<Item = Descriptor>,
@@ -58,9 +62,9 @@ impl Check {
         Self { request, timeout: None, hold_for: None }
     }
 
-    /// Gives the value of a key that the limit counts by. Each key of the limit needs one, and no
-    /// other key may have one. Descriptors have their entries already: there it adds an entry to
-    /// the last of them.
+    /// Sets the value of a key that the limit counts by. Each key of the limit needs a value, and
+    /// other keys are rejected. For a descriptor check, this appends an entry to the last
+    /// descriptor.
     #[must_use]
     pub fn value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         let (key, value) = (key.into(), value.into());
@@ -76,33 +80,35 @@ impl Check {
         self
     }
 
-    /// How many hits it stands for. Default 1; 0 peeks without spending; at most 1 000 000 000.
+    /// Sets the number of hits. Default 1; range 0 to 1 000 000 000. A check of 0 hits is a peek.
     #[must_use]
     pub fn hits(mut self, hits: u64) -> Self {
         self.request.hits = Some(hits);
         self
     }
 
-    /// A name for this operation: 1 to 128 printable ASCII characters, chosen anew for each. The
-    /// same check with the same key within 10 seconds counts once and is answered the same, so that
-    /// the client may send it again when it cannot know whether it was executed.
+    /// Sets an idempotency key: 1 to 128 printable ASCII characters, unique for each operation.
+    ///
+    /// Nodes keep a key for 10 s. In that time, a repeated check counts once and gets the same
+    /// response. The client can therefore retry an attempt that may have been executed. It returns
+    /// an error 9 s after the start of the first such attempt.
     #[must_use]
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.request.idempotency_key = key.into();
         self
     }
 
-    /// How long to wait for the answer, all attempts together. Default: the client's own. Of a
-    /// reservation it is the time to reserve; see
-    /// [`Reservation::timeout`](crate::Reservation::timeout) for what comes then.
+    /// Sets the timeout, including retries. Default: the client's timeout; at most 1 h. For a
+    /// reservation it covers only reserving; see
+    /// [`Reservation::timeout`](crate::Reservation::timeout) for commit and cancel.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
     }
 
-    /// When a reservation expires: 1 second to 1 hour, default 60 seconds. Only
-    /// [`Decide::reserve`](crate::Decide::reserve) looks at it.
+    /// Sets the time until a reservation expires. Default 60 s; range 1 s to 1 h. Only
+    /// [`Decide::reserve`](crate::Decide::reserve) uses it.
     #[must_use]
     pub fn hold_for(mut self, hold_for: Duration) -> Self {
         self.hold_for = Some(hold_for);
@@ -119,7 +125,7 @@ impl Check {
 pub struct Descriptor(v1::Descriptor);
 
 impl Descriptor {
-    /// A descriptor of these keys and values, outermost first.
+    /// Creates a descriptor from keys and values, outermost first.
     pub fn new<K: Into<String>, V: Into<String>>(
         entries: impl IntoIterator<Item = (K, V)>,
     ) -> Self {
@@ -127,7 +133,7 @@ impl Descriptor {
         Self(v1::Descriptor { entries: entries.into_iter().map(entry).collect(), hits: None })
     }
 
-    /// Hits of this descriptor alone. Default: those of the check.
+    /// Sets the hits of this descriptor. Default: the check's hits.
     #[must_use]
     pub fn hits(mut self, hits: u64) -> Self {
         self.0.hits = Some(hits);
@@ -137,34 +143,35 @@ impl Descriptor {
 
 /// A limit defined by the caller.
 ///
-/// Its counters are those of its name, its values, its algorithm and its window; the numbers may
-/// change from call to call.
+/// The name, values, algorithm and window identify a counter. The limit and the burst may change
+/// between calls.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Inline(v1::InlineLimit);
 
 impl Inline {
-    /// A limit of so many hits in each `window` (1 ms to 365 days), counted in fixed windows. The
-    /// name has 1 to 64 of a-z, 0-9, _ and -, and never shares a named limit's counters.
+    /// Creates a fixed-window limit of `limit` hits per `window` (1 ms to 365 days). The name has 1
+    /// to 64 characters of a-z, 0-9, _ and -. An inline limit never shares a named limit's
+    /// counters.
     pub fn new(name: impl Into<String>, limit: u32, window: Duration) -> Self {
         let window = Some(wire_duration(window));
         Self(v1::InlineLimit { name: name.into(), limit, window, ..v1::InlineLimit::default() })
     }
 
-    /// How hits are counted. Default: [`Algorithm::FixedWindow`].
+    /// Sets the algorithm. Default: [`Algorithm::FixedWindow`].
     #[must_use]
     pub fn algorithm(mut self, algorithm: Algorithm) -> Self {
         self.0.set_algorithm(algorithm.into());
         self
     }
 
-    /// Hits that a token bucket holds. Default: the limit.
+    /// Sets the capacity of a token bucket. Default: the limit.
     #[must_use]
     pub fn burst(mut self, burst: u32) -> Self {
         self.0.burst = Some(burst);
         self
     }
 
-    /// Gives a value to count by; each combination has a counter of its own.
+    /// Adds a value to count by. Each combination of values has its own counter.
     #[must_use]
     pub fn value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.values.insert(key.into(), value.into());
@@ -172,7 +179,7 @@ impl Inline {
     }
 }
 
-/// How hits are counted.
+/// A rate-limiting algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Algorithm {
     /// Windows aligned with the UNIX epoch.

@@ -4,12 +4,13 @@ use std::future::Future;
 
 use crate::{Check, Decision, Error, Reservation, Settled, Ticket};
 
-/// Decides and counts.
+/// The operations of a rate limiter.
 ///
-/// Values are handles: clones share one decider. Write services against this trait, run them with a
+/// Clones share the same state. Write services against this trait, run them with a
 /// [`Client`](crate::Client), and test them with a [`Fake`](crate::testing::Fake).
 ///
-/// Dropping a call's future cancels the call; whether it was executed is then unknown.
+/// Dropping a call's future cancels the call and frees its in-flight slot. The call may still have
+/// been executed. On a stream, the node still decides a check that was already sent.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -31,38 +32,41 @@ use crate::{Check, Decision, Error, Reservation, Settled, Ticket};
 /// # }
 /// ```
 pub trait Decide: Clone + Send + Sync + 'static {
-    /// Spends the check's hits if every limit allows them; otherwise spends nothing (but a domain
-    /// of descriptors may charge each limit by itself: that is the domain's own option).
+    /// Spends the check's hits if every limit allows them, and otherwise spends nothing. A domain
+    /// of descriptors can instead be configured to charge each limit independently.
     fn check(&self, check: &Check) -> impl Future<Output = Result<Decision, Error>> + Send;
 
-    /// Several checks, each decided by itself, in order.
+    /// Decides several checks independently, in order.
+    ///
+    /// A batch may have any length. A [`Client`](crate::Client) splits it into sequential calls of
+    /// at most 1000 checks or 200 KiB. If one of several calls fails, its checks get its error and
+    /// the other checks keep their results. The whole batch has the longest timeout of its checks.
     fn check_batch(
         &self,
         checks: &[Check],
     ) -> impl Future<Output = Result<Vec<Result<Decision, Error>>, Error>> + Send;
 
-    /// The decision that the check would get now. Spends nothing.
+    /// Returns the decision that the check would get now. Spends nothing.
     fn peek(&self, check: &Check) -> impl Future<Output = Result<Decision, Error>> + Send;
 
-    /// Holds the check's hits until the cost is known. Holds of all limits or of none; one that is
-    /// denied holds nothing.
+    /// Holds the check's hits until the cost is known, in all of its limits or in none. A denied
+    /// reservation holds nothing.
     fn reserve(
         &self,
         check: &Check,
     ) -> impl Future<Output = Result<Reservation<Self>, Error>> + Send;
 
-    /// Spends what was really needed; see [`Reservation::commit`]. Any node of the reservation's
-    /// cluster does it. After an error it may be repeated with the same ticket and as many hits,
-    /// and is charged once.
+    /// Spends the actual cost; see [`Reservation::commit`]. Any node of the reservation's cluster
+    /// accepts the commit. After an error, a repeat with the same ticket and hits is charged once.
     fn commit(
         &self,
         ticket: &Ticket,
         hits: u64,
     ) -> impl Future<Output = Result<Settled, Error>> + Send;
 
-    /// Gives all of a reservation back; see [`Reservation::cancel`]. It may be repeated, too.
+    /// Releases all hits of a reservation; see [`Reservation::cancel`]. It is safe to repeat.
     fn cancel(&self, ticket: &Ticket) -> impl Future<Output = Result<Settled, Error>> + Send;
 
-    /// Gives hits back that were spent. The caller needs the permission `refund`.
+    /// Refunds spent hits. The caller needs the permission `refund`.
     fn refund(&self, check: &Check) -> impl Future<Output = Result<Decision, Error>> + Send;
 }

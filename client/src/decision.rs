@@ -19,19 +19,20 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// Whether it may pass.
+    /// Whether the request is allowed.
     pub fn allowed(&self) -> bool {
         self.allowed
     }
 
-    /// When the same check would pass if it is left alone. Absent where it passes, where it never
-    /// will ([`Self::exceeds_limit`]), and where no node was called.
+    /// The time until the same check would be allowed, if no other hits are spent. `None` if the
+    /// check is allowed or [can never be](Self::exceeds_limit). A [fallback denial](Self::is_local)
+    /// has the [retry delay of its error](Error::retry_after), if any.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
     }
 
-    /// Whether it asks for more hits than a limit ever allows: no wait helps. Nodes of earlier
-    /// versions do not say so.
+    /// Whether the check has more hits than a limit ever allows, so that a retry cannot succeed.
+    /// Nodes of earlier versions do not report this.
     pub fn exceeds_limit(&self) -> bool {
         self.exceeds_limit
     }
@@ -41,24 +42,24 @@ impl Decision {
         &self.statuses
     }
 
-    /// Hits left now of the limit that has the fewest, also in a denial; absent where nothing was
-    /// counted.
+    /// The fewest hits left in any of the check's limits, also in a denial. `None` if no limit was
+    /// counted. A decision from a lease reports the hits left in that lease.
     pub fn remaining(&self) -> Option<u32> {
         let counted = self.statuses.iter().filter(|status| status.limit.is_some());
         counted.map(|status| status.remaining).min()
     }
 
-    /// Whether it passes only because the node enforces nothing (shadow mode).
+    /// Whether the request is allowed only because the node is in shadow mode.
     pub fn is_shadowed(&self) -> bool {
         self.shadowed
     }
 
-    /// Whether no node decided this: the client answered by itself, as `on_unavailable` says.
+    /// Whether this is a fallback decision; see [`on_unavailable`](crate::Builder::on_unavailable).
     pub fn is_local(&self) -> bool {
         self.local.is_some()
     }
 
-    /// Why no node decided this, where that is so.
+    /// The error that caused a fallback decision.
     pub fn unavailable(&self) -> Option<&Error> {
         self.local.as_ref()
     }
@@ -81,29 +82,30 @@ impl Decision {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether it passes by itself.
+    /// Whether this descriptor allows the request.
     pub allowed: bool,
-    /// The limit that was counted; absent where no rule matched or the rule has no bound.
+    /// The limit that was counted. `None` if no rule matched or the rule is unlimited.
     pub limit: Option<CountedLimit>,
-    /// Hits left now, also where it is denied: then fewer than were requested.
+    /// Hits left. In a denial, this is fewer than the requested hits.
     pub remaining: u32,
-    /// Until nothing is spent any more; where it is denied, until it would pass, if it ever will.
+    /// The time until the counter is reset. In a denial, the time until the check would be allowed,
+    /// if it can be.
     pub reset_after: Duration,
-    /// Denies only together with every other quota descriptor of its request.
+    /// Whether this descriptor denies the request only if all other quota descriptors deny it too.
     pub quota_mode: bool,
 }
 
-/// The numbers of a limit.
+/// The settings of a limit.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct CountedLimit {
-    /// Its name; empty where it has none.
+    /// The limit's name, or empty if it has none.
     pub name: String,
     /// Hits in each window.
     pub limit: u32,
     /// The window's length.
     pub window: Duration,
-    /// How hits are counted; absent where this version of the client does not know it.
+    /// The algorithm. `None` if this version of the client does not know it.
     pub algorithm: Option<Algorithm>,
     /// Hits that can pass at once.
     pub burst: u32,
@@ -115,8 +117,8 @@ pub struct CountedLimit {
 pub struct Settled {
     /// Hits that were spent.
     pub charged: u64,
-    /// Hits that were needed beyond that and did not fit: more than was reserved, or a limit that
-    /// was lowered since. Never spent, so that no limit is ever exceeded.
+    /// Hits that did not fit the limit and were not spent. This happens if the cost exceeded the
+    /// reservation, or if the limit was lowered.
     pub uncharged: u64,
     /// The current status of each descriptor.
     pub statuses: Vec<Status>,

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-/// Why there is no decision.
+/// The error of a call that got no decision.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A node answered that it will not or cannot decide.
+    /// A node rejected the call or could not decide it.
     #[error("{}: {message}", reason.word())]
     Refused {
-        /// Its reason.
+        /// The node's reason.
         reason: Reason,
         /// A human-readable message.
         message: String,
-        /// Whether it may have counted something.
+        /// Whether the call may have been counted.
         executed: Executed,
-        /// When to come back, where that is known.
+        /// The delay before a retry, if the node sent one.
         retry_after: Option<Duration>,
     },
     /// No node was reachable, or the connection broke before the response.
@@ -25,15 +25,15 @@ pub enum Error {
         endpoint: String,
         /// The connection error.
         message: String,
-        /// Whether it may have counted something.
+        /// Whether the call may have been counted.
         executed: Executed,
     },
     /// The call timed out.
     #[error("no answer within {timeout:?}")]
     DeadlineExceeded {
-        /// The time that all attempts had together.
+        /// The call's timeout, including retries.
         timeout: Duration,
-        /// Whether it may have counted something.
+        /// Whether the call may have been counted.
         executed: Executed,
     },
     /// The in-flight limit is reached; nothing was sent.
@@ -42,11 +42,11 @@ pub enum Error {
         /// The limit.
         in_flight_max: usize,
     },
-    /// An invalid response: its verdict is missing or unknown, or it does not match the request.
-    /// Never read as allowed.
+    /// The response has a missing or unknown verdict, or does not match the request. It never
+    /// counts as allowed.
     #[error("invalid response: {what}")]
     BadAnswer {
-        /// What is wrong with it.
+        /// The defect in the response.
         what: &'static str,
     },
     /// A client setting is invalid: an address, a token or a number.
@@ -54,13 +54,13 @@ pub enum Error {
     Misconfigured {
         /// The setting.
         what: String,
-        /// Why it is invalid.
+        /// The reason that the setting is invalid.
         why: String,
     },
 }
 
 impl Error {
-    /// The reason as one word, as the protocol and the JSON API have it.
+    /// The error code, as in the gRPC and JSON APIs.
     pub fn word(&self) -> &str {
         match self {
             Self::Refused { reason, .. } => reason.word(),
@@ -72,7 +72,7 @@ impl Error {
         }
     }
 
-    /// Whether the call may have counted something.
+    /// Whether any attempt of the call may have been counted.
     pub fn executed(&self) -> Executed {
         match self {
             Self::Refused { executed, .. }
@@ -83,7 +83,7 @@ impl Error {
         }
     }
 
-    /// When to come back, where that is known.
+    /// The delay before a retry, if the node sent one.
     pub fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::Refused { retry_after, .. } => *retry_after,
@@ -91,12 +91,11 @@ impl Error {
         }
     }
 
-    /// Whether the same call may get a decision later, as opposed to one that is wrong or not
-    /// permitted. [`OnUnavailable::Deny`](crate::OnUnavailable::Deny) answers these.
+    /// Whether the error is transient, so that the same call may get a decision later.
+    /// [`OnUnavailable::Deny`](crate::OnUnavailable::Deny) turns these errors into denials.
     ///
-    /// It is no reason to let a request pass: [`Error::Overloaded`] and [`Reason::AddressFull`]
-    /// count as unavailable too, and callers cause both by sending enough. See
-    /// [`Error::is_outage`].
+    /// Use [`Error::is_outage`], not this method, to fail open. This method includes
+    /// [`Error::Overloaded`] and [`Reason::AddressFull`], which callers can cause with a flood.
     pub fn is_unavailable(&self) -> bool {
         match self {
             Self::Refused { reason, .. } => reason.is_unavailable(),
@@ -107,14 +106,12 @@ impl Error {
         }
     }
 
-    /// Whether no node could decide: none was reached in time, or the state of the node or of its
-    /// cluster did not allow it. [`OnUnavailable::Allow`](crate::OnUnavailable::Allow) and
-    /// [`OnError::Pass`](crate::layer::OnError::Pass) let a request pass after these errors, and
-    /// after no others.
+    /// Whether no node could decide: none responded in time, or the node was full, had no leader or
+    /// had a fault. [`OnUnavailable::Allow`](crate::OnUnavailable::Allow) and
+    /// [`OnError::Pass`](crate::layer::OnError::Pass) allow a request only after these errors.
     ///
-    /// Each of them is unavailable as well ([`Error::is_unavailable`]), but not the other way
-    /// round: of [`Error::Overloaded`], the client's own bound, and of [`Reason::AddressFull`] the
-    /// callers are the cause. If these opened a limit, a flood would be the way past it.
+    /// These are the errors of [`Error::is_unavailable`] except [`Error::Overloaded`] and
+    /// [`Reason::AddressFull`], so a flood that causes those two cannot bypass a limit.
     ///
     /// ```
     /// use tollgate_client::Error;
@@ -138,28 +135,28 @@ impl Error {
     }
 }
 
-/// Whether a call that has no answer may have counted something.
+/// Whether a failed call may have been counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Executed {
-    /// Surely not: it may be sent again.
+    /// The call was not counted and is safe to retry.
     No,
-    /// It may have.
+    /// The call may have been counted.
     Maybe,
 }
 
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident = $word:literal, $upper:literal;)*) => {
-        /// A node's reason for having no decision.
+        /// A node's reason for returning no decision.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Reason {
             $($(#[$doc])* $name,)*
-            /// One that this version of the client does not know.
+            /// A code that this version of the client does not know.
             Other(String),
         }
 
         impl Reason {
-            /// The reason as one word: `unknown_limit`.
+            /// The error code, such as `unknown_limit`.
             pub fn word(&self) -> &str {
                 match self {
                     $(Self::$name => $word,)*
@@ -167,7 +164,7 @@ macro_rules! reasons {
                 }
             }
 
-            /// The reason of a word in either spelling: `UNKNOWN_LIMIT`, `unknown_limit`.
+            /// Parses an error code in either spelling: `UNKNOWN_LIMIT` or `unknown_limit`.
             pub fn of_word(word: &str) -> Self {
                 match word {
                     $($word | $upper => Self::$name,)*
@@ -179,45 +176,45 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// Malformed, or beyond a bound of the node.
+    /// The request is malformed or exceeds a bound of the node.
     BadRequest = "bad_request", "BAD_REQUEST";
-    /// There is no named limit of this name.
+    /// No limit has this name.
     UnknownLimit = "unknown_limit", "UNKNOWN_LIMIT";
-    /// Never made, ended, committed or cancelled.
+    /// The reservation never existed, has expired, or was already committed or cancelled.
     UnknownReservation = "unknown_reservation", "UNKNOWN_RESERVATION";
-    /// Credentials are needed, or those given are wrong.
+    /// The credential is missing or invalid.
     Unauthenticated = "unauthenticated", "UNAUTHENTICATED";
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but lacks the permission.
     PermissionDenied = "permission_denied", "PERMISSION_DENIED";
-    /// The key was used for another request in the last 10 seconds.
+    /// The idempotency key was used for another request in the last 10 seconds.
     IdempotencyConflict = "idempotency_conflict", "IDEMPOTENCY_CONFLICT";
-    /// The deadline was over before it was decided.
+    /// The deadline passed before the node decided.
     DeadlineExceeded = "deadline_exceeded", "DEADLINE_EXCEEDED";
-    /// The node remembers as many keys as it may.
+    /// The node stores its maximum number of idempotency keys.
     IdempotencyFull = "idempotency_full", "IDEMPOTENCY_FULL";
-    /// The node holds as many reservations as it may.
+    /// The node holds its maximum number of reservations.
     ReservationsFull = "reservations_full", "RESERVATIONS_FULL";
-    /// Callers without credentials at this address have as many reservations as they may.
+    /// Unauthenticated callers at this address hold their maximum number of reservations.
     AddressFull = "address_full", "ADDRESS_FULL";
-    /// Calls in flight hold as much of the node's memory as they may.
+    /// Calls in flight have reached the node's memory bound.
     NoRoom = "no_room", "NO_ROOM";
-    /// The node counts as many keys as it may.
+    /// The node's counter store is full.
     LedgerFull = "ledger_full", "LEDGER_FULL";
-    /// As many calls wait for the node's cluster as may.
+    /// The maximum number of calls is waiting for the node's cluster.
     Overloaded = "overloaded", "OVERLOADED";
-    /// The node's cluster has no leader that can be reached.
+    /// The node cannot reach a leader of its cluster.
     NoLeader = "no_leader", "NO_LEADER";
-    /// The node is no member of its cluster any more.
+    /// The node was removed from its cluster.
     Removed = "removed", "REMOVED";
-    /// The node cannot know whether the token was revoked: it has no contact to the others.
+    /// The node has lost contact with its cluster and cannot check whether the token was revoked.
     StaleTokens = "stale_tokens", "STALE_TOKENS";
-    /// The node's cluster did not answer in time.
+    /// The node's cluster did not respond in time.
     TimedOut = "timed_out", "TIMED_OUT";
     /// The node has no valid configuration yet.
     NotLoaded = "not_loaded", "NOT_LOADED";
-    /// A fault of the node.
+    /// The node had an internal error.
     Internal = "internal", "INTERNAL";
-    /// The node drains, or the stream was idle for too long; nothing was executed.
+    /// The node is draining, or the stream was idle for too long. The check was not executed.
     StreamEnded = "stream_ended", "STREAM_ENDED";
 }
 

@@ -15,17 +15,32 @@
 //! # }
 //! ```
 //!
-//! - [`Decide`] is what services are written against: check, batch, peek, reserve and commit,
-//!   refund.
-//! - [`Client`] asks nodes over the network, or decides from [leases](Builder::leases).
-//! - [`layer::RateLimitLayer`] puts a limit before any `tower` service of HTTP requests.
-//! - [`testing::Fake`] decides in the test's own process, with the node's own algorithms and a
-//!   clock that the test turns.
+//! - [`Decide`] is the trait to write services against: check, batch, peek, reserve, commit, cancel
+//!   and refund.
+//! - [`Client`] calls nodes over gRPC, or decides from [leases](Builder::leases).
+//! - [`layer::RateLimitLayer`] limits any `tower` HTTP service.
+//! - [`testing::Fake`] runs the node's algorithms in a test's process, with a manual clock.
 //!
-//! A denial is a decision, not an error. Without a decision there is an [`Error`], which tells
-//! whether the call may have been counted. Nothing reads as allowed unless it certainly is.
+//! A denial is a [`Decision`], not an error. A call without a decision returns an [`Error`], which
+//! reports whether the call may have been counted. An invalid response never counts as allowed.
 //!
-//! Features: `tls` (https endpoints), `metrics` (counts through the `metrics` facade).
+//! # Features
+//!
+//! - `tls` enables `https://` endpoints, `Builder::tls` and `Tls`.
+//! - `metrics` reports the metrics below through the `metrics` facade.
+//!
+//! # Metrics
+//!
+//! | name | type | labels | meaning |
+//! |---|---|---|---|
+//! | `tollgate_client_calls_total` | counter | `operation`, `outcome` | completed calls |
+//! | `tollgate_client_retries_total` | counter | `operation` | retries |
+//! | `tollgate_client_call_seconds` | histogram | `operation` | call duration, with retries |
+//! | `tollgate_client_in_flight` | gauge | | calls in flight |
+//! | `tollgate_client_unavailable_answers_total` | counter | `answer` | fallback decisions |
+//!
+//! `outcome` is `ok` or the [error code](Error::word). An unknown code is reported as `other`, so a
+//! peer cannot create label values. `answer` is `allow` or `deny`.
 
 mod check;
 mod clock;
@@ -46,3 +61,12 @@ pub use error::{Error, Executed, Reason};
 pub use remote::Tls;
 pub use remote::{Builder, Client, OnUnavailable, Transport, TryCheck};
 pub use reservation::{Reservation, Ticket};
+
+// Compiles the examples of the README and of the manual as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/client.md")]
+struct Manual;

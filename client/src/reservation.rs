@@ -10,11 +10,10 @@ use crate::{Decide, Decision, Error, Settled};
 /// The digits of a reservation's name.
 const ID_DIGITS: usize = 32;
 
-/// Names a reservation.
+/// Identifies a reservation.
 ///
-/// A reservation belongs to the cluster of the node that made it: any node of it commits or
-/// cancels. A node without a cluster has its reservations alone. Two tickets are equal if they name
-/// the same reservation.
+/// Any node of the cluster that made a reservation can commit or cancel it. A single node knows
+/// only its own reservations. Two tickets are equal if they identify the same reservation.
 #[derive(Clone, Debug)]
 pub struct Ticket {
     id: String,
@@ -37,21 +36,21 @@ impl PartialEq for Ticket {
 impl Eq for Ticket {}
 
 impl Ticket {
-    /// The ticket of a reservation's name, if that is one: 32 digits of 0-9 and a-f.
+    /// Creates a ticket from a reservation ID. Returns `None` unless the ID has 32 lowercase
+    /// hexadecimal digits.
     pub fn new(id: String, ends_after: Duration) -> Option<Self> {
         let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         let is_id = id.len() == ID_DIGITS && id.bytes().all(is_digit);
         is_id.then_some(Self { id, ends_after, timeout: None, endpoint: None, subject: None })
     }
 
-    /// How long commit and cancel wait for their answer, all attempts together. Default: the
-    /// client's own.
+    /// Sets the timeout of commit and cancel, including retries. Default: the client's timeout.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self }
     }
 
-    /// The reservation's name.
+    /// The reservation ID.
     pub fn id(&self) -> &str {
         &self.id
     }
@@ -61,19 +60,19 @@ impl Ticket {
         Self { endpoint: Some(endpoint), subject: subject.cloned().map(Arc::new), ..self }
     }
 
-    /// When the reservation expires, counted from when it was made.
+    /// The time from the reservation's creation until it expires.
     pub fn ends_after(&self) -> Duration {
         self.ends_after
     }
 }
 
-/// The result of [`Decide::reserve`]: a decision, and where it allows, hits that are held.
+/// The result of [`Decide::reserve`]: a decision and, if allowed, the held hits.
 ///
-/// Commit what was really needed, or cancel. Dropped without either it changes nothing: all of it
-/// is given back at the reservation's end, and until then nobody else gets those hits.
+/// Commit the actual cost, or cancel. If you drop a reservation instead, its hits stay held until
+/// it expires, and are then released.
 ///
-/// A reservation belongs to the cluster: the client prefers the node that made it, and asks another
-/// one if that is gone. A node without a cluster has it alone.
+/// The client sends a commit or cancellation to the node that made the reservation, or to another
+/// node if that one is unavailable. A single node knows only its own reservations.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -101,12 +100,12 @@ pub struct Reservation<D> {
 }
 
 impl<D: Decide> Reservation<D> {
-    /// A reservation at `decider`; without a ticket it holds nothing.
+    /// Creates a reservation at `decider`. A reservation without a ticket holds nothing.
     pub fn new(decider: D, decision: Decision, ticket: Option<Ticket>) -> Self {
         Self { decider, decision, ticket }
     }
 
-    /// Whether it may pass.
+    /// Whether the request is allowed.
     pub fn allowed(&self) -> bool {
         self.decision.allowed()
     }
@@ -116,13 +115,13 @@ impl<D: Decide> Reservation<D> {
         &self.decision
     }
 
-    /// Its ticket; absent where nothing is held: it was denied, or no node decided it.
+    /// The ticket. `None` for a denial or a fallback decision, which hold no hits.
     pub fn ticket(&self) -> Option<&Ticket> {
         self.ticket.as_ref()
     }
 
-    /// How long [`Reservation::commit`] and [`Reservation::cancel`] wait for their answer, all
-    /// attempts together. Default: the client's own.
+    /// Sets the timeout of [`Reservation::commit`] and [`Reservation::cancel`], including retries.
+    /// Default: the client's timeout.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -140,15 +139,15 @@ impl<D: Decide> Reservation<D> {
         Self { ticket: self.ticket.map(|ticket| ticket.timeout(timeout)), ..self }
     }
 
-    /// Spends what was really needed, which may be more than was reserved, and gives the rest back.
-    /// Where nothing is held, nothing is charged.
+    /// Spends the actual cost and releases the remaining hits. The cost may exceed the reservation.
+    /// A reservation that holds nothing charges nothing.
     ///
-    /// It may be repeated after an error, and is charged once: keep a clone of
-    /// [`Reservation::ticket`] and give it to [`Decide::commit`].
+    /// To repeat a commit after an error, keep a clone of [`Reservation::ticket`] and pass it to
+    /// [`Decide::commit`]. The cost is charged once.
     ///
     /// # Errors
-    /// [`Reason::UnknownReservation`](crate::Reason::UnknownReservation) if it has ended; as of
-    /// [`Decide::commit`].
+    /// [`Reason::UnknownReservation`](crate::Reason::UnknownReservation) if the reservation has
+    /// expired or is already settled, or any other error of [`Decide::commit`].
     pub async fn commit(self, hits: u64) -> Result<Settled, Error> {
         match &self.ticket {
             Some(ticket) => self.decider.commit(ticket, hits).await,
@@ -156,10 +155,10 @@ impl<D: Decide> Reservation<D> {
         }
     }
 
-    /// Gives all of it back.
+    /// Releases all held hits.
     ///
     /// # Errors
-    /// As of [`Reservation::commit`].
+    /// The same as for [`Reservation::commit`].
     pub async fn cancel(self) -> Result<Settled, Error> {
         match &self.ticket {
             Some(ticket) => self.decider.cancel(ticket).await,

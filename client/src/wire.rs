@@ -1,6 +1,6 @@
-//! Builds wire requests and strictly parses responses: nothing is allowed unless it certainly is.
+//! Builds protobuf requests and parses responses. An invalid response never counts as allowed.
 //!
-//! Public for those who implement [`Decide`](crate::Decide) over the protocol's own messages.
+//! Use this module to implement [`Decide`](crate::Decide) over the protocol's messages.
 
 use std::time::Duration;
 
@@ -35,14 +35,13 @@ pub fn refund_request(check: &Check) -> v1::RefundRequest {
     v1::RefundRequest { subject, hits, idempotency_key }
 }
 
-/// The message that commits. A reservation is settled once, so its own name is a key under which
-/// the client may send this again.
+/// The commit request. Its idempotency key derives from the reservation ID, so it is safe to retry.
 pub fn commit_request(ticket: &Ticket, hits: u64) -> v1::CommitRequest {
     let reservation = ticket.id().to_owned();
     v1::CommitRequest { idempotency_key: format!("commit-{reservation}"), reservation, hits }
 }
 
-/// The message that cancels; as of [`commit_request`].
+/// The cancel request. Its idempotency key derives from the reservation ID, so it is safe to retry.
 pub fn cancel_request(ticket: &Ticket) -> v1::CancelRequest {
     let reservation = ticket.id().to_owned();
     v1::CancelRequest { idempotency_key: format!("cancel-{reservation}"), reservation }
@@ -51,7 +50,7 @@ pub fn cancel_request(ticket: &Ticket) -> v1::CancelRequest {
 /// Parses the response to a check, a peek or a refund.
 ///
 /// # Errors
-/// [`Error::BadAnswer`] without a verdict, or with one that does not exist.
+/// [`Error::BadAnswer`] if the verdict is missing or unknown.
 pub fn decision(response: v1::CheckResponse) -> Result<Decision, Error> {
     Ok(Decision {
         allowed: is_allowed(response.verdict)?,
@@ -66,7 +65,7 @@ pub fn decision(response: v1::CheckResponse) -> Result<Decision, Error> {
 /// Parses the response to one check among several.
 ///
 /// # Errors
-/// The check's own error, or as of [`decision`].
+/// The check's own error, or an error of [`decision`].
 pub fn result(result: v1::CheckResult) -> Result<Decision, Error> {
     use v1::check_result::Outcome;
     match result.outcome {
@@ -79,7 +78,7 @@ pub fn result(result: v1::CheckResult) -> Result<Decision, Error> {
 /// Parses the response to a batch of `count` checks.
 ///
 /// # Errors
-/// [`Error::BadAnswer`] if there are not as many answers as checks.
+/// [`Error::BadAnswer`] if the number of results is not `count`.
 pub fn results(
     response: v1::CheckBatchResponse,
     count: usize,
@@ -93,7 +92,7 @@ pub fn results(
 /// Parses a reserve response: the decision and, if allowed, the ticket.
 ///
 /// # Errors
-/// [`Error::BadAnswer`] as of [`decision`], and if it is allowed without a name.
+/// [`Error::BadAnswer`] if the decision is invalid, or if an allowed reservation has no valid ID.
 pub fn reserved(response: v1::ReserveResponse) -> Result<(Decision, Option<Ticket>), Error> {
     let missing = Error::BadAnswer { what: "a reservation without a decision" };
     let decision = decision(response.decision.ok_or(missing)?)?;
@@ -109,7 +108,7 @@ pub fn reserved(response: v1::ReserveResponse) -> Result<(Decision, Option<Ticke
 /// Parses the response to a commit.
 ///
 /// # Errors
-/// As of [`decision`].
+/// The same as for [`decision`].
 pub fn committed(response: v1::CommitResponse) -> Result<Settled, Error> {
     let v1::CommitResponse { charged, uncharged, statuses: all } = response;
     Ok(Settled { charged, uncharged, statuses: statuses(all)? })
@@ -118,7 +117,7 @@ pub fn committed(response: v1::CommitResponse) -> Result<Settled, Error> {
 /// Parses the response to a cancellation.
 ///
 /// # Errors
-/// As of [`decision`].
+/// The same as for [`decision`].
 pub fn cancelled(response: v1::CancelResponse) -> Result<Settled, Error> {
     Ok(Settled { charged: 0, uncharged: 0, statuses: statuses(response.statuses)? })
 }

@@ -1,11 +1,11 @@
-//! Checks the README's count of this crate's dependencies.
+//! Checks the manual's count of this crate's dependencies.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn readme_dependency_count_is_current() {
+fn documented_dependency_count_is_current() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let tree = ["tree", "--package", "tollgate-client", "--edges", "normal", "--prefix", "none"];
     let mut cargo = Command::new(env!("CARGO"));
@@ -17,9 +17,9 @@ fn readme_dependency_count_is_current() {
     let package = |line: &str| line.split(' ').take(2).map(str::to_owned).collect::<Vec<_>>();
     let packages: BTreeSet<_> = text.lines().filter(|line| !line.is_empty()).map(package).collect();
     let others = packages.iter().filter(|package| package[0] != "tollgate-client").count();
-    let readme = std::fs::read_to_string(root.join("README.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/client.md")).unwrap();
     let sentence = format!("brings {others} crates");
-    assert!(readme.contains(&sentence), "README does not say `{sentence}`:\n{text}");
+    assert!(page.contains(&sentence), "docs/client.md lacks `{sentence}`:\n{text}");
     for heavy in ["axum", "envoy-types", "serde", "tollgate-runtime"] {
         assert!(packages.iter().all(|package| package[0] != heavy), "{heavy} came along:\n{text}");
     }

@@ -6,8 +6,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 
-/// Which body the layer's responses have where the service's have a `B`: [`SameBody`] or
-/// [`AnyBody`].
+/// Selects the layer's response body for a service whose body is `B`: [`SameBody`] or [`AnyBody`].
 #[diagnostic::on_unimplemented(
     message = "the layer cannot make a response body of type `{B}`",
     label = "`{B}` does not implement `From<Bytes>`",
@@ -17,14 +16,14 @@ pub trait ResponseBody<B> {
     /// The body of the layer's responses.
     type Body;
 
-    /// The body of a response of the service.
+    /// Converts the body of the service's response.
     fn forwarded(body: B) -> Self::Body;
 
-    /// The body of a response that the layer makes itself.
+    /// Creates the body of a rejection.
     fn refusal(json: Bytes) -> Self::Body;
 }
 
-/// Responses keep the service's body type, which has to be made from `Bytes`.
+/// Responses keep the service's body type, which must implement `From<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub struct SameBody;
 
@@ -42,7 +41,7 @@ impl<B: From<Bytes>> ResponseBody<B> for SameBody {
     }
 }
 
-/// Responses have a [`LimitedBody`], whatever the service's body type is.
+/// Responses have a [`LimitedBody`], which wraps any body type.
 #[derive(Clone, Copy, Debug)]
 pub struct AnyBody;
 
@@ -58,7 +57,7 @@ impl<B> ResponseBody<B> for AnyBody {
     }
 }
 
-/// The service's body, or that of a refusal.
+/// The body of the service's response or of a rejection.
 #[derive(Debug)]
 pub struct LimitedBody<B>(Source<B>);
 
@@ -76,7 +75,7 @@ impl<B> From<Bytes> for LimitedBody<B> {
     }
 }
 
-/// An empty body: some layers make one for responses of their own.
+/// An empty body, for outer layers that create their own responses.
 impl<B> Default for LimitedBody<B> {
     fn default() -> Self {
         Self::from(Bytes::new())

@@ -12,7 +12,7 @@ const X_LIMIT: HeaderName = HeaderName::from_static("x-ratelimit-limit");
 const X_REMAINING: HeaderName = HeaderName::from_static("x-ratelimit-remaining");
 const X_RESET: HeaderName = HeaderName::from_static("x-ratelimit-reset");
 
-/// Which rate limit headers a response carries.
+/// The rate-limit headers of a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HeaderStyle {
     /// `RateLimit-Policy` and `RateLimit` as structured fields, an item for each limit
@@ -21,7 +21,7 @@ pub enum HeaderStyle {
     RateLimit,
     /// `X-RateLimit-Limit`, `-Remaining` and `-Reset` (seconds from now) of the tightest limit.
     XRateLimit,
-    /// None but `Retry-After` on denials.
+    /// No rate-limit headers. Denials still have `Retry-After`.
     Off,
 }
 

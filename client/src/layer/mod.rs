@@ -1,4 +1,4 @@
-//! Rate limiting middleware for any `tower` service of HTTP requests: axum, hyper, tonic's own.
+//! Rate-limiting middleware for any `tower` HTTP service, such as axum, hyper or tonic.
 //!
 //! ```
 //! use std::time::Duration;
@@ -8,32 +8,40 @@
 //! # let client = tollgate_client::testing::Fake::new().limit("api", 100, Duration::from_secs(60));
 //! let limited = RateLimitLayer::new(client, |request: &http::request::Parts| {
 //!     let client = request.headers.get("x-client").and_then(|name| name.to_str().ok());
-//!     // Those without a name share one key, which no name has: if they had none, leaving the
-//!     // header out would be the way past the limit.
+//!     // Requests without the header share one counter. `None` would exempt them.
 //!     Some(Check::limit("api").value("client", client.unwrap_or("")))
 //! });
 //! let app: Router = Router::new().route("/", get(|| async { "hello" })).layer(limited);
 //! ```
 //!
-//! The header has to come from what knows the caller, such as a gateway: callers that write it
-//! themselves get a new limit with every new name.
+//! A gateway that authenticates the caller must set the header. Callers that can set it themselves
+//! get a new counter with every new name.
 //!
-//! | | response |
+//! # Responses
+//!
+//! | case | response |
 //! |---|---|
-//! | the key function says `None` | the inner service's, without a check: no limit applies |
-//! | allowed | the inner service's, with headers that tell of the limits |
-//! | denied | 429 with `Retry-After` (whole seconds, rounded up, at least 1), those headers, and `{"error": "over_limit", "message": …}` |
-//! | denied, and the check has more hits than the limit ever allows | the same without `Retry-After`: no wait helps |
-//! | `bad_request`: the request's key is malformed or too long | 400 with the error's word |
-//! | `idempotency_conflict` | 409 with the error's word |
-//! | `address_full` | 429 with `Retry-After` and the error's word |
-//! | no node could decide ([`Error::is_outage`]) | 503 with `Retry-After` and the error's word; or the inner service's, with [`OnError::Pass`] |
-//! | any other error: too many calls in flight, an unknown limit, wrong credentials | 503 with `Retry-After` and the error's word, also with [`OnError::Pass`] |
-//! | denied without a node's decision ([`OnUnavailable::Deny`](crate::OnUnavailable::Deny)) | as its error has it above, also with [`OnError::Pass`] |
+//! | the key function returns `None` | the inner service's, without a check |
+//! | allowed | the inner service's, with [rate-limit headers](HeaderStyle) |
+//! | denied | 429 with rate-limit headers and `Retry-After` |
+//! | denied, with more hits than the limit ever allows | 429 with rate-limit headers only |
+//! | `bad_request`: the request's key is malformed or too long | 400 |
+//! | `idempotency_conflict`: the idempotency key was used for another request | 409 |
+//! | `address_full` | 429 with `Retry-After` |
+//! | an [outage](Error::is_outage), by default | 503 with `Retry-After` |
+//! | an outage, with [`OnError::Pass`] | the inner service's |
+//! | any other error, such as overload or an unknown limit | 503 with `Retry-After` |
 //!
-//! Responses keep the service's body type, which has to implement `From<Bytes>`, as
-//! `axum::body::Body` does. [`RateLimitLayer::any_body`] takes all others: those of tonic, of
-//! compression and tracing, and boxed ones.
+//! `Retry-After` is in whole seconds, rounded up, and at least 1. A rejection has the body
+//! `{"error": CODE, "message": TEXT}`. The code is `over_limit` for a denial, and otherwise the
+//! [error code](Error::word).
+//!
+//! A fallback denial ([`OnUnavailable::Deny`](crate::OnUnavailable::Deny)) gets the default
+//! response for its error, even with [`OnError::Pass`].
+//!
+//! Responses keep the service's body type, which must implement `From<Bytes>`, as
+//! `axum::body::Body` does. Use [`RateLimitLayer::any_body`] for other bodies, such as those of
+//! tonic, compression or tracing, and boxed bodies.
 
 mod body;
 mod headers;
@@ -53,8 +61,8 @@ use tower::{Layer, Service};
 
 use crate::{Check, Decide, Error};
 
-/// What a request gets where no node could decide ([`Error::is_outage`]). Other errors never let it
-/// pass.
+/// The response during an [outage](Error::is_outage). The layer rejects a request after any other
+/// error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnError {
     /// 503 with `Retry-After`.
@@ -64,7 +72,7 @@ pub enum OnError {
     Pass,
 }
 
-/// Puts a limit before a service; see the [module](self). `M` says which body its responses have.
+/// Applies a rate limit to a service; see the [module](self). `M` selects the response body type.
 #[derive(Debug)]
 #[must_use]
 pub struct RateLimitLayer<D, F, M = SameBody> {
@@ -83,7 +91,7 @@ impl<D: Decide, F: Fn(&Parts) -> Option<Check>> RateLimitLayer<D, F> {
         Self { decider, key: Arc::new(key), style, on_error, body: PhantomData }
     }
 
-    /// Takes services with any response body. Responses then have a [`LimitedBody`].
+    /// Accepts services with any response body. Responses then have a [`LimitedBody`].
     ///
     /// ```
     /// # use std::time::Duration;
@@ -104,13 +112,13 @@ impl<D: Decide, F: Fn(&Parts) -> Option<Check>> RateLimitLayer<D, F> {
 }
 
 impl<D: Decide, F: Fn(&Parts) -> Option<Check>, M> RateLimitLayer<D, F, M> {
-    /// Which headers report limits to callers. Default: `RateLimit` and `RateLimit-Policy`.
+    /// Sets the rate-limit headers of responses. Default: `RateLimit` and `RateLimit-Policy`.
     pub fn headers(mut self, style: HeaderStyle) -> Self {
         self.style = style;
         self
     }
 
-    /// What a request gets where no node could decide. Default: 503.
+    /// Sets the response during an outage. Default: 503.
     pub fn on_error(mut self, on_error: OnError) -> Self {
         self.on_error = on_error;
         self

@@ -26,26 +26,34 @@ const IN_FLIGHT_MAX: usize = 1_000_000;
 /// The longest token: far beyond any that a node makes.
 const TOKEN_BYTES_MAX: usize = 1024;
 
-/// What to return when no node could decide.
+/// The result of a call that no node could decide; see [`Builder::on_unavailable`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnUnavailable {
     /// Return the error.
     #[default]
     Error,
-    /// Allow the request (fail open).
+    /// Allow the request during an [outage](Error::is_outage) (fail open). Calls above
+    /// [`Builder::in_flight_max`] still return an error.
+    ///
+    /// Every call that times out is allowed, so set [`Builder::timeout`] well above a busy node's
+    /// latency. Calls to unresponsive nodes stay in flight until they time out. To allow them all,
+    /// set `in_flight_max` to at least the number of calls that arrive within one timeout.
     Allow,
-    /// Deny the request (fail closed).
+    /// Deny the request during an outage or an overload ([`Error::is_unavailable`]; fail closed).
     Deny,
 }
 
-/// How checks are sent.
+/// The transport for checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Transport {
-    /// Each check is a call of its own.
+    /// Each check is a unary call.
     #[default]
     Calls,
-    /// All checks to an endpoint share one stream: less work a check on both sides, but a stream
-    /// that breaks leaves all of its checks in doubt. Everything else is a call of its own still.
+    /// All checks to an endpoint share one stream, which costs less per check on both sides. Other
+    /// operations remain unary calls.
+    ///
+    /// A draining node does not execute its pending checks, and the client retries them. If the
+    /// stream ends in any other way, pending checks that were sent may have been counted.
     Stream,
 }
 
@@ -89,87 +97,120 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Adds an endpoint: `http://host:port`, `https://host:port` (feature `tls`) or `unix:/path`.
-    /// 1 to 64.
+    /// Adds an endpoint: `http://host:port`, `https://host:port` or `unix:/path`. Range 1 to 64
+    /// endpoints. `https://` needs the feature `tls` and `Builder::tls`.
+    ///
+    /// Use the port of the decide listener, by default 8081. Calls return [`Error::Misconfigured`]
+    /// if the port is the http listener's, or if `http://` is used for a node with TLS.
+    ///
+    /// List each node of one cluster, not a load balancer, so that the client can avoid a failing
+    /// node. Nodes that are not in one cluster count separately, and a retry may count on both.
     pub fn endpoint(mut self, address: impl Into<String>) -> Self {
         self.endpoints.push(address.into());
         self
     }
 
-    /// How long a call waits for its answer, all attempts together, unless its check says
-    /// otherwise. Default 1 s; at most one hour.
+    /// Sets the timeout of a call, including retries. Default 1 s; range 1 ms to 1 h. A
+    /// [check](crate::Check::timeout), [ticket](crate::Ticket::timeout) or
+    /// [reservation](crate::Reservation::timeout) can override it.
+    ///
+    /// The node receives it as `grpc-timeout`, or as each check's `timeout` in batches and streams.
+    /// The client sends nothing after the deadline.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// The timeout for establishing a connection. Default 500 ms.
+    /// Sets the timeout for opening a connection. Default 500 ms; range 1 ms to 1 h.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// The keep-alive ping interval of connections with calls; one that does not respond within
-    /// half of it is closed. Default 10 s.
+    /// Sets the ping interval of connections with calls in flight. Default 10 s; range 1 ms to 1 h.
+    /// The client closes a connection that does not respond within half the interval.
     pub fn keep_alive(mut self, interval: Duration) -> Self {
         self.keep_alive = interval;
         self
     }
 
-    /// The bearer token. It is sent as is: use `https://` or a socket.
+    /// Sets the bearer token: 1 to 1024 printable ASCII characters. Default: none. `http://`
+    /// endpoints receive it in plaintext, so use `https://` or a Unix socket.
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.token = Some(token.into());
         self
     }
 
-    /// How many calls may be in flight; one more is answered [`Error::Overloaded`] at once. Default
-    /// 1024; 1 to 1 000 000.
+    /// Sets the maximum number of calls in flight. Default 1024; range 1 to 1 000 000. Further
+    /// calls fail at once with [`Error::Overloaded`].
     pub fn in_flight_max(mut self, max: usize) -> Self {
         self.in_flight_max = max;
         self
     }
 
-    /// How often a call may be sent, the first time included. Default 3; 1 disables retries.
-    /// Endpoints that could not be reached do not count while there is another one to try.
+    /// Sets the maximum number of attempts per call. Default 3; range 1 to 10; 1 disables retries.
+    ///
+    /// The client retries a call only if it was certainly not executed or has an
+    /// [idempotency key](crate::Check::idempotency_key). Peeks, commits and cancellations count as
+    /// having a key. A refused HTTP/2 stream counts as not executed only if no response had begun.
+    ///
+    /// A retry is sent at once to an untried endpoint that is not ejected. If there is none, the
+    /// client waits 20 ms, doubling up to 500 ms, less up to half for jitter. A longer retry delay
+    /// from the node takes precedence. The call fails at once if the wait would pass the deadline.
     pub fn attempts_max(mut self, max: u32) -> Self {
         self.attempts_max = max;
         self
     }
 
-    /// How many calls may be sent again, in percent of all, beyond a reserve of ten. Default 10; 0
-    /// to
-    /// 100. Calls that reached no node go to another one whatever this says.
+    /// Sets the retry budget as a percentage of all calls. Default 10; range 0 to 100. Unless it is
+    /// 0, the budget also has a reserve of ten retries.
+    ///
+    /// A retry uses no budget if the call never reached a node, or if its HTTP/2 stream was
+    /// refused. It also uses none after `no_leader`, `not_loaded`, `removed`, `stale_tokens` or
+    /// `stream_ended`. Such a retry does not count towards [`Builder::attempts_max`] while an
+    /// untried endpoint remains.
     pub fn retry_percent(mut self, percent: u32) -> Self {
         self.retry_percent = percent;
         self
     }
 
-    /// What to return when no node could decide. Default: the error. Each fallback decision is
-    /// marked as local ([`Decision::is_local`](crate::Decision::is_local)) and is counted
-    /// ([`Client::local_answers`]).
+    /// Sets the result of a check, batch, peek or reservation that no node could decide. Default:
+    /// the error. Invalid or unauthorized requests, unknown limits and invalid responses always
+    /// return an error.
+    ///
+    /// A fallback decision is [marked as local](crate::Decision::is_local) and counted in
+    /// [`Client::local_answers`]. A fallback reservation holds no hits.
     pub fn on_unavailable(mut self, policy: OnUnavailable) -> Self {
         self.on_unavailable = policy;
         self
     }
 
-    /// How checks are sent. Default: one call each.
+    /// Sets the transport for checks. Default: [`Transport::Calls`].
     pub fn transport(mut self, transport: Transport) -> Self {
         self.transport = transport;
         self
     }
 
-    /// Decides frequent checks from leases, without a call, where their limit has `mode: leased` or
-    /// `auto`. No limit is exceeded. `holder` names this client in `tollgate counters show`.
+    /// Decides frequent checks from leases, without a call, if their limit has `mode: leased` or
+    /// `auto`. Default: no leases. `holder` names this client in `tollgate counters show`.
     ///
-    /// The client needs the permission `lease`; without it, all checks stay calls and
-    /// [`Client::lease_error`] says why. It starts one thread. Call [`Client::shutdown`] before the
-    /// process ends, or the unspent hits count as spent. Default: no leases.
+    /// [`Client::try_check`], `check` and the tower layer use leases, and never exceed a limit.
+    /// Batches, peeks, inline limits and checks with an idempotency key are always sent to a node.
+    /// A subject is leased from its fifth check in a second. It must match exactly one limit, which
+    /// must not be in shadow or quota mode.
+    ///
+    /// The client needs the permission `lease`. Without it, nodes decide all checks and
+    /// [`Client::lease_error`] returns the cause. One background thread renews the leases. Call
+    /// [`Client::shutdown`] before the process exits, or unspent hits count as spent.
+    ///
+    /// Nodes report hits that the client decides in `tollgate_lease_hits_total`. These hits do not
+    /// appear in `tollgate_limit_hits_total` or on the dashboard.
     pub fn leases(mut self, holder: impl Into<String>) -> Self {
         self.holder = Some(holder.into());
         self
     }
 
-    /// Trust roots and client identity for `https://` endpoints.
+    /// Sets the CAs and the client certificate for `https://` endpoints.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: super::Tls) -> Self {
         self.tls = Some(tls);

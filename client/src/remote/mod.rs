@@ -43,17 +43,35 @@ use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock,
 
 /// A gRPC client for Tollgate nodes. Clones share the same connections.
 ///
-/// - **Endpoints** are the nodes of one cluster. A call goes to the one with the fewest calls in
-///   flight; one that fails or times out is ejected until a probe succeeds. Connections are opened
-///   lazily and reopened when they break.
-/// - **Runtimes**: connections live in the runtime of the first call; where that has ended, they
-///   are made again in the next caller's. So a client may outlive a runtime, and be shared by
-///   several.
-/// - **Deadlines**: every call has one ([`Builder::timeout`], [`Check::timeout`]); it is propagated
-///   to the node, and nothing is sent after it.
-/// - **Retries** are limited to calls that were certainly not executed or that have an idempotency
-///   key; see `docs/client.md`. Commits and cancellations have a key of their own.
-/// - **Excess load** is shed at once ([`Builder::in_flight_max`]).
+/// [`Builder`] describes deadlines, retries, fallback decisions and leases.
+///
+/// # Connections
+///
+/// Each call uses the endpoint with the fewest calls in flight. Each endpoint has one connection,
+/// which the first call opens in its own Tokio runtime. The client reconnects when the connection
+/// breaks or that runtime shuts down. If that runtime exists but is not running, calls from other
+/// runtimes fail until a probe has opened a new connection.
+///
+/// # Ejection
+///
+/// The client ejects an endpoint, and sends calls to the others, in these cases:
+///
+/// - The endpoint is unreachable, or its connection breaks.
+/// - It returns `no_leader`, `timed_out`, `not_loaded`, `removed`, `stale_tokens`, `no_room` or
+///   `overloaded`.
+/// - A call times out or is dropped, and the endpoint sent no response to any call in the second
+///   half of that wait.
+///
+/// The client probes an ejected endpoint as long as there are calls. The first probe starts at once
+/// after a timeout, and otherwise after 50 ms. The delay between probes doubles up to 500 ms. A
+/// probe peeks at the subject of the failed call and spends nothing. Any response except the errors
+/// above restores the endpoint. If a probe times out, the client resolves the name again and tries
+/// a new connection, so a node may change its address.
+///
+/// If all endpoints are ejected, a call waits for one to recover, for half its timeout and at most
+/// 150 ms. The client then sends the call anyway, and tries unresponsive endpoints last.
+///
+/// # Example
 ///
 /// ```no_run
 /// use tollgate_client::{Check, Client, Decide as _, OnUnavailable};
@@ -66,7 +84,7 @@ use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock,
 ///     .build()?;
 /// let decision = client.check(&Check::limit("login").value("client", "alice")).await?;
 /// if !decision.allowed() {
-///     println!("come back in {:?}", decision.retry_after());
+///     println!("retry after {:?}", decision.retry_after());
 /// }
 /// # Ok(())
 /// # }
@@ -97,18 +115,18 @@ impl Client {
     /// Creates a client for one endpoint with the [`Builder`] defaults.
     ///
     /// # Errors
-    /// As of [`Builder::build`].
+    /// The same as for [`Builder::build`].
     pub fn of(endpoint: impl Into<String>) -> Result<Self, Error> {
         Self::builder().endpoint(endpoint).build()
     }
 
-    /// The number of local fallback decisions so far: see [`Builder::on_unavailable`].
+    /// The number of fallback decisions so far; see [`Builder::on_unavailable`].
     pub fn local_answers(&self) -> u64 {
         self.0.local_answers.load(Ordering::Relaxed)
     }
 
-    /// Decides a check from a lease, at once and without a runtime: see [`Builder::leases`]. A
-    /// subject is leased from its fifth check in a second.
+    /// Decides a check from a lease; see [`Builder::leases`]. It needs no runtime, and does not
+    /// allocate once the subject is leased.
     ///
     /// ```no_run
     /// use tollgate_client::{Check, Client, Decide as _, TryCheck};
@@ -130,20 +148,21 @@ impl Client {
         self.0.renewer.as_ref().map_or(TryCheck::Undecided, |it| it.leases.try_check(check))
     }
 
-    /// Why the latest renewal of leases failed, if it did. Checks are calls meanwhile.
+    /// The error of the latest lease renewal, if it failed. The client sends checks to a node when
+    /// no lease covers them.
     pub fn lease_error(&self) -> Option<Error> {
         self.0.renewer.as_ref()?.leases.error()
     }
 
-    /// Returns the unspent hits of all leases, within a second. Later checks are calls. Dropping the
-    /// last clone does the same without waiting.
+    /// Returns the unspent hits of all leases to the nodes, within a second. Later checks are sent
+    /// to a node. Dropping the last clone also returns the hits, but does not wait.
     pub async fn shutdown(&self) {
         if let Some(renewer) = &self.0.renewer {
             renewer.shutdown().await;
         }
     }
 
-    /// Calls in flight now.
+    /// The number of calls in flight.
     pub fn in_flight(&self) -> usize {
         self.0.in_flight.load(Ordering::Relaxed)
     }

@@ -1,14 +1,4 @@
-//! Client metrics, through the `metrics` facade where the feature of that name is on:
-//!
-//! | metric | kind | labels | meaning |
-//! |---|---|---|---|
-//! | `tollgate_client_calls_total` | counter | `operation`, `outcome` | calls that ended; the outcome is `ok` or the error's word |
-//! | `tollgate_client_retries_total` | counter | `operation` | calls sent again |
-//! | `tollgate_client_call_seconds` | histogram | `operation` | from the call to its end, all attempts together |
-//! | `tollgate_client_in_flight` | gauge | | calls in flight |
-//! | `tollgate_client_unavailable_answers_total` | counter | `answer` | decisions that no node made: `allow` or `deny` |
-//!
-//! Unknown error codes are counted as `other`, so no label comes from a peer.
+//! Client metrics, reported with the feature `metrics`. The crate's documentation lists them.
 
 #[cfg(feature = "metrics")]
 mod counted {

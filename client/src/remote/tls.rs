@@ -18,7 +18,7 @@ impl Tls {
         Self(self.0.identity(Identity::from_pem(chain_pem, key_pem)))
     }
 
-    /// The name that the node's certificate has to have. Default: the endpoint's host.
+    /// Sets the name that the node's certificate must match. Default: the endpoint's host.
     pub fn server_name(self, name: impl Into<String>) -> Self {
         Self(self.0.domain_name(name))
     }

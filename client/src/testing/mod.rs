@@ -1,7 +1,7 @@
 //! An in-process fake decider with a manual clock, for testing services.
 //!
-//! It parses and decides with the node's own code, so it allows and refuses what a node would; the
-//! test supplies only the configuration.
+//! The fake uses the node's code for algorithms, validation, reservations and idempotency keys. The
+//! test supplies the limits. The fake does not support shadow mode, penalties or descriptor trees.
 //!
 //! ```
 //! use std::time::Duration;
@@ -52,8 +52,7 @@ const BOUNDS: Bounds = Bounds {
     value_bytes_max: 8 << 10,
 };
 
-/// Decides by itself, with a manual clock; see the [module](self). A clone is another handle to the
-/// same counters.
+/// An in-process decider with a manual clock; see the [module](self). Clones share their counters.
 #[derive(Clone, Debug, Default)]
 pub struct Fake(Arc<Mutex<State>>);
 
@@ -79,7 +78,7 @@ pub enum RecordedCall {
     Peek(Check),
     /// [`Decide::reserve`].
     Reserve(Check),
-    /// [`Decide::commit`] of so many hits.
+    /// [`Decide::commit`], with the number of hits.
     Commit(Ticket, u64),
     /// [`Decide::cancel`].
     Cancel(Ticket),
@@ -88,21 +87,21 @@ pub enum RecordedCall {
 }
 
 impl Fake {
-    /// Creates a fake without limits, at the start of a day: windows that fit into a day begin now.
+    /// Creates a fake without limits. Its clock starts at midnight, the start of every window that
+    /// divides a day.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a named limit of so many hits in each window (from 1 ms on), counted in fixed windows.
-    /// It counts by whatever values a check gives, each combination by itself; [`Fake::counts_by`]
-    /// makes it strict. One of the same name is replaced and keeps its counters.
+    /// Adds a named fixed-window limit of `limit` hits per `window` (at least 1 ms). Each
+    /// combination of a check's values has its own counter; [`Fake::counts_by`] restricts the keys.
+    /// Adding a name again replaces the limit and keeps its counters.
     #[must_use]
     pub fn limit(self, name: &str, limit: u32, window: Duration) -> Self {
         self.limit_by(name, limit, window, Algorithm::FixedWindow)
     }
 
-    /// Adds a named limit that is counted in another way. A token bucket holds as many hits as the
-    /// limit.
+    /// Adds a named limit with the given algorithm. A token bucket's capacity is `limit`.
     #[must_use]
     pub fn limit_by(self, name: &str, limit: u32, window: Duration, algorithm: Algorithm) -> Self {
         let quota = quota(limit, window, algorithm, limit);
@@ -110,8 +109,8 @@ impl Fake {
         self
     }
 
-    /// Has a named limit count by these keys, as `by` of `tollgate.yaml` says: a check without a
-    /// value for one of them, or with a value for another, is refused as a node refuses it.
+    /// Sets the keys that a named limit counts by, like `by` in `tollgate.yaml`. The fake then
+    /// rejects a check with a missing or extra key, as a node does.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -131,8 +130,8 @@ impl Fake {
         self
     }
 
-    /// Adds a rule for descriptors of exactly these keys in this order, whatever their values; hits
-    /// are counted in fixed windows, each limit by itself. Descriptors that match no rule pass.
+    /// Adds a fixed-window rule for descriptors with exactly these keys, in this order, and any
+    /// values. Each limit is charged independently. Descriptors that match no rule are allowed.
     #[must_use]
     pub fn rule(self, domain: &str, keys: &[&str], limit: u32, window: Duration) -> Self {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
@@ -142,13 +141,13 @@ impl Fake {
         self
     }
 
-    /// Advances the clock.
+    /// Advances the clock. The clock does not move otherwise.
     pub fn advance(&self, by: Duration) {
         self.lock().ledger.advance(by);
     }
 
-    /// Has the next call fail with this error, executing nothing; several are used in their order.
-    /// A batch takes one for all of it.
+    /// Makes the next call fail with this error, without executing it. Queued errors are used in
+    /// order. A batch uses one error for all its checks.
     pub fn fail_next(&self, error: Error) {
         self.lock().failures.push_back(error);
     }

@@ -28,15 +28,15 @@ const SHARDS: usize = 16;
 pub enum TryCheck {
     /// The hits are spent from a lease.
     Allowed {
-        /// Hits left of the lease. The limit has at least as many.
+        /// Hits left in the lease. The limit has at least this many left.
         remaining: u32,
     },
     /// The limit is exhausted.
     Denied {
-        /// When the check would pass.
+        /// The time until the check would be allowed.
         retry_after: Duration,
     },
-    /// No lease covers the check, and nothing was spent: [`check`](crate::Decide::check) it.
+    /// No lease covers the check, and nothing was spent. Call [`check`](crate::Decide::check).
     Undecided,
 }
 
