@@ -17,23 +17,39 @@ use super::exit::Exit;
 use super::output::{Cell, Style, Table, Tone, cell, sanitize};
 
 const AFTER_HELP: &str = "\
+The default subcommand is `whoami`.
+
 Examples:
-  tollgate admin whoami                     what may I do?
+  tollgate admin whoami
   tollgate admin token create --name grafana --role viewer
   tollgate admin token list";
 
 const WHOAMI_HELP: &str = "\
+On the admin socket, the node's user and root have the role `admin`.
+
 Examples:
-  tollgate admin whoami                     over the socket its owner may all
+  tollgate admin whoami
   tollgate admin whoami --endpoint https://HOST:PORT --token-file FILE";
 
 const TOKEN_HELP: &str = "\
+The default subcommand is `list`. Creating and revoking tokens requires the role
+`admin`.
+
 Examples:
   tollgate admin token create --name grafana --role viewer
-  tollgate admin token list                 without their secrets
+  tollgate admin token list
   tollgate admin token revoke ID --dry-run";
 
 const CREATE_HELP: &str = "\
+Send the token as `Authorization: Bearer TOKEN`. It matches
+`tollgate_[0-9A-Za-z]{10}_[0-9A-Za-z]{49}`, and the group of ten characters is
+its public ID. The node stores only a SHA-256 hash of the secret.
+
+At most 1000 tokens are stored, including expired ones. To change a token,
+create another and revoke the old one; both may have the same name. Tokens
+survive a restart of all nodes only with `listeners.admin.tokens_file` or
+`cluster.data_dir`.
+
 Examples:
   tollgate admin token create --name grafana --role viewer
   tollgate admin token create --name billing --role caller --permission refund
@@ -46,9 +62,17 @@ Examples:
   tollgate admin token list -o json | jq '.tokens[] | select(.is_expired).id'";
 
 const REVOKE_HELP: &str = "\
+Cluster members normally reject the token within milliseconds. Processes that
+share only a `tokens_file` reject it after about a second. Deleting a token from
+that file does not revoke it.
+
+The command fails with `not_shared` if no leader accepted the revocation. This
+node already rejects the token then, and sends the revocation to the other
+members once a leader is elected.
+
 Examples:
-  tollgate admin token revoke ID --dry-run  which one would go?
-  tollgate admin token revoke ID --yes      refused from now on";
+  tollgate admin token revoke ID --dry-run  show the token first
+  tollgate admin token revoke ID --yes";
 
 /// Arguments of `tollgate admin`.
 #[derive(Debug, Args)]
@@ -62,10 +86,10 @@ pub(super) struct AdminArgs {
 
 #[derive(Debug, Subcommand)]
 enum AdminCommand {
-    /// Say who the node takes one for, and what one may do
+    /// Show your identity, role and permissions as the node sees them
     #[command(after_help = WHOAMI_HELP)]
     Whoami,
-    /// Make, list and revoke tokens
+    /// Create, list and revoke admin tokens
     #[command(after_help = TOKEN_HELP)]
     Token {
         #[command(subcommand)]
@@ -75,48 +99,49 @@ enum AdminCommand {
 
 #[derive(Debug, Subcommand)]
 enum TokenCommand {
-    /// Make a token and print it; it is never shown again
+    /// Create an admin token and print it once
     #[command(after_help = CREATE_HELP)]
     Create {
-        /// What to call it in lists and audit events: 1 to 64 letters, digits and any of . _ - @ / :
+        /// Name for lists and audit events: 1 to 64 letters, digits or characters of `._-@/:`
         #[arg(long, value_parser = token_name)]
         name: String,
-        /// What it may do
+        /// Role on the admin API
         #[arg(long)]
         role: TokenRole,
-        /// What it may do on the decision API; operators and admins may all. Repeat it for several
+        /// Permission on the decision API; repeatable. The roles `operator` and `admin` have all
+        /// permissions
         #[arg(long = "permission", value_name = "PERMISSION")]
         permissions: Vec<Permission>,
-        /// How long it holds, such as 12h or 90d, or never to let it hold for ever
+        /// Lifetime, from `1s` to `3650d`, or `never`
         #[arg(long, value_name = "TIME", default_value = "90d", value_parser = parse_ttl)]
         expires: Ttl,
-        /// Only print what would be made
+        /// Print the result without creating a token
         #[arg(long)]
         dry_run: bool,
     },
-    /// List the tokens, without their secrets
+    /// List admin tokens without their secrets
     #[command(after_help = LIST_HELP)]
     List,
-    /// Revoke a token: it is refused from then on
+    /// Revoke an admin token
     #[command(after_help = REVOKE_HELP)]
     Revoke {
-        /// Its ID: the ten characters behind `tollgate_`
+        /// Token ID: the ten characters after `tollgate_`
         id: String,
         #[command(flatten)]
         consent: ConfirmArgs,
     },
 }
 
-/// What a token may do, as the command line says it.
+/// The values of `--role`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum TokenRole {
-    /// Look at everything on the admin API
+    /// Read everything on the admin API
     Viewer,
-    /// Also reset counters; every permission
+    /// Also change counters, API keys, revocations and rollouts; has every permission
     Operator,
-    /// Also make and revoke tokens
+    /// Also create and revoke admin tokens
     Admin,
-    /// Nothing on the admin API: for services that ask for decisions
+    /// No access to the admin API; for callers of the decision API
     Caller,
 }
 

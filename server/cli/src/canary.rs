@@ -11,26 +11,32 @@ use super::exit::Exit;
 use super::output::{Cell, Style, Table, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
-`rollouts` of the configuration says which routes take part, which service
-answers now, and which one is the new version. In a cluster, any node will do.
+The `rollouts` section of the configuration defines each rollout's routes, old
+service and new service. The commands work on any node of a cluster, and each
+change is an audit event. The default subcommand is `status`.
 
 Examples:
-  tollgate canary start orders-2          give the new version its first requests
-  tollgate canary status --watch          how far is it, and how does it do?
-  tollgate canary abort orders-2          all requests go back at once";
+  tollgate canary start orders-2  start the first step
+  tollgate canary status --watch  follow the progress
+  tollgate canary abort orders-2  roll back";
 
 const START_HELP: &str = "\
+This also restarts a rollout that was rolled back. Changes to `steps` and
+`interval` apply from the next start.
+
 Examples:
-  tollgate canary start orders-2 --dry-run    what would happen?
+  tollgate canary start orders-2 --dry-run
   tollgate canary start orders-2";
 
 const STATUS_HELP: &str = "\
 Examples:
-  tollgate canary status                  all rollouts
+  tollgate canary status  all rollouts
   tollgate canary status orders-2 --watch=2s
   tollgate canary status -o json | jq '.rollouts[].canary'";
 
 const PAUSE_HELP: &str = "\
+The emergency brake still rolls back a paused rollout.
+
 Examples:
   tollgate canary pause orders-2 --reason database";
 
@@ -39,18 +45,22 @@ Examples:
   tollgate canary resume orders-2";
 
 const ABORT_HELP: &str = "\
+The change reaches every edge within a second.
+
 Examples:
-  tollgate canary abort orders-2          within a second, on every edge
+  tollgate canary abort orders-2
   tollgate canary abort orders-2 --reason prices";
 
 const PROMOTE_HELP: &str = "\
 Examples:
-  tollgate canary promote orders-2        one step on, whatever the figures
-  tollgate canary promote orders-2 --full    all requests";
+  tollgate canary promote orders-2         advance one step
+  tollgate canary promote orders-2 --full  skip the remaining steps";
 
 const SET_WEIGHT_HELP: &str = "\
+The weight stays until you run `tollgate canary resume`.
+
 Examples:
-  tollgate canary set-weight orders-2 12.5    and stay there until `tollgate canary resume`";
+  tollgate canary set-weight orders-2 12.5";
 
 /// Arguments of `tollgate canary`.
 #[derive(Debug, Args)]
@@ -64,55 +74,55 @@ pub(super) struct CanaryArgs {
 
 #[derive(Debug, Subcommand)]
 enum CanaryCommand {
-    /// Begin a rollout of the configuration
+    /// Start a configured rollout
     #[command(after_help = START_HELP)]
     Start(ChangeArgs),
-    /// Show how far rollouts are, and how both versions do
+    /// Show the progress of rollouts, with both versions' errors and latency
     #[command(after_help = STATUS_HELP)]
     Status {
-        /// Only this one
+        /// Show only this rollout
         name: Option<String>,
         #[command(flatten)]
         watch: Watch,
     },
-    /// Keep the weight as it is, whatever the figures
+    /// Hold the current weight regardless of the metrics
     #[command(after_help = PAUSE_HELP)]
     Pause(ChangeArgs),
-    /// Go on
+    /// Resume a paused rollout
     #[command(after_help = RESUME_HELP)]
     Resume(ChangeArgs),
-    /// Go one step on, whatever the figures
+    /// Advance to the next step regardless of the metrics
     #[command(after_help = PROMOTE_HELP)]
     Promote {
         #[command(flatten)]
         change: ChangeArgs,
-        /// Give the new version all requests
+        /// Send all requests to the new version
         #[arg(long)]
         full: bool,
     },
-    /// Send all requests to the old version again
+    /// Roll back: send all requests to the old version
     #[command(after_help = ABORT_HELP)]
     Abort(ChangeArgs),
-    /// Give the new version this part of the requests, and pause
+    /// Set the new version's share of requests and pause the rollout
     #[command(after_help = SET_WEIGHT_HELP)]
     SetWeight {
         #[command(flatten)]
         change: ChangeArgs,
-        /// Percent, from 0 to 100
+        /// Share of requests in percent, from 0 to 100
         #[arg(value_name = "PERCENT")]
         weight: f64,
     },
 }
 
-/// What all changes have.
+/// The arguments of every change.
 #[derive(Debug, Args)]
 struct ChangeArgs {
-    /// The rollout, as the configuration names it
+    /// Name of the rollout in the configuration
     name: String,
-    /// Why, for the audit event
+    /// Reason to record in the audit event
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Only print what would be changed
+    /// Print the change without applying it
     #[arg(long)]
     dry_run: bool,
 }

@@ -16,47 +16,72 @@ const TARGET: &str = "/v1/cluster";
 const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
 
 const AFTER_HELP: &str = "\
+The default subcommand is `status`. During a leader election, `add`, `remove`
+and `transfer` retry for 3 s and then fail with `no_leader`.
+
 Examples:
-  tollgate cluster status                   who is a member, who leads what, and how far each is
-  tollgate cluster add d                    lets a node of this name join as one more member
-  tollgate cluster remove d --dry-run       would it harm?
-  tollgate cluster transfer 1 b             has member b lead group 1
-  tollgate cluster snapshot /backup/today   writes all counters into a folder";
+  tollgate cluster status                  show members and leaders
+  tollgate cluster add d                   allow node d to join
+  tollgate cluster remove d --dry-run      check whether d can be removed
+  tollgate cluster transfer 1 b            make b the leader of group 1
+  tollgate cluster snapshot /backup/today  write all counters to a directory";
 
 const ADD_HELP: &str = "\
-Start the node with a file whose `cluster.members` names it beside the others.
-A node that comes back, or is replaced by another machine, keeps its name and
-needs no leave: it takes its own place again.
+After this command, start the node with a configuration whose `cluster.members`
+lists it and the other members. Keep the number of members odd: four members
+tolerate no more failures than three.
+
+A member that restarts or moves to another machine rejoins under its name
+without this command. A removed member needs this command and a restart.
 
 Examples:
   tollgate cluster add d
-  tollgate serve --config cluster.yaml --node d    there, to have it join";
+  tollgate serve --config cluster.yaml --node d  then, on the new machine";
 
 const REMOVE_HELP: &str = "\
-From then on the member's process decides nothing and accepts no API keys or
-tokens. `tollgate cluster add` and a restart of it bring it back. A host that
-is no longer trusted still has the cluster's secret: see docs/cluster.md.
+The command fails if no majority would remain. The removed process returns 503
+(`removed`) for counted requests regardless of `on_unavailable`. It also rejects
+API keys, JWTs and admin tokens, and fails its readiness checks. To restore it,
+run `tollgate cluster add` and restart it.
+
+If two members remain with `cluster.durability: memory`, restarting either one
+stops the cluster. Add a third member first.
+
+A removed host still has the cluster's secret. See `docs/cluster.md` if you no
+longer trust that host.
 
 Examples:
   tollgate cluster remove d --dry-run
-  tollgate cluster remove d --yes           then end its process, if it still runs";
+  tollgate cluster remove d --yes  then stop its process";
 
 const TRANSFER_HELP: &str = "\
+Leadership returns to the group's usual leader after the cluster has been stable
+for a few seconds.
+
 Examples:
-  tollgate cluster transfer 1 b             goes back after some quiet seconds";
+  tollgate cluster transfer 1 b";
 
 const SNAPSHOT_HELP: &str = "\
+The snapshot holds this node's state, including the end of its log. It also
+works after the loss of a majority. Use snapshots as backups: never start a node
+from an old copy of its data directory.
+
 Examples:
   tollgate cluster snapshot /backup/today
-  tollgate serve --config cluster.yaml --node a --recover-from /backup/today    a new cluster that has it";
+  tollgate serve --config cluster.yaml --node a --recover-from /backup/today
+        bootstrap a new cluster from the snapshot";
 
 const STATUS_HELP: &str = "\
+The output also reports problems between nodes, such as a wrong secret or an
+unreachable address. Without `--exit-code`, the command exits with 0 whenever
+the node responds.
+
 Examples:
   tollgate cluster status
-  tollgate cluster status --watch=1s                  again and again
-  tollgate cluster status --exit-code -o name         for a script: 10 while a group has no leader
+  tollgate cluster status --watch=1s
+  tollgate cluster status --exit-code -o name  for scripts
   tollgate cluster status -o json | jq '.groups[] | {group, leader, term}'
-  tollgate cluster status --socket /run/tollgate.sock  a node with a socket of its own";
+  tollgate cluster status --socket /run/tollgate.sock";
 
 /// Arguments of `tollgate cluster`.
 #[derive(Debug, Args)]
@@ -70,53 +95,53 @@ pub(super) struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
-    /// Show members and groups as the node sees them
+    /// Show members, groups and leaders as this node sees them
     #[command(after_help = STATUS_HELP)]
     Status {
-        /// End with 10 if some group has no leader that the node knows of
+        /// Exit with 10 if this node knows no leader for some group
         #[arg(long, conflicts_with = "watch")]
         exit_code: bool,
-        /// Add a hash of each group's state: nodes that applied the same entry have the same. Costs the
-        /// node what a snapshot does
+        /// Add a hash of each group's state, equal on nodes with the same `applied_index`; as
+        /// expensive as a snapshot
         #[arg(long)]
         hashes: bool,
         #[command(flatten)]
         watch: Watch,
     },
-    /// Let a node of a new name join as one more member
+    /// Allow a new member to join
     #[command(after_help = ADD_HELP)]
     Add {
-        /// The new member's name
+        /// Name of the new member
         name: String,
-        /// Only say whether it may
+        /// Check the change without applying it
         #[arg(long)]
         dry_run: bool,
     },
-    /// Take a member out of the cluster for good
+    /// Remove a member from the cluster
     #[command(after_help = REMOVE_HELP)]
     Remove {
-        /// The member's name
+        /// Name of the member
         name: String,
         #[command(flatten)]
         consent: ConfirmArgs,
     },
-    /// Have a member lead a group
+    /// Transfer a group's leadership to a member
     #[command(after_help = TRANSFER_HELP)]
     Transfer {
-        /// The group's number; 0 is the one that knows the members
+        /// Group number; group 0 holds membership and records
         group: u32,
-        /// The member's name
+        /// Name of the new leader
         name: String,
-        /// Only say whether it could
+        /// Check the change without applying it
         #[arg(long)]
         dry_run: bool,
     },
-    /// Write all counters into a folder on the node's machine
+    /// Write all counters to a directory on the node's machine
     #[command(after_help = SNAPSHOT_HELP)]
     Snapshot {
-        /// The folder, which must be empty or not there
+        /// Target directory; must be empty or absent
         folder: PathBuf,
-        /// Only say what would be written
+        /// Print the result without writing a snapshot
         #[arg(long)]
         dry_run: bool,
     },

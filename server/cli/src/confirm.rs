@@ -11,13 +11,18 @@ use super::output::{sanitize, terminal};
 /// Bytes of a typed line that are read.
 const LINE_BYTES_MAX: u64 = 1_024;
 
-/// The flags of every command that changes something.
+/// The flags of the commands that need confirmation.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct ConfirmArgs {
-    /// Do it without asking; needed where there is no terminal to ask on
+    /// Apply the change without a prompt
+    ///
+    /// Without `--yes` or `--dry-run`, the command prompts you to type the name or ID. It exits
+    /// with 2 if there is no terminal.
     #[arg(long, conflicts_with = "dry_run")]
     yes: bool,
-    /// Only print what would change, as the audit log would have it
+    /// Print the change without applying it
+    ///
+    /// A dry run requires the same role as the change itself.
     #[arg(long)]
     dry_run: bool,
 }

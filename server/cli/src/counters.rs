@@ -12,38 +12,56 @@ use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
 use super::reservations;
 
 const AFTER_HELP: &str = "\
+The default subcommand is `top`. `fill` is the used share of the limit at the
+counter's last charge.
+
+A counter appears without a limit if its limit was removed or has a new window.
+The same applies if the caller sent an override, or if the label was truncated
+to 256 bytes.
+
+The number shown for a counter comes from the client's newest API key, else from
+its tier, else from the limit. A client without a key is shown with the tier
+that matches its last charge. Use `tollgate explain --url` to see a route's own
+numbers for a tier.
+
 Examples:
-  tollgate counters                         the busiest, as `tollgate counters top`
-  tollgate counters find alice              counters whose label holds `alice`
-  tollgate counters find --over             those with nothing left: who is being denied
-  tollgate counters top --by fill -n 5      the five nearest to their limit
-  tollgate counters show KEY                one counter; KEY is as `find` prints it
-  tollgate counters reset KEY --dry-run     what a reset would forget";
+  tollgate counters                      the busiest counters
+  tollgate counters find alice           labels that contain alice
+  tollgate counters find --over          counters with no quota left
+  tollgate counters top --by fill -n 5   the five nearest to their limit
+  tollgate counters show KEY             one counter
+  tollgate counters reset KEY --dry-run  preview a reset";
 
 const FIND_HELP: &str = "\
 Examples:
-  tollgate counters find user=alice         by a part of the label
+  tollgate counters find user=alice
   tollgate counters find --domain edge --over
-  tollgate counters find --over --watch     who is being denied, again and again
+  tollgate counters find --over --watch  follow the limited clients
   tollgate counters find bob -o name | xargs -n 1 tollgate counters reset --yes";
 
 const SHOW_HELP: &str = "\
+`held` is the number of hits that reservations hold. `remaining` excludes both
+spent and held hits.
+
 Examples:
-  tollgate counters show KEY                KEY is as `tollgate counters find -o name` prints it
+  tollgate counters show KEY
   tollgate counters show KEY -o json | jq .remaining";
 
 const RESET_HELP: &str = "\
+Hits held by reservations stay held unless you pass `--release`. If no hits were
+counted yet, use `tollgate reservations release --key KEY` instead.
+
 Examples:
-  tollgate counters reset KEY --dry-run     what it would forget
-  tollgate counters reset KEY               ask first, then forget it
-  tollgate counters reset KEY --yes         forget it: its client starts anew
-  tollgate counters reset KEY --release --yes    also free what reservations hold";
+  tollgate counters reset KEY --dry-run        preview the reset
+  tollgate counters reset KEY                  prompt, then reset
+  tollgate counters reset KEY --yes            reset without a prompt
+  tollgate counters reset KEY --release --yes  also release reserved hits";
 
 const TOP_HELP: &str = "\
 Examples:
-  tollgate counters top                     the busiest
-  tollgate counters top --by fill -n 5      the five nearest to their limit
-  tollgate counters top --watch=1s          again and again";
+  tollgate counters top                 the busiest counters
+  tollgate counters top --by fill -n 5  the five nearest to their limit
+  tollgate counters top --watch=1s";
 
 /// Arguments of `tollgate counters`.
 #[derive(Debug, Args)]
@@ -57,52 +75,52 @@ pub(super) struct CountersArgs {
 
 #[derive(Debug, Subcommand)]
 enum CountersCommand {
-    /// Find counters by what they stand for
+    /// Find counters by label
     #[command(after_help = FIND_HELP)]
     Find {
-        /// A part of the label: `alice`, or `user=alice`
+        /// Text in the label, such as `alice` or `user=alice`
         text: Option<String>,
-        /// Only those of this domain
+        /// Only counters in this domain
         #[arg(long)]
         domain: Option<String>,
-        /// Only those with nothing left
+        /// Only counters with no quota left
         #[arg(long)]
         over: bool,
-        /// Rows at most
+        /// Maximum number of rows, from 1 to 1000
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
-        /// The key after which to go on, as the page before printed it
+        /// Continue after this key from the previous page
         #[arg(long, value_name = "KEY", value_parser = key)]
         after: Option<String>,
         #[command(flatten)]
         watch: Watch,
     },
-    /// Show one counter
+    /// Show one counter and its reservations
     #[command(after_help = SHOW_HELP)]
     Show {
-        /// Its key: 32 hexadecimal digits
+        /// Counter key: 32 hexadecimal digits, as `counters find` prints it
         #[arg(value_parser = key)]
         key: String,
     },
-    /// Forget one counter, so that its client starts anew
+    /// Reset one counter, which restores its client's quota
     #[command(after_help = RESET_HELP)]
     Reset {
-        /// Its key: 32 hexadecimal digits
+        /// Counter key: 32 hexadecimal digits, as `counters find` prints it
         #[arg(value_parser = key)]
         key: String,
-        /// Also free the hits that reservations hold of it; they stay held otherwise
+        /// Also release the hits that reservations hold on this counter
         #[arg(long)]
         release: bool,
         #[command(flatten)]
         consent: ConfirmArgs,
     },
-    /// List the counters with the most hits, or nearest to their limit
+    /// List the counters with the most hits or nearest to their limit
     #[command(after_help = TOP_HELP)]
     Top {
-        /// What to order by
+        /// Sort order
         #[arg(long, default_value = "hits")]
         by: SortBy,
-        /// Rows at most
+        /// Maximum number of rows, from 1 to 1000
         #[arg(short, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: u32,
         #[command(flatten)]
@@ -112,9 +130,9 @@ enum CountersCommand {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum SortBy {
-    /// Hits that count now
+    /// Current number of hits
     Hits,
-    /// The part of the limit that is spent
+    /// Used share of the limit
     Fill,
 }
 

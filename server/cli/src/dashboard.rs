@@ -10,21 +10,23 @@ use super::exit::Exit;
 use super::output::{Style, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
-The link opens once, and its session lasts 12 hours or until the node ends. It
-takes the admin socket, so run this on the node's machine. From elsewhere,
-forward the admin listener's port, or open /dashboard/ there and sign in with a
-token.
+The link works once, within 15 minutes. Its session lasts 12 hours or until the
+node shuts down.
+
+The command needs the admin socket, so run it on the node's machine. To open the
+link elsewhere, forward the admin listener's port. You can also open
+`/dashboard/` on the admin listener and sign in with an admin token.
 
 Examples:
-  tollgate dashboard                    look at everything
-  tollgate dashboard --role operator    also reset counters, steer rollouts and change API keys
+  tollgate dashboard                  read-only
+  tollgate dashboard --role operator  can change counters, rollouts and keys
   xdg-open \"$(tollgate dashboard -o name)\"";
 
 /// Arguments of `tollgate dashboard`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct DashboardArgs {
-    /// What the session may do: `viewer`, `operator` or `admin`
+    /// Role of the session: `viewer`, `operator` or `admin`
     #[arg(long, value_name = "ROLE", default_value = "viewer", hide_possible_values = true)]
     role: Role,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use super::output::{self, JsonOutput, Output, Style, Table};
 /// The variables of the environment, and what is wrong with them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EnvironmentReport {
-    /// In the order of docs/environment.md.
+    /// In the order of docs/reference/environment.md.
     pub(super) variables: Vec<VariableView>,
     /// What is wrong.
     pub(super) issues: Vec<IssueView>,

@@ -10,13 +10,15 @@ use super::output::{self, sanitize};
 use crate::importers;
 
 const AFTER_HELP: &str = "\
+The default subcommand is `jwt-authn`. To import API keys, use
+`tollgate keys import`.
+
 Examples:
-  tollgate import jwt-authn envoy.yaml > tollgate.yaml
-        what Envoy's own filter for tokens says";
+  tollgate import jwt-authn envoy.yaml > tollgate.yaml";
 
 const JWT_AUTHN_HELP: &str = "\
-The filter may stand in a bootstrap, in a listener or by itself. What holds
-otherwise here, or could not be taken over, is told on standard error.
+The file may hold a bootstrap, a listener or only the filter. Differences in
+behaviour and settings that cannot be converted are reported on standard error.
 
 Examples:
   tollgate import jwt-authn envoy.yaml > tollgate.yaml";
@@ -31,10 +33,10 @@ pub(super) struct ImportArgs {
 
 #[derive(Debug, Subcommand)]
 enum ImportCommand {
-    /// Envoy's filter jwt_authn: who vouches for clients, and what routes require
+    /// Convert Envoy's `jwt_authn` filter to `providers`, `requirements` and `routes`
     #[command(after_help = JWT_AUTHN_HELP)]
     JwtAuthn {
-        /// A file of Envoy's, in YAML or JSON
+        /// Envoy configuration in YAML or JSON
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },

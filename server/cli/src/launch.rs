@@ -41,16 +41,20 @@ pub enum Launch {
 /// Where the embedded defaults listen; a file has its own `listeners` section.
 #[derive(Debug, Default, Args)]
 pub struct AddressArgs {
-    /// gRPC address of a start without a command [env: TOLLGATE_DECIDE_ADDRESS]
+    /// Address of the demo's gRPC listener [default: `127.0.0.1:8081`] [env:
+    /// `TOLLGATE_DECIDE_ADDRESS`]
     #[arg(long, value_name = "ADDRESS")]
     pub decide_address: Option<SocketAddr>,
-    /// HTTP address of a start without a command [env: TOLLGATE_HTTP_ADDRESS]
+    /// Address of the demo's HTTP listener [default: `127.0.0.1:8080`] [env:
+    /// `TOLLGATE_HTTP_ADDRESS`]
     #[arg(long, value_name = "ADDRESS")]
     pub http_address: Option<SocketAddr>,
-    /// Admin address of a start without a command [env: TOLLGATE_ADMIN_ADDRESS]
+    /// Address of the demo's admin listener [default: `127.0.0.1:6070`] [env:
+    /// `TOLLGATE_ADMIN_ADDRESS`]
     #[arg(long, value_name = "ADDRESS")]
     pub admin_address: Option<SocketAddr>,
-    /// Edge address of a start without a command [env: TOLLGATE_EDGE_ADDRESS]
+    /// Address of the demo's edge listener [default: `127.0.0.1:8000`] [env:
+    /// `TOLLGATE_EDGE_ADDRESS`]
     #[arg(long, value_name = "ADDRESS")]
     pub edge_address: Option<SocketAddr>,
 }

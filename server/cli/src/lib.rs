@@ -17,6 +17,7 @@ pub mod environment;
 pub mod error;
 pub mod exit;
 mod explain;
+mod help;
 mod import;
 mod importers;
 mod invocation;
@@ -43,66 +44,12 @@ use tollgate_config::SCHEMA;
 pub use self::error::CliError;
 use self::error::CliResult;
 pub use self::exit::Exit;
+use self::help::{
+    ABOUT_EXAMPLES, AGENT_HELP, CHECK_HELP, EDGE_HELP, OPENAPI_HELP, SCHEMA_HELP, SERVE_HELP,
+};
 use self::invocation::Invocation;
 pub use self::launch::{AddressArgs, Launch};
 use self::output::Output;
-
-const ABOUT_EXAMPLES: &str = "\
-Without a command, tollgate starts a small API to try, on this machine only.
-
-Started as `ratelimit` without arguments, it runs `tollgate serve`.
-
-Examples:
-  tollgate                                start and print what to try
-  tollgate check tollgate.yaml limits/    say all that is wrong, as FILE:LINE:COLUMN
-  tollgate serve --config tollgate.yaml   run a node
-  tollgate serve                          by ./tollgate.yaml or envoyproxy/ratelimit's variables
-  tollgate schema > tollgate.schema.json  let an editor complete the file
-  tollgate status                         ask the running node how it is
-  tollgate keys create --client acme      make an API key for a customer
-  tollgate usage --client acme            what has it spent, and what is left?
-  tollgate canary start orders-2          give a new version its first requests
-  tollgate dashboard                      see it run, in a browser
-  tollgate top                            who is being denied right now?
-  tollgate explain --domain d --entry user=alice    would this pass, and why?";
-
-const SERVE_HELP: &str = "\
-Examples:
-  tollgate serve --config tollgate.yaml   by a file; edits to it are taken over as they are saved
-  tollgate serve --config cluster.yaml --node b    as member `b` of the cluster that the file names
-  tollgate serve --config cluster.yaml --node b --recover-from data/b
-        once, when the others are lost for good
-  tollgate serve                          by ./tollgate.yaml, or else by the variables of envoyproxy/ratelimit";
-
-const EDGE_HELP: &str = "\
-Examples:
-  tollgate edge --config tollgate.yaml    ask the members of the file's cluster
-  tollgate edge --config tollgate.yaml --take-over    another version, without a refused connection";
-
-const AGENT_HELP: &str = "\
-The file names the nodes, and has the same limits and routes as theirs:
-  agent:
-    nodes: [tollgate-0:8081, tollgate-1:8081, tollgate-2:8081]
-    token: ${file:agent.token}
-
-Examples:
-  tollgate agent --config tollgate.yaml    beside a service or an Envoy
-  tollgate admin token create --name sidecars --role caller --permission agent";
-
-const CHECK_HELP: &str = "\
-Examples:
-  tollgate check tollgate.yaml            a configuration, with the files that it names
-  tollgate check limits/ other.yaml       rate-limit files, each by itself or a folder as one set
-  tollgate check tollgate.yaml -o json | jq '.files[].issues[]'
-  tollgate check --env                    the variables of envoyproxy/ratelimit";
-
-const SCHEMA_HELP: &str = "\
-Examples:
-  tollgate schema > tollgate.schema.json";
-
-const OPENAPI_HELP: &str = "\
-Examples:
-  tollgate openapi > openapi.yaml";
 
 /// The footer of the top-level help.
 fn after_help() -> String {
@@ -113,7 +60,7 @@ fn after_help() -> String {
     text
 }
 
-/// Decides, for every request that reaches an API: has its caller any quota left?
+/// Rate limiting, authorization and an edge proxy for APIs
 #[derive(Debug, Parser)]
 #[command(name = "tollgate", version, after_help = after_help())]
 #[command(args_conflicts_with_subcommands = true)]
@@ -129,93 +76,88 @@ enum Command {
     /// Run a node until SIGINT or SIGTERM, then drain
     #[command(after_help = SERVE_HELP)]
     Serve {
-        /// The configuration (tollgate.yaml), a regular file; `docs/config.example.yaml` shows every
-        /// key. Without it, `tollgate.yaml` in this folder, if neither a variable of envoyproxy/ratelimit
-        /// is set nor its folder /srv/runtime_data/current is there; else these variables decide:
-        /// `tollgate check --env` shows them
+        /// Configuration file [default: `./tollgate.yaml`, else the variables of
+        /// envoyproxy/ratelimit]
         #[arg(short, long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// Which member of `cluster.members` this node is [env: TOLLGATE_NODE]
+        /// This node's name in `cluster.members` [env: `TOLLGATE_NODE`]
         #[arg(long, value_name = "NAME", requires = "config")]
         node: Option<String>,
-        /// Found a new cluster, of this node alone, that has the counters of this folder: one that
-        /// `tollgate cluster snapshot` wrote, or the folder of a node whose cluster lost its majority
+        /// Bootstrap a new cluster from a snapshot or from this node's data directory
         #[arg(long, value_name = "FOLDER", requires = "config")]
         recover_from: Option<PathBuf>,
     },
-    /// Run the edge proxy alone: it asks nodes who may go on, and has nothing to lose
+    /// Run a standalone edge proxy that gets its decisions from the nodes
     #[command(after_help = EDGE_HELP)]
     Edge {
-        /// The configuration, which may be the one of the nodes: the edge needs `listeners.edge`,
-        /// `upstreams` and `routes` of it
+        /// Configuration file with `listeners.edge`, `upstreams` and `routes`; may be the nodes'
+        /// file
         #[arg(short, long, value_name = "FILE")]
         config: PathBuf,
-        /// Take over from the edge that runs here: its sockets go over, and it ends when what it is
-        /// answering is answered. Where none runs, it starts as always
+        /// Take over the listening sockets of the running edge, which then drains and exits
         #[arg(long)]
         take_over: bool,
     },
-    /// Run a sidecar: it decides from leases on loopback, and calls the nodes for the rest
+    /// Run a sidecar that decides from leases and forwards other calls to the nodes
     #[command(after_help = AGENT_HELP)]
     Agent {
-        /// The configuration, which may be the one of the nodes: the agent needs `agent`, and the
-        /// limits, providers and routes
+        /// Configuration file with `agent`, limits, providers and routes; may be the nodes' file
         #[arg(short, long, value_name = "FILE")]
         config: PathBuf,
     },
-    /// Check tollgate.yaml and rate-limit files: every error at once, as FILE:LINE:COLUMN: KEY: WHY
+    /// Validate configuration files and rate-limit files
     #[command(after_help = CHECK_HELP)]
     Check {
-        /// Files to check; a folder stands for the rate-limit files in it
+        /// Files to check, or directories of rate-limit files
         #[arg(required_unless_present = "env", value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Show every variable of envoyproxy/ratelimit, what it does here, and what is wrong
+        /// List and validate the variables of envoyproxy/ratelimit
         #[arg(long, conflicts_with = "files")]
         env: bool,
         #[command(flatten)]
         output: Output,
     },
-    /// Print the JSON Schema of tollgate.yaml
+    /// Print the JSON Schema of `tollgate.yaml`
     #[command(after_help = SCHEMA_HELP)]
     Schema,
-    /// Print the OpenAPI document of what a node serves over HTTP
+    /// Print the OpenAPI 3.1 document of a node's HTTP APIs
     #[command(after_help = OPENAPI_HELP)]
     Openapi,
-    /// Print a link that opens the dashboard once
+    /// Print a one-time link to the dashboard
     Dashboard(dashboard::DashboardArgs),
-    /// Show the traffic of all nodes, their busiest keys, and who is limited now
+    /// Show traffic, the busiest keys and limited clients across all nodes
     Top(top::TopArgs),
-    /// Follow the decisions or events of all nodes as they happen
+    /// Follow the decisions or events of all nodes
     Tail(tail::TailArgs),
-    /// Show the limits of the node on this machine
+    /// Show a node's active limits
     Limits(limits::LimitsArgs),
-    /// Find, show and reset live counters of the node on this machine
+    /// Find, show and reset counters
     Counters(counters::CountersArgs),
-    /// Show who holds hits that are not spent yet, and free them
+    /// List and release open reservations
     Reservations(reservations::ReservationsArgs),
-    /// Make, list, rotate and revoke API keys, and take over those of another software
+    /// Create, list, rotate, revoke and import API keys
     Keys(keys::KeysArgs),
-    /// Take signed tokens back before they end
+    /// Revoke JWTs before they expire
     Revocations(revocations::RevocationsArgs),
-    /// Show what a client or user has spent, and what is left
+    /// Show the used and remaining quota of a client or user
     Usage(usage::UsageArgs),
-    /// Roll out new versions of services step by step, and take them back
+    /// Start, inspect and control canary rollouts
     Canary(canary::CanaryArgs),
-    /// Say what a request would be told and why, spending nothing
+    /// Explain the decision for a request without charging any limit
     Explain(explain::ExplainArgs),
-    /// Write another software's configuration as this one's
+    /// Convert the configuration of other software
     Import(import::ImportArgs),
-    /// Show the state of the node on this machine
+    /// Show the state of a node
     Status(status::StatusArgs),
-    /// Show the cluster that the node of this machine is a member of
+    /// Inspect the cluster, change its members and write snapshots
     Cluster(cluster::ClusterArgs),
-    /// Make and revoke tokens, and say who one is taken for
+    /// Manage admin tokens and show your role
     Admin(admin::AdminArgs),
-    /// Print what bash, zsh, fish, PowerShell or elvish completes command lines by
+    /// Print a shell completion script
     Completion(completion::CompletionArgs),
-    /// Print a page of the manual, or write all of them
+    /// Print a man page, or write all man pages to a directory
     Man(man::ManArgs),
-    /// Print what this binary is
+    /// Print the version, CPU architecture and operating system
     Version(version::VersionArgs),
 }
 
@@ -354,6 +296,6 @@ mod tests {
     #[test]
     fn help_starts_with_the_purpose() {
         let help = Cli::command().render_help().to_string();
-        assert!(help.starts_with("Decides, for every request"), "{help}");
+        assert!(help.starts_with("Rate limiting, authorization"), "{help}");
     }
 }

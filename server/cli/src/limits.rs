@@ -10,22 +10,26 @@ use super::exit::{Cause, Exit};
 use super::output::{Style, Table, Tone, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
+The default subcommand is `list`.
+
 Examples:
-  tollgate limits                           every limit of the node on this machine
-  tollgate limits list --domain edge        those of one domain
-  tollgate limits show edge.path_/login     one limit in full";
+  tollgate limits                        all limits
+  tollgate limits list --domain edge     the limits of one domain
+  tollgate limits show edge.path_/login  one limit in full";
 
 const LIST_HELP: &str = "\
+`-o wide` adds the burst, penalty, cold start and the owner of the counters.
+
 Examples:
   tollgate limits list
-  tollgate limits list --domain edge        those of one domain
-  tollgate limits list -o wide              with burst, penalty, cold start and the counters' owner
+  tollgate limits list --domain edge
+  tollgate limits list -o wide
   tollgate limits list -o json | jq '.limits[] | select(.shadow)'
   tollgate limits list -o name | xargs -n 1 tollgate limits show";
 
 const SHOW_HELP: &str = "\
 Examples:
-  tollgate limits show edge.path_/login     PATH is as `tollgate limits list -o name` prints it
+  tollgate limits show edge.path_/login
   tollgate limits show edge.path_/login -o yaml";
 
 /// Arguments of `tollgate limits`.
@@ -40,17 +44,17 @@ pub(super) struct LimitsArgs {
 
 #[derive(Debug, Subcommand)]
 enum LimitsCommand {
-    /// List the limits that decide now
+    /// List the active limits
     #[command(after_help = LIST_HELP)]
     List {
-        /// Only those of this domain
+        /// Only limits in this domain
         #[arg(long)]
         domain: Option<String>,
     },
     /// Show one limit in full
     #[command(after_help = SHOW_HELP)]
     Show {
-        /// Where it stands: domain.key_value.key, as `limits list` prints it
+        /// Path of the limit, such as `domain.key_value.key`, as `limits list` prints it
         path: String,
     },
 }

@@ -13,18 +13,18 @@ use super::output::{self, sanitize};
 
 const AFTER_HELP: &str = "\
 Examples:
-  tollgate man | man -l -                             read the page of `tollgate`
-  tollgate man counters find | man -l -               the page of one command
-  tollgate man --out /usr/local/share/man/man1        write all of them";
+  tollgate man | man -l -                       read the main page
+  tollgate man counters find | man -l -         read one command's page
+  tollgate man --out /usr/local/share/man/man1  install all pages";
 
 /// Arguments of `tollgate man`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ManArgs {
-    /// The command whose page is printed; without it that of `tollgate`
+    /// Command whose page to print [default: `tollgate` itself]
     #[arg(value_name = "COMMAND", conflicts_with = "out")]
     command: Vec<String>,
-    /// Write the pages of all commands into this folder, which is made if need be
+    /// Write all pages to this directory, creating it if needed
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }

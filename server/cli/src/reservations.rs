@@ -17,24 +17,36 @@ use super::exit::Exit;
 use super::output::{Cell, JsonOutput, Style, Table, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
+Reserved hits are unavailable to other requests. Look for reservations if a
+client is denied although `tollgate counters` shows no hits. Any node of a
+cluster can list and release all reservations. The default subcommand is `list`.
+
 Examples:
-  tollgate reservations                     all that are open, by ID
-  tollgate reservations list alice          who holds hits of `alice`?
-  tollgate reservations release ID --yes    free what it holds, at once";
+  tollgate reservations                   all open reservations
+  tollgate reservations list alice        those on alice's counters
+  tollgate reservations release ID --yes  release one";
 
 const LIST_HELP: &str = "\
+`ADDRESS` is the IP address of a caller without credentials. Only the node that
+received the call knows it, so use `--address` on that node.
+
+The role `viewer` can list reservation IDs. An ID is enough to commit or cancel
+the reservation on the `decide` and `http` listeners.
+
 Examples:
-  tollgate reservations list user=alice     by a part of the counter's label
-  tollgate reservations list --key KEY      KEY is as `tollgate counters find` prints it
-  tollgate reservations list --lasts 10m    those that do not end for ten minutes
-  tollgate reservations list --address 192.0.2.7    made from there, without credentials";
+  tollgate reservations list user=alice
+  tollgate reservations list --key KEY
+  tollgate reservations list --lasts 10m  open for at least 10 more minutes
+  tollgate reservations list --address 192.0.2.7";
 
 const RELEASE_HELP: &str = "\
+Select reservations either by ID or by filters. Their hits are available again
+immediately. A later commit fails with `unknown_reservation` and spends nothing.
+
 Examples:
-  tollgate reservations release ID --dry-run    what would be free?
-  tollgate reservations release --key KEY --yes    all that hold hits of a counter
-  tollgate reservations release --address 192.0.2.7 --yes
-        all that were made from there without credentials, by way of this node";
+  tollgate reservations release ID --dry-run
+  tollgate reservations release --key KEY --yes  all on one counter
+  tollgate reservations release --address 192.0.2.7 --yes";
 
 /// The most calls per release: enough for a million reservations, and finite even if new ones keep
 /// coming.
@@ -52,30 +64,30 @@ pub(super) struct ReservationsArgs {
 
 #[derive(Debug, Subcommand)]
 enum ReservationsCommand {
-    /// List open reservations
+    /// List open reservations with their counters, hits and expiry
     #[command(after_help = LIST_HELP)]
     List {
-        /// Only those that hold of a counter whose label has this: `alice`, or `user=alice`
+        /// Only reservations on counters whose label contains this text, such as `user=alice`
         text: Option<String>,
         #[command(flatten)]
         which: FilterArgs,
-        /// Rows at most
+        /// Maximum number of rows, from 1 to 1000
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
-        /// The ID after which to go on, as the page before printed it
+        /// Continue after this ID from the previous page
         #[arg(long, value_name = "ID")]
         after: Option<String>,
         #[command(flatten)]
         watch: Watch,
     },
-    /// Free what reservations hold; a commit of theirs then finds nothing
+    /// Release the hits that reservations hold
     #[command(after_help = RELEASE_HELP)]
     Release {
-        /// Their IDs, as `tollgate reservations list` prints them
+        /// Reservation IDs, as `reservations list` prints them
         #[arg(value_name = "ID", conflicts_with_all = ["contains", "key", "address", "lasts"])]
         #[arg(required_unless_present_any = ["contains", "key", "address", "lasts"])]
         ids: Vec<String>,
-        /// All that hold of a counter whose label has this
+        /// Only reservations on counters whose label contains this text
         #[arg(long, value_name = "TEXT")]
         contains: Option<String>,
         #[command(flatten)]
@@ -85,16 +97,16 @@ enum ReservationsCommand {
     },
 }
 
-/// What reservations have in common.
+/// Filters for reservations.
 #[derive(Debug, Args)]
 struct FilterArgs {
-    /// Only those that hold hits of this counter
+    /// Only reservations on the counter with this key
     #[arg(long, value_name = "KEY", value_parser = super::counters::key)]
     key: Option<String>,
-    /// Only those that callers without credentials made from this IP address, by way of this node
+    /// Only reservations that this node received from this IP address without credentials
     #[arg(long, value_name = "IP", value_parser = address)]
     address: Option<IpAddr>,
-    /// Only those that last at least so much longer, such as 10m
+    /// Only reservations with at least this much time left, from `1s` to `1h`
     #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
     lasts: Option<Duration>,
 }

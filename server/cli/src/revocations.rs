@@ -15,17 +15,27 @@ use super::exit::Exit;
 use super::output::{Cell, Style, Table, cell, sanitize};
 
 const AFTER_HELP: &str = "\
+Revocations are stored and replicated like API keys. The default subcommand is
+`list`.
+
 Examples:
   tollgate revocations create --issuer https://idp.example.com --token JTI
   tollgate revocations list
   tollgate revocations remove ID --yes";
 
 const CREATE_HELP: &str = "\
+`--user` revokes the JWTs issued so far; JWTs issued later are valid. Set
+`--expires` no shorter than the JWTs' remaining lifetime, or they become valid
+again.
+
+A node that is cut off from its cluster keeps accepting JWTs, unless the
+provider has `strict_revocation: true`.
+
 Examples:
   tollgate revocations create --issuer https://idp.example.com --token JTI
-        one token, by its `jti`; with `--expires 1d` it is forgotten after a day
+        revoke one JWT
   tollgate revocations create --issuer https://idp.example.com --user ann
-        all that ann was given until now; those that she is given later count";
+        revoke all JWTs issued to ann so far";
 
 const LIST_HELP: &str = "\
 Examples:
@@ -33,7 +43,7 @@ Examples:
 
 const REMOVE_HELP: &str = "\
 Examples:
-  tollgate revocations remove ID --dry-run  which tokens would count again?
+  tollgate revocations remove ID --dry-run  show the revocation first
   tollgate revocations remove ID --yes";
 
 /// Arguments of `tollgate revocations`.
@@ -48,54 +58,54 @@ pub(super) struct RevocationsArgs {
 
 #[derive(Debug, Subcommand)]
 enum RevocationsCommand {
-    /// Take tokens back: one, or all of a user until now
+    /// Revoke one JWT, or all JWTs of a user
     #[command(after_help = CREATE_HELP)]
     Create {
         #[command(flatten)]
         tokens: TokenSelector,
-        /// Only those that were issued before this moment, in seconds since 1970; without it, until now
+        /// With `--user`, revoke only JWTs issued before this Unix time [default: now]
         #[arg(long, value_name = "SECONDS", requires = "user")]
         issued_before: Option<u64>,
-        /// When there is no such token left, such as 1d: then it is forgotten
+        /// Delete the revocation after this time, from `1s` to `3650d` [default: never]
         #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
         expires: Option<Duration>,
-        /// Only print what would be taken back
+        /// Print the change without applying it
         #[arg(long)]
         dry_run: bool,
     },
-    /// List what was taken back
+    /// List revocations
     #[command(after_help = LIST_HELP)]
     List {
-        /// Only of this issuer
+        /// Only revocations for this issuer
         #[arg(long, default_value = "")]
         issuer: String,
-        /// Only of this `sub`
+        /// Only revocations for this `sub`
         #[arg(long, default_value = "")]
         user: String,
-        /// Rows at most
+        /// Maximum number of rows, from 1 to 1000
         #[arg(short, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: u32,
     },
-    /// Let tokens count again
+    /// Remove a revocation, so that its JWTs are accepted again
     #[command(after_help = REMOVE_HELP)]
     Remove {
-        /// Its ID, as `tollgate revocations list` prints it
+        /// Revocation ID, as `revocations list` prints it
         id: String,
         #[command(flatten)]
         consent: ConfirmArgs,
     },
 }
 
-/// Which tokens.
+/// Selects the JWTs to revoke.
 #[derive(Debug, Args)]
 struct TokenSelector {
-    /// Whose they are: their `iss`
+    /// Issuer of the JWTs (`iss`)
     #[arg(long)]
     issuer: String,
-    /// One token, by its `jti`
+    /// Revoke the JWT with this `jti`
     #[arg(long, value_name = "JTI", required_unless_present = "user", conflicts_with = "user")]
     token: Option<String>,
-    /// All tokens of this `sub`
+    /// Revoke all JWTs with this `sub`
     #[arg(long, value_name = "SUB")]
     user: Option<String>,
 }

@@ -16,26 +16,35 @@ use super::output::{Style, Tone, human_time, sanitize};
 const TARGET: &str = "/v1/status";
 
 const AFTER_HELP: &str = "\
+The output covers the version, cluster problems, listeners, certificates,
+configuration, upstreams, standalone edges and the counter store. It includes
+the reason if the newest configuration was rejected. `-o name` prints the names
+of the listeners.
+
+Without `--exit-code` or `--wait`, the command exits with 0 whenever the node
+responds. If `--wait` times out, it exits with 10, or with 5 if the node never
+responded.
+
 Examples:
   tollgate status
-  tollgate status --watch=5s                          again and again
-  tollgate status --wait --timeout 30s                until it takes traffic, as after a start
-  tollgate status --exit-code -o name                 for a script: 0 is healthy, 10 is not
-  tollgate status -o json | jq .config.hash           compare nodes
-  tollgate status --socket /run/tollgate.sock         a node with a socket of its own
+  tollgate status --watch=5s
+  tollgate status --wait --timeout 30s       wait for a starting node
+  tollgate status --exit-code -o name        for scripts
+  tollgate status -o json | jq .config.hash  compare the nodes' configurations
+  tollgate status --socket /run/tollgate.sock
   tollgate status --endpoint http://127.0.0.1:6070 --token-file FILE";
 
 /// Arguments of `tollgate status`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct StatusArgs {
-    /// End with 10 if the node takes no traffic
+    /// Exit with 10 if the node is not ready
     #[arg(long, conflicts_with = "watch")]
     exit_code: bool,
-    /// Wait until the node takes traffic; one that is not there yet is waited for too
+    /// Wait until the node is running and ready
     #[arg(long, conflicts_with = "watch")]
     wait: bool,
-    /// How long to wait; then the exit code is 10, or 5 if no node answered
+    /// Maximum time for `--wait`, up to `1d`
     #[arg(long, value_name = "LENGTH", default_value = "1m", requires = "wait", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]

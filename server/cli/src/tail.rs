@@ -19,16 +19,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_ROWS: u16 = 500;
 
 const AFTER_HELP: &str = "\
-A busy node shows a sample: for each API, up to 16 allowed requests and 128
-others a second, and 1,024 of each while somebody uses --contains or --limit.
-Standard error says what is left out.
+A busy node sends a sample: per API and second, up to 16 allowed decisions and
+128 others. Both bounds rise to 1,024 while any viewer filters with `--contains`
+or `--limit`. The number of omitted decisions is reported on standard error.
+
+Events are log lines of level `info` and above. Standalone edges send no events.
 
 Examples:
-  tollgate tail                         all decisions, until SIGINT
-  tollgate tail --verdict deny,error    who is refused, and why
-  tollgate tail --contains acme         one client, address, path or trace id
-  tollgate tail --events                reloads, leaders, breakers, rollouts and audit events
-  tollgate tail --once -n 100 -o json   the last hundred, one object a line";
+  tollgate tail                        all decisions, until SIGINT
+  tollgate tail --verdict deny,error   rejected requests and the reasons
+  tollgate tail --contains acme        one client, address, path or trace ID
+  tollgate tail --events               reloads, elections, audit events
+  tollgate tail --once -n 100 -o json  the last 100, one object per line";
 
 /// Arguments of `tollgate tail`.
 #[derive(Debug, Args)]
@@ -42,20 +44,20 @@ pub(super) struct TailArgs {
     #[arg(long, value_name = "LIST", value_delimiter = ',', hide_possible_values = true)]
     #[arg(value_parser = ["rls", "json", "native", "ext_authz", "forward_auth", "edge"])]
     api: Vec<String>,
-    /// Only decisions by a limit whose name has this text
+    /// Only decisions by limits whose name contains this text
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     limit: String,
-    /// Only lines that have this text
+    /// Only lines that contain this text
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     contains: String,
-    /// Show the events of the nodes' logs, not decisions
+    /// Show the nodes' log events instead of decisions
     #[arg(long, conflicts_with_all = ["verdict", "api", "limit"])]
     events: bool,
-    /// Earlier lines to begin with, from 1 to 500
+    /// Number of recent lines to print first, from 1 to 500
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(POLL_ROWS)))]
     lines: u16,
-    /// Print those, and do not wait for more
+    /// Print the recent lines and exit
     #[arg(long)]
     once: bool,
     #[command(flatten)]

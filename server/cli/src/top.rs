@@ -13,35 +13,35 @@ use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
 const RATE_SECONDS: usize = 5;
 
 const AFTER_HELP: &str = "\
-On a terminal it refreshes every 2 s until SIGINT. Hits are those of the last
-minute, added over all nodes; above 32 a second for a limit they are estimated
-from samples.
+On a terminal, the output refreshes every 2 s until SIGINT. Hits cover the last
+minute, summed over all nodes. Above 32 charges per second for a limit, they are
+estimated from samples.
 
 Examples:
   tollgate top
-  tollgate top --once --limit plan --keys 10    the ten busiest clients of one limit
-  tollgate top --contains acme                  one client's counters
+  tollgate top --once --limit plan --keys 10  a limit's ten busiest keys
+  tollgate top --contains acme                one client's counters
   tollgate top -o json | jq '.counters[]'";
 
 /// Arguments of `tollgate top`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct TopArgs {
-    /// Only limits whose name has this text
+    /// Only limits whose name contains this text
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     limit: String,
-    /// Only counters whose label has this text
+    /// Only counters whose label contains this text
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     contains: String,
-    /// Rows of each table, from 1 to 500
+    /// Rows per table, from 1 to 500
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 5)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=500))]
     rows: u16,
-    /// Keys of each limit, from 1 to 20
+    /// Keys per limit, from 1 to 20
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=20))]
     keys: u8,
-    /// Print it once, also on a terminal
+    /// Print once and exit, even on a terminal
     #[arg(long, conflicts_with = "watch")]
     once: bool,
     #[command(flatten)]

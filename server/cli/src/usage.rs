@@ -10,23 +10,26 @@ use super::exit::Exit;
 use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
 
 const AFTER_HELP: &str = "\
+Without `--client` or `--user`, the command lists all clients and users that
+have their own counter.
+
 Examples:
-  tollgate usage --client acme              every limit that counts acme
+  tollgate usage --client acme             every limit that counts acme
   tollgate usage --user ann --watch
-  tollgate usage                            everybody whom a limit counts by itself
-  tollgate usage --client acme --tier pro   as it would be in another tier";
+  tollgate usage
+  tollgate usage --client acme --tier pro  preview another tier";
 
 /// Arguments of `tollgate usage`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct UsageArgs {
-    /// The application or customer; without it and without a user, everybody
+    /// Application or customer to show
     #[arg(long, conflicts_with = "user")]
     client: Option<String>,
-    /// The user
+    /// User to show
     #[arg(long)]
     user: Option<String>,
-    /// With the numbers of this tier; without it, of that of the newest API key
+    /// Use this tier's numbers instead of those of the newest API key
     #[arg(long, default_value = "")]
     tier: String,
     #[command(flatten)]

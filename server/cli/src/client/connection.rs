@@ -23,28 +23,37 @@ const CLIENT_KEY: &str = "TOLLGATE_CLIENT_KEY";
 /// What the admin API speaks.
 const ALPN_HTTP1: &[u8] = b"http/1.1";
 
-/// Which node is asked. A flag goes before its variable, an empty variable is unset.
+/// Selects the node. A flag overrides its variable, and an empty variable counts as unset.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct ConnectionArgs {
-    /// The node's admin socket [default: $TOLLGATE_ADMIN_SOCKET, else
-    /// $XDG_RUNTIME_DIR/tollgate.sock, else /tmp/tollgate-UID/admin.sock]
+    /// Admin socket of the node [default: `$TOLLGATE_ADMIN_SOCKET`, else
+    /// `$XDG_RUNTIME_DIR/tollgate.sock`, else `/tmp/tollgate-UID/admin.sock`]
+    ///
+    /// Only the node's user and root can use the socket, and they need no token. The command also
+    /// finds an abstract socket of the same name.
     #[arg(long, global = true, value_name = "PATH", conflicts_with = "endpoint")]
     socket: Option<PathBuf>,
-    /// Where the node is: http://HOST:PORT, https://HOST:PORT or unix:/PATH
-    /// [default: $TOLLGATE_ENDPOINT, else the socket]
+    /// URL of the node: `http://HOST:PORT`, `https://HOST:PORT` or `unix:/PATH` [default:
+    /// `$TOLLGATE_ENDPOINT`, else the admin socket]
+    ///
+    /// A call times out after 30 s, or after 5 s without a connection. The token and certificate
+    /// flags are usage errors with a socket.
     #[arg(long, global = true, value_name = "URL")]
     endpoint: Option<String>,
-    /// The file that holds your token, for http(s) endpoints [default: $TOLLGATE_TOKEN_FILE]
+    /// File with your admin token, for HTTP and HTTPS endpoints [default: `$TOLLGATE_TOKEN_FILE`]
+    ///
+    /// The command sends a token in plaintext only to `localhost`, `127.0.0.0/8` and `::1`. It
+    /// warns if other users can access the file.
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// Authorities that may vouch for an https endpoint, PEM; the system's are not asked
-    /// [default: $TOLLGATE_CA_CERT]
+    /// CA certificates in PEM, required for an HTTPS endpoint; the system's CAs are not used
+    /// [default: `$TOLLGATE_CA_CERT`]
     #[arg(long, global = true, value_name = "FILE")]
     ca_cert: Option<PathBuf>,
-    /// Your certificate for an https endpoint that wants one, PEM [default: $TOLLGATE_CLIENT_CERT]
+    /// Client certificate in PEM, for an HTTPS endpoint [default: `$TOLLGATE_CLIENT_CERT`]
     #[arg(long, global = true, value_name = "FILE")]
     client_cert: Option<PathBuf>,
-    /// The key of your certificate, PEM [default: $TOLLGATE_CLIENT_KEY]
+    /// Private key of the client certificate, in PEM [default: `$TOLLGATE_CLIENT_KEY`]
     #[arg(long, global = true, value_name = "FILE")]
     client_key: Option<PathBuf>,
 }

@@ -38,7 +38,7 @@ const LISTS: [(&str, &str); 7] = [
     ("/v1/rollouts", next::ROLLOUTS),
 ];
 
-/// Which node is asked, and how its answer is printed. Every command that asks has these flags.
+/// The connection and output flags of every command that calls a node.
 #[derive(Clone, Debug, Args)]
 pub(super) struct AdminClient {
     #[command(flatten)]

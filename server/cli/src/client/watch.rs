@@ -18,7 +18,10 @@ const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 /// Whether a result is shown once, or again and again.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Watch {
-    /// Show it again and again until SIGINT (exit code 130): every 2 s, or --watch=500ms
+    /// Refresh until SIGINT, every 2 s or at an interval from `--watch=100ms` to `--watch=1h`
+    ///
+    /// On a terminal the output is redrawn in place; otherwise each refresh appends a block. After
+    /// the first response, the command keeps retrying if the node becomes unreachable.
     #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
     watch: Option<Duration>,

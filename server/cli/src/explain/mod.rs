@@ -16,41 +16,45 @@ use super::output::{Style, Tone, human_time, sanitize};
 const OVER: &str = "OVER_LIMIT";
 
 const AFTER_HELP: &str = "\
-It spends nothing. Without --exit-code it ends with 0 whether the request would
-pass or not.
+With `--domain`, the command shows the rule, limit and counter of each
+descriptor. With `--url`, it shows the route, upstream, credential checks,
+identity, policy and limits. Without either flag, it explains the request whose
+counter is nearest to its limit.
+
+Without `--exit-code`, the command exits with 0 even if the request would be
+denied.
 
 Examples:
   tollgate explain
-        the request that is nearest to its limit, or beyond it
   tollgate explain --domain edge --entry user=alice --entry path=/login
         one descriptor with two entries
   tollgate explain --domain d --descriptor user=alice,path=/ --descriptor ip=::1
-        two descriptors, as a proxy sends them in one request
+        two descriptors in one request
   tollgate explain --domain edge --entry user=alice --hits 50 --exit-code
-        would fifty hits at once pass? 0 is yes, 6 is no
+        exit with 6 if 50 hits would be denied
   tollgate explain --domain edge --entry user=alice -o name
-        the keys of its counters
+        print the keys of the counters
   tollgate explain --url https://api.example.com/orders/7 --header x-tenant:acme
-        a whole request, as ext_authz asks: which route, who is it, may they";
+        a full HTTP request";
 
 /// Arguments of `tollgate explain`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 #[command(group = ArgGroup::new("asked").args(["entries", "descriptors"]).multiple(true))]
 pub(super) struct ExplainArgs {
-    /// The domain to ask in; without it, the request of the counter nearest to its limit
+    /// Rate-limit domain of the request
     #[arg(long, requires = "asked")]
     domain: Option<String>,
-    /// An entry of the first descriptor; repeat it in the order of the rules
+    /// Entry of the first descriptor; repeat it in the order of the rules
     #[arg(long = "entry", value_name = "KEY=VALUE", value_parser = entry, requires = "domain")]
     entries: Vec<EntryView>,
-    /// A whole descriptor; repeat it for several. A value with a comma needs --entry
+    /// Complete descriptor; repeatable. Use `--entry` for a value that contains a comma
     #[arg(long = "descriptor", value_name = "KEY=VALUE,…", value_parser = descriptor, requires = "domain")]
     descriptors: Vec<Descriptor>,
-    /// Hits of each descriptor; 0 looks only
+    /// Hits for each descriptor; 0 only reads the counters
     #[arg(long, value_name = "N", default_value_t = 1)]
     hits: u32,
-    /// End with 6 if the request would be denied
+    /// Exit with 6 if the request would be denied
     #[arg(long)]
     exit_code: bool,
     #[command(flatten)]

@@ -10,25 +10,25 @@ use tollgate_api::view::{
 
 use super::super::output::{Style, Tone, human_time, sanitize};
 
-/// A request that a proxy would ask about.
+/// An HTTP request to explain.
 #[derive(Clone, Debug, Args)]
 pub(super) struct RequestArgs {
-    /// The whole URL of a request that a proxy would ask about: may it go on?
+    /// Full URL of an HTTP request to explain
     #[arg(long, value_name = "URL", conflicts_with_all = ["domain", "entries", "descriptors"])]
     pub(super) url: Option<String>,
-    /// Its method
+    /// Request method
     #[arg(long, value_name = "METHOD", default_value = "GET", requires = "url")]
     method: String,
-    /// One of its headers; repeat it. What a credential is, is not shown
+    /// Request header; repeatable. Credentials are not printed
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header, requires = "url")]
     headers: Vec<HeaderInput>,
-    /// The client's address, as the proxy knows it
+    /// Client address, as the proxy would report it
     #[arg(long, value_name = "IP", requires = "url")]
     client_ip: Option<IpAddr>,
-    /// What the client's certificate is for, as the proxy knows it
+    /// Identity in the client's certificate, as the proxy would report it
     #[arg(long, value_name = "NAME", requires = "url")]
     principal: Option<String>,
-    /// The route that the proxy names, in place of the one that the path leads to
+    /// Route ID that the proxy would send; overrides route matching
     #[arg(long, value_name = "ID", requires = "url")]
     route: Option<String>,
 }

@@ -14,10 +14,10 @@ use crate::exit::Cause;
 use crate::importers::{self, KeyFile};
 use crate::output::{JsonOutput, Style, print_err, sanitize};
 
-/// What a file is.
+/// The format of a file of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum FileFormat {
-    /// Lines of values with commas between them
+    /// CSV with a header line
     Csv,
     /// Kong's declarative configuration
     Kong,
@@ -39,22 +39,23 @@ const _: () = assert!(BATCH_SIZE <= IMPORTED_MAX);
 
 const HELP_COMMAND: &str = "tollgate keys import --help";
 
-/// What is imported, and how.
+/// Arguments of `tollgate keys import`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ImportKeysArgs {
-    /// A CSV file, or Kong's declarative configuration in YAML or JSON
+    /// CSV file, or Kong's declarative configuration in YAML or JSON
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// What the file is; without it, its name's ending tells
+    /// File format [default: `csv` for `.csv`, `.tsv` and `.txt`; `kong` for `.yaml`, `.yml` and
+    /// `.json`]
     #[arg(long, value_name = "FORM")]
     from: Option<FileFormat>,
-    /// The tier of those for which the file says none
+    /// Tier for keys that have none in the file
     #[arg(long, default_value = "")]
     tier: String,
-    /// Take texts, too, that look as if somebody was to replace them, such as $KEY or <your-key>
+    /// Also import keys that look like placeholders
     #[arg(long)]
     allow_placeholders: bool,
-    /// Only say how many would be new
+    /// Print the number of new keys without importing them
     #[arg(long)]
     dry_run: bool,
 }

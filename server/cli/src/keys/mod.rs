@@ -1,5 +1,6 @@
 //! `tollgate keys`: manages API keys.
 
+mod help;
 mod import;
 #[cfg(test)]
 mod json_output_tests;
@@ -14,6 +15,10 @@ use tollgate_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_api::query::encode;
 use tollgate_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 
+use self::help::{
+    AFTER_HELP, CREATE_HELP, FORGET_HELP, IMPORT_HELP, LIST_HELP, RESUME_HELP, REVOKE_HELP,
+    ROTATE_HELP, SHOW_HELP, SUSPEND_HELP, UPDATE_HELP,
+};
 use self::import::ImportKeysArgs;
 use super::client::AdminClient;
 use super::confirm::{ConfirmArgs, RunMode};
@@ -21,80 +26,6 @@ use super::duration;
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
 use super::output::{print_err, sanitize};
-
-const AFTER_HELP: &str = "\
-A route takes API keys where its `require` names a provider with `api_key: {}`.
-
-Examples:
-  tollgate keys create --client acme --tier pro    the key is shown this once
-  tollgate keys list --client acme
-  tollgate keys rotate ID                          a new secret; the old one counts for a day
-  tollgate keys revoke ID --yes                    refused from now on, on every node";
-
-const CREATE_HELP: &str = "\
-Examples:
-  tollgate keys create --client acme --tier pro
-  tollgate keys create --client acme --scope orders:read --expires 90d
-  tollgate keys create --client acme --limit plan=500/m
-        a number of its own, whatever its tier
-  tollgate keys create --client acme -o name > key";
-
-const LIST_HELP: &str = "\
-Examples:
-  tollgate keys list
-  tollgate keys list --client acme -o json | jq '.keys[].id'
-  tollgate keys list --status suspended";
-
-const SHOW_HELP: &str = "\
-Examples:
-  tollgate keys show ID";
-
-const UPDATE_HELP: &str = "\
-What is given takes the place of what was there; what is not given stays.
-
-Examples:
-  tollgate keys update ID --tier enterprise
-  tollgate keys update ID --limit plan=500/m --limit writes=20/m
-  tollgate keys update ID --no-limits
-  tollgate keys update ID --expires 30d --dry-run";
-
-const ROTATE_HELP: &str = "\
-Examples:
-  tollgate keys rotate ID                   the secret before counts for a day
-  tollgate keys rotate ID --overlap 0s      it is known to others: end it now";
-
-const SUSPEND_HELP: &str = "\
-Examples:
-  tollgate keys suspend ID --yes            refused until `tollgate keys resume ID`";
-
-const RESUME_HELP: &str = "\
-Examples:
-  tollgate keys resume ID";
-
-const REVOKE_HELP: &str = "\
-Examples:
-  tollgate keys revoke ID --dry-run         whose is it?
-  tollgate keys revoke ID --yes             refused for ever; its owner is told so";
-
-const FORGET_HELP: &str = "\
-Examples:
-  tollgate keys forget ID --yes             as if it had never been there";
-
-const IMPORT_HELP: &str = "\
-A CSV file has a line of headings: `key` and `client`, and any of `name`,
-`user`, `tier`, `roles`, `scopes` (with spaces between them) and
-`expires_seconds`. Of Kong's declarative configuration the consumers with their
-`keyauth_credentials` are taken; what is not taken over is told. A placeholder
-that nobody has replaced, such as `$KEY`, is an error. Nothing is imported
-unless all of the file is right.
-
-Keys of others are kept under a pepper only: see
-`authorization.api_keys.peppers`.
-
-Examples:
-  tollgate keys import keys.csv --dry-run   how many are new?
-  tollgate keys import keys.csv
-  tollgate keys import kong.yaml --tier free";
 
 /// Arguments of `tollgate keys`.
 #[derive(Debug, Args)]
@@ -108,132 +39,133 @@ pub(super) struct KeysArgs {
 
 #[derive(Debug, Subcommand)]
 enum KeysCommand {
-    /// Make a key and print it; it is never shown again
+    /// Create an API key and print it once
     #[command(after_help = CREATE_HELP)]
     Create {
-        /// The application or customer that it is for; keys of one client share its limits
+        /// Application or customer that owns the key; keys of one client share its limits
         #[arg(long)]
         client: String,
-        /// The user, if it belongs to one
+        /// User that the key belongs to, if any
         #[arg(long, default_value = "")]
         user: String,
         #[command(flatten)]
         known: KeyAttributes,
-        /// Only print what would be made
+        /// Print the result without creating a key
         #[arg(long)]
         dry_run: bool,
     },
-    /// List keys, without their secrets
+    /// List API keys without their secrets
     #[command(after_help = LIST_HELP)]
     List {
-        /// Only those of this client
+        /// Only keys of this client
         #[arg(long, default_value = "")]
         client: String,
-        /// Only those whose client or name has this text
+        /// Only keys whose client or name contains this text
         #[arg(long, value_name = "TEXT", default_value = "")]
         contains: String,
-        /// Only those
+        /// Only keys with this status
         #[arg(long)]
         status: Option<Status>,
-        /// Rows at most
+        /// Maximum number of rows, from 1 to 1000
         #[arg(short, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: u32,
-        /// Go on behind this ID
+        /// Continue after this ID from the previous page
         #[arg(long, value_name = "ID", default_value = "")]
         after: String,
     },
-    /// Show one key, without its secret
+    /// Show one API key without its secret
     #[command(after_help = SHOW_HELP)]
     Show {
-        /// Its ID: the ten digits before the last `_` of its text
+        /// Key ID: the ten characters before the last `_` of the key
         id: String,
     },
-    /// Change the tier, the numbers, the scopes or the end of a key; it acts at once
+    /// Change a key's name, tier, roles, scopes, limits or expiry
     #[command(after_help = UPDATE_HELP)]
     Update {
-        /// Its ID
+        /// Key ID: the ten characters before the last `_` of the key
         id: String,
         #[command(flatten)]
         known: KeyAttributes,
-        /// Take its own numbers away: its tier's count again
+        /// Remove the key's `--limit` overrides
         #[arg(long, conflicts_with = "limits")]
         no_limits: bool,
-        /// Only print what would change
+        /// Print the change without applying it
         #[arg(long)]
         dry_run: bool,
     },
-    /// Give a key a new secret, which is shown this once
+    /// Issue a new secret for a key and print it once
     #[command(after_help = ROTATE_HELP)]
     Rotate {
-        /// Its ID
+        /// Key ID: the ten characters before the last `_` of the key
         id: String,
-        /// How long the secret before counts beside the new one, such as 0s or 7d
+        /// Time for which the previous secret stays valid, from `0s` to `365d`
         #[arg(long, value_name = "TIME", default_value = "1d", value_parser = overlap)]
         overlap: Duration,
-        /// Only print which key would get one
+        /// Print the key without rotating it
         #[arg(long)]
         dry_run: bool,
     },
-    /// Refuse a key until it is resumed
+    /// Reject a key until it is resumed
     #[command(after_help = SUSPEND_HELP)]
     Suspend(ConfirmedKeyArgs),
-    /// Let a suspended key count again
+    /// Reactivate a suspended key
     #[command(after_help = RESUME_HELP)]
     Resume {
-        /// Its ID
+        /// Key ID: the ten characters before the last `_` of the key
         id: String,
     },
-    /// Refuse a key for ever
+    /// Reject a key permanently
     #[command(after_help = REVOKE_HELP)]
     Revoke(ConfirmedKeyArgs),
-    /// Forget a key altogether
+    /// Delete a key
     #[command(after_help = FORGET_HELP)]
     Forget(ConfirmedKeyArgs),
-    /// Take over keys that another software made
+    /// Import API keys from a CSV file or from Kong
     #[command(after_help = IMPORT_HELP)]
     Import(ImportKeysArgs),
 }
 
-/// A key that is to be changed for the worse of its owner.
+/// A key whose change needs confirmation.
 #[derive(Debug, Args)]
 struct ConfirmedKeyArgs {
-    /// Its ID: the ten digits before the last `_` of its text
+    /// Key ID: the ten characters before the last `_` of the key
     id: String,
     #[command(flatten)]
     consent: ConfirmArgs,
 }
 
-/// What is known of a key.
+/// The attributes that `create` and `update` set.
 #[derive(Debug, Args)]
 struct KeyAttributes {
-    /// What to call it in lists and audit events
+    /// Name for lists and audit events
     #[arg(long)]
     name: Option<String>,
-    /// What decides how much its client may; empty for none
+    /// Tier that sets the client's quota; empty for none
     #[arg(long)]
     tier: Option<String>,
-    /// A role for policies; repeat it for several
+    /// Role for policies (`identity.roles`); repeatable
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
-    /// What it is given for; repeat it for several
+    /// Scope that routes can require; repeatable
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
-    /// A number of its own for a limit that counts by `client` or `user`; repeat it for several
+    /// Rate override, such as `plan=500/m`, for a limit that counts by `client` or `user`;
+    /// repeatable
     #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = parse_quota)]
     limits: Vec<(String, String)>,
-    /// How long it counts from now on, such as 12h or 90d, or never to let it count for ever
+    /// Lifetime from now, such as `12h` or `90d`, or `never`
     #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
     expires: Option<Duration>,
 }
 
-/// Whether a key counts.
+/// The status of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Status {
-    /// It counts
+    /// Accepted
     Active,
-    /// It does not count now
+    /// Rejected until resumed
     Suspended,
-    /// It never counts again
+    /// Rejected permanently
     Revoked,
 }
 

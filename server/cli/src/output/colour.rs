@@ -10,7 +10,7 @@ use clap::ValueEnum;
 /// When to colour, as `--color` has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ColourChoice {
-    /// On a terminal, unless NO_COLOR, CLICOLOR=0 or TERM=dumb says no; with CLICOLOR_FORCE always
+    /// On a terminal, unless a colour variable overrides it
     #[default]
     Auto,
     /// Always

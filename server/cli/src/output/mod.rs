@@ -27,13 +27,18 @@ use super::error::CliError;
 /// How to print. Every command that prints a result has these flags.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct Output {
-    /// How to print: a table for people, `wide` with all columns and uncut, `json` or `yaml` for
-    /// programs (the fields of the admin API), `name` a key or name a line, for xargs
+    /// Output format: `table`, `wide`, `json`, `yaml` or `name`
+    ///
+    /// `table` is shortened to fit a terminal, and `wide` prints all columns in full. `json` and
+    /// `yaml` print the admin API's response, whose fields are never renamed. `name` prints one key
+    /// or name per line, for `xargs`.
     #[arg(short, long, global = true, value_name = "FORMAT", default_value = "table")]
     #[arg(hide_possible_values = true, value_parser = clap::builder::EnumValueParser::<Format>::new())]
     output: Format,
-    /// When to colour: `auto` (on a terminal; NO_COLOR, CLICOLOR_FORCE, CLICOLOR=0 and TERM=dumb are
-    /// heeded), `always` or `never`
+    /// Colour the output: `auto`, `always` or `never`
+    ///
+    /// With `auto`, the first match decides: `NO_COLOR` (off), `CLICOLOR_FORCE` other than `0`
+    /// (on), `CLICOLOR=0` (off), `TERM=dumb` (off). Otherwise colour is on only for a terminal.
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
     #[arg(hide_possible_values = true)]
     color: colour::ColourChoice,

@@ -1,0 +1,141 @@
+//! Help texts of the top level and of the commands that `lib.rs` defines.
+
+pub(super) const ABOUT_EXAMPLES: &str = "\
+Without a command, `tollgate` starts a demo API on loopback and prints requests
+to try and a dashboard link. The demo keeps nothing after it exits. It picks a
+free port if a default port is in use.
+
+The address flags and their variables apply only to the demo. A variable may
+omit the port, as in `[::]`. A flag overrides its variable, and an empty
+variable counts as unset.
+
+Results go to standard output, diagnostics to standard error. Every failure ends
+with a `next:` line that suggests a command.
+
+Examples:
+  tollgate                               start the demo
+  tollgate check tollgate.yaml limits/   report all configuration errors
+  tollgate serve --config tollgate.yaml  run a node
+  tollgate status                        show the state of the running node
+  tollgate keys create --client acme     create an API key
+  tollgate usage --client acme           show a client's remaining quota
+  tollgate canary start orders-2         start a rollout
+  tollgate dashboard                     print a link to the dashboard
+  tollgate top                           show the clients that are limited now
+  tollgate explain --domain d --entry user=alice
+        explain a decision without charging a limit";
+
+pub(super) const SERVE_HELP: &str = "\
+With `--config`, the file overrides the variables of envoyproxy/ratelimit. The
+node reloads the file when it changes, so the file and the files it lists must
+be regular files, not pipes. `docs/reference/config.example.yaml` shows every
+key.
+
+Without `--config`, the node reads `./tollgate.yaml`. It uses the variables of
+envoyproxy/ratelimit instead if any of the following is true:
+
+  - ./tollgate.yaml does not exist
+  - one of the variables is set, even to an empty value
+  - the directory /srv/runtime_data/current exists
+  - the binary was started under the name ratelimit
+
+The node logs `file_not_read` if it skips an existing file. A binary named
+`ratelimit` runs `tollgate serve` when it has no arguments.
+
+`--recover-from` bootstraps a new cluster from this node after the permanent
+loss of a majority. With `cluster.durability: memory`, pass a directory that
+`tollgate cluster snapshot` wrote. With `os` or `disk`, you can pass the node's
+own directory in `cluster.data_dir`. Start the other members with empty data
+directories, and omit the flag on later starts. Hits that had not reached this
+node are lost.
+
+The node creates its admin socket, with mode 0600, at `$TOLLGATE_ADMIN_SOCKET`,
+else `$XDG_RUNTIME_DIR/tollgate.sock`, else `/tmp/tollgate-UID/admin.sock`. It
+replaces a socket left by a killed process. If a running node holds the socket,
+the new node logs `admin_socket_unavailable` and runs without one. If the
+directory is not writable, the node uses an abstract socket of the same name;
+`TOLLGATE_ADMIN_SOCKET_ABSTRACT=false` disables that.
+
+`RUST_LOG`, such as `debug` or `tollgate_reload=debug`, overrides
+`telemetry.log_level`. In a release build, `trace` logs no more than `debug`.
+
+Examples:
+  tollgate serve --config tollgate.yaml
+  tollgate serve
+        use ./tollgate.yaml or the variables of envoyproxy/ratelimit
+  tollgate serve --config cluster.yaml --node b
+        run as cluster member b
+  tollgate serve --config cluster.yaml --node b --recover-from data/b
+        recover after the loss of a majority";
+
+pub(super) const EDGE_HELP: &str = "\
+The edge sends each request to a node for a decision. It uses the upstream in
+`listeners.edge.decided_by`, or else the decide listeners of `cluster.members`.
+
+`--take-over` replaces a running edge without refusing a connection. First, the
+new process reads its configuration and receives the listening sockets of the
+old one. Second, it finishes starting while the old process still serves. Third,
+it accepts connections, and the old process drains and exits with 0.
+
+Nothing changes if the configuration is invalid. If the new process exits before
+the third step, the old one keeps serving but is no longer reachable by
+`tollgate` commands. If no edge is running, the new one starts normally.
+
+Settings that need a restart take effect. New addresses are opened, and removed
+addresses close when the old process exits. The old process keeps its
+connections for at most 10 s, then closes them, including WebSockets and
+streams.
+
+Both processes need the same machine, network namespace, user and admin socket
+path. systemd and container runtimes stop all processes of a unit when its first
+process exits. Start the new edge as a separate unit, and replace containers
+behind a load balancer.
+
+Examples:
+  tollgate edge --config tollgate.yaml
+  tollgate edge --config tollgate.yaml --take-over  replace the running edge";
+
+pub(super) const AGENT_HELP: &str = "\
+The configuration needs the same limits and routes as the nodes, and an `agent`
+section:
+
+  agent:
+    nodes: [tollgate-0:8081, tollgate-1:8081, tollgate-2:8081]
+    token: ${file:agent.token}
+
+Examples:
+  tollgate agent --config tollgate.yaml  run beside a service or an Envoy
+  tollgate admin token create --name sidecars --role caller --permission agent
+        create the agent's token";
+
+pub(super) const CHECK_HELP: &str = "\
+The command reports all errors at once, as `FILE:LINE:COLUMN: KEY: REASON`, and
+exits with 3 if there are any. It also warns about listeners that are open to
+every address.
+
+A file may be a Tollgate configuration, a rate-limit file or a pipe. A
+configuration is checked with the files it lists, except
+`listeners.admin.tokens_file`. Rate-limit files from one directory are checked
+together as one set. For a Kubernetes object, a Helm template, a list of
+Limitador limits or an Envoy configuration, the error names the format and where
+its limits are.
+
+`--env` prints each variable's value, with secrets shown as `(set)`, and its
+effect in Tollgate. `-o name` prints the invalid files or, with `--env`, the
+variables that are set.
+
+Examples:
+  tollgate check tollgate.yaml       a configuration and the files it lists
+  tollgate check limits/ other.yaml  rate-limit files
+  tollgate check tollgate.yaml -o json | jq '.files[].issues[]'
+  tollgate check --env               the variables of envoyproxy/ratelimit";
+
+pub(super) const SCHEMA_HELP: &str = "\
+Examples:
+  tollgate schema > tollgate.schema.json";
+
+pub(super) const OPENAPI_HELP: &str = "\
+A node serves the same document at `GET /openapi.yaml`.
+
+Examples:
+  tollgate openapi > openapi.yaml";

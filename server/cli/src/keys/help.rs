@@ -1,0 +1,113 @@
+//! Help texts of `tollgate keys` and its subcommands.
+
+pub(super) const AFTER_HELP: &str = "\
+A route accepts API keys if its `require` names an `api_key` provider. Changes
+require the role `operator` and normally reach all nodes within milliseconds.
+The default subcommand is `list`.
+
+Examples:
+  tollgate keys create --client acme --tier pro  print a new key once
+  tollgate keys list --client acme
+  tollgate keys rotate ID                        issue a new secret
+  tollgate keys revoke ID --yes                  reject the key permanently";
+
+pub(super) const CREATE_HELP: &str = "\
+With the default `authorization.api_keys.prefix`, a key matches
+`tg_[0-9A-Za-z]{10}_[0-9A-Za-z]{49}`. The group of ten characters is its public
+ID. A key never expires unless you pass `--expires`.
+
+`--limit` overrides the tier's number, which overrides the limit's own. An
+unknown tier is accepted with a warning. Keys survive a restart of all nodes
+only with `node.data_dir` or `cluster.data_dir`.
+
+Examples:
+  tollgate keys create --client acme --tier pro
+  tollgate keys create --client acme --scope orders:read --expires 90d
+  tollgate keys create --client acme --limit plan=500/m
+        override the tier's number for the limit `plan`
+  tollgate keys create --client acme -o name > key";
+
+pub(super) const LIST_HELP: &str = "\
+Examples:
+  tollgate keys list
+  tollgate keys list --client acme -o json | jq '.keys[].id'
+  tollgate keys list --status suspended";
+
+pub(super) const SHOW_HELP: &str = "\
+Examples:
+  tollgate keys show ID";
+
+pub(super) const UPDATE_HELP: &str = "\
+Each flag replaces the whole attribute, and attributes without a flag stay
+unchanged. A new tier or number applies immediately to the same counter, so
+spent quota stays spent.
+
+Examples:
+  tollgate keys update ID --tier enterprise
+  tollgate keys update ID --limit plan=500/m --limit writes=20/m
+  tollgate keys update ID --no-limits
+  tollgate keys update ID --expires 30d --dry-run";
+
+pub(super) const ROTATE_HELP: &str = "\
+The key keeps its ID, client, limits and spent quota. A key has at most two
+valid secrets. While both are valid, you can rotate only with `--overlap 0s`,
+which invalidates both immediately.
+
+Examples:
+  tollgate keys rotate ID               the old secret is valid for a day
+  tollgate keys rotate ID --overlap 0s  invalidate a leaked secret now";
+
+pub(super) const SUSPEND_HELP: &str = "\
+Requests with the key get 403 until you run `tollgate keys resume`. Requests
+with a wrong secret get 401.
+
+Examples:
+  tollgate keys suspend ID --yes";
+
+pub(super) const RESUME_HELP: &str = "\
+Examples:
+  tollgate keys resume ID";
+
+pub(super) const REVOKE_HELP: &str = "\
+Requests with the key get 403, or 401 with
+`authorization.api_keys.revoked: unauthenticated`. Requests with a wrong secret
+get 401.
+
+Examples:
+  tollgate keys revoke ID --dry-run  show the key and its client
+  tollgate keys revoke ID --yes";
+
+pub(super) const FORGET_HELP: &str = "\
+Requests with the key get 401, as for an unknown key.
+
+Examples:
+  tollgate keys forget ID --yes";
+
+pub(super) const IMPORT_HELP: &str = "\
+Clients keep using their existing keys. The import requires a pepper in
+`authorization.api_keys.peppers`.
+
+A CSV file has a header line with `key` and `client`, and optionally `name`,
+`user`, `tier`, `roles`, `scopes` and `expires_seconds`. Separate several roles
+or scopes with spaces, commas or semicolons. The file may use commas, semicolons
+or tabs as delimiters, in UTF-8 or UTF-16.
+
+In a spreadsheet, format the key column as text: a number loses its leading
+zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
+
+From Kong's declarative configuration, the command imports consumers with their
+`keyauth_credentials`, and ACL groups as roles. It lists the settings that it
+skips.
+
+Placeholders such as `$KEY`, `${KEY}`, `{{ KEY }}`, `%KEY%`, `<your-key>` and
+`changeme` are errors without `--allow-placeholders`. A key assigned to two
+clients, in the file or on the node, is also an error.
+
+The command reports all errors at once, and imports nothing unless the whole
+file is valid. Repeating an import adds only new keys, so run it again after a
+connection failure.
+
+Examples:
+  tollgate keys import keys.csv --dry-run  count the new keys
+  tollgate keys import keys.csv
+  tollgate keys import kong.yaml --tier free";
