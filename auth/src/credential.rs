@@ -22,6 +22,7 @@ pub enum CredentialSource {
 }
 
 /// Multiple credentials are ambiguous: an upstream could pick any of them.
+// Error: The request has several credentials where only one is allowed.
 const MULTIPLE: CredentialError = CredentialError::Malformed("several_credentials");
 
 impl CredentialSource {
@@ -129,6 +130,7 @@ fn parse_header(value: &[u8]) -> Result<Cow<'_, str>, CredentialError> {
     match std::str::from_utf8(value) {
         Ok(text) if is_plain => Ok(text.into()),
         _ if value.contains(&b',') => Err(MULTIPLE),
+        // Error: The credential has a space, a control character or a non-ASCII character.
         _ => Err(CredentialError::Malformed("unreadable_credential")),
     }
 }

@@ -25,23 +25,27 @@ pub struct Denial {
 /// Kinds of denial, each with a status and an error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DenialKind {
-    /// The request is ambiguous (400).
+    /// The path or the credentials are ambiguous, or the proxy's check request is malformed.
     Invalid,
-    /// It brings a header that only the proxy may set (400).
+    /// The request has a header that only the proxy may set, or names one in `Connection`. The
+    /// message names the header.
     Reserved,
-    /// Credentials are missing or invalid (401).
+    /// The credential is missing or invalid. `WWW-Authenticate` is set if the route accepts JWTs
+    /// (RFC 6750).
     Unauthenticated,
-    /// Authenticated but not authorized (403).
+    /// The route or its policy denies the request, or the API key is suspended or revoked.
     Forbidden,
-    /// The credential lacks a required scope (403, RFC 6750 §3.1).
+    /// The credential lacks a required scope (RFC 6750 §3.1).
     Scope,
-    /// No route is for this request (404).
+    /// No route matches.
     NoRoute,
-    /// A limit is reached (429).
+    /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After` has
+    /// the wait.
     Limited,
-    /// A dependency is unavailable (503).
+    /// A JWKS, the counter store or the nodes are unavailable. For counters, `on_unavailable` of
+    /// the limit and the route applies.
     Unavailable,
-    /// A defect (500).
+    /// Tollgate has a bug.
     Internal,
 }
 

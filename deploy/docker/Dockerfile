@@ -8,7 +8,7 @@
 # After `cargo xtask dist`, add `--build-context build=target/dist` to skip the build stage.
 
 # The toolchain is the rust-version of Cargo.toml. A release names the image by its digest, too, which
-# docs/operations.md has the command for.
+# CONTRIBUTING.md has the command for.
 ARG BUILDER=rust:1.95.0-bookworm
 FROM ${BUILDER} AS build
 WORKDIR /src

@@ -1,4 +1,4 @@
-# /etc/tollgate/tollgate.yaml: a node that counts alone. docs/config.example.yaml has every key.
+# /etc/tollgate/tollgate.yaml: a node that counts alone. docs/reference/config.example.yaml has every key.
 listeners:
   # Callers need no credentials, so only this machine and private networks may connect. Narrow the list
   # to the networks of your callers.

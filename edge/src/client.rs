@@ -52,6 +52,8 @@ impl Downstream {
         let fits = |names: &[HostPattern]| names.iter().any(|name| name.matches(host));
         match &self.names {
             Some(CertificateHosts { presented, all }) if !fits(presented) && fits(all) => {
+                // Error: The connection's certificate is for another host. The client must open a
+                // new connection.
                 Err(EdgeError::new(
                     StatusCode::MISDIRECTED_REQUEST,
                     "misdirected",

@@ -169,6 +169,8 @@ impl From<UpstreamError> for EdgeError {
                 let message = "the circuit breaker is open: the service failed too often";
                 return Self {
                     retry_after: Some(u64::try_from(seconds).unwrap_or(u64::MAX)),
+                    // Error: The circuit breaker of the route or of every endpoint is open.
+                    // `Retry-After` has the wait.
                     ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "breaker_open", message)
                 };
             }
@@ -176,20 +178,27 @@ impl From<UpstreamError> for EdgeError {
                 let message = "too many requests to the service are in flight";
                 return Self {
                     retry_after: Some(1),
+                    // Error: The upstream has `requests_max` requests in flight. `Retry-After` is
+                    // 1.
                     ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
                 };
             }
+            // Error: No endpoint accepted a connection. See the event `upstream_failed`.
             UpstreamError::Unreachable => (
                 StatusCode::BAD_GATEWAY,
                 "upstream_unreachable",
                 "the service takes no connections",
             ),
             UpstreamError::Broken => {
+                // Error: The upstream closed the connection early or sent an invalid response.
                 (StatusCode::BAD_GATEWAY, "upstream_broken", "the service gave no answer")
             }
             UpstreamError::Late => {
+                // Error: The upstream did not respond within `answer_timeout`, or a leg exceeded
+                // its `timeout`.
                 (StatusCode::GATEWAY_TIMEOUT, "upstream_late", "the service did not answer in time")
             }
+            // Error: The upstream did not respond before the client's own deadline.
             UpstreamError::Deadline => (
                 StatusCode::GATEWAY_TIMEOUT,
                 "client_deadline",
@@ -198,6 +207,7 @@ impl From<UpstreamError> for EdgeError {
             UpstreamError::BodyTimeout => return FramingError::TIMEOUT.into(),
             UpstreamError::BodyTooLong => return BODY_TOO_LONG,
             UpstreamError::BodyAborted => {
+                // Error: The request body is incomplete or not valid HTTP.
                 (StatusCode::BAD_REQUEST, "body", "the request body is not valid HTTP")
             }
         };

@@ -40,6 +40,7 @@ use crate::upstream::{Upload, Upstreams};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
+// Error: `Connection` names a header that is not hop-by-hop.
 const PROTECTED_HEADER: EdgeError = EdgeError::new(
     StatusCode::BAD_REQUEST,
     "connection_header",

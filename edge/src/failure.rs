@@ -79,6 +79,7 @@ impl From<FramingError> for EdgeError {
     }
 }
 
+// Error: The request body exceeds the route's `body_bytes_max` or `request_body.bytes_max`.
 pub(crate) const BODY_TOO_LONG: EdgeError = EdgeError::new(
     StatusCode::PAYLOAD_TOO_LARGE,
     "body_too_long",

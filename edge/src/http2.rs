@@ -176,6 +176,7 @@ impl WriteProgress {
             self.bytes.set(if self.pending.get() == 0 { usize::MAX } else { 0 });
             sleep(max).await;
             if self.bytes.get() < PROGRESS_MIN {
+                // Event: The edge closed an HTTP/2 connection whose client read too slowly.
                 tracing::debug!(event = "client_stalled", listener = "edge");
                 return;
             }

@@ -33,14 +33,19 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) id: &'a HeaderValue,
 }
 
+// Error: The request's host is missing, invalid or repeated, or differs from the host in the
+// target.
 pub(crate) const NO_HOST: EdgeError =
     EdgeError::new(StatusCode::BAD_REQUEST, "host", "the request names no host, or several");
 
+// Error: No route matches, or the route has no action for the edge, such as `upstream`.
 pub(crate) const NO_ROUTE: EdgeError =
     EdgeError::new(StatusCode::NOT_FOUND, "no_route", "there is nothing here");
 
 pub(crate) fn method_not_allowed(allow: Option<String>) -> EdgeError {
     let message = "the route has no such method";
+    // Error: The method is `CONNECT` or `TRACE`, or a route matches only with another method.
+    // `Allow` lists the methods.
     EdgeError { allow, ..EdgeError::new(StatusCode::METHOD_NOT_ALLOWED, "method", message) }
 }
 

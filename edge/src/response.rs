@@ -168,6 +168,8 @@ impl Drop for RecordGuard {
         let Self { record, upload, has_response, observer, clock } = self;
         if !*has_response {
             record.status = StatusCode::from_u16(CANCELLED).unwrap_or(StatusCode::BAD_REQUEST);
+            // Error: The client or a shutdown closed the connection before the response. Appears
+            // only in the access log and metrics.
             record.reason = "cancelled";
         }
         record.received = upload.as_ref().map_or(0, Upload::received);

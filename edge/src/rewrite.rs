@@ -172,6 +172,8 @@ pub(crate) fn rewrite_target(
 }
 
 /// The rewritten path must be unambiguous too.
+// Error: The rewritten path is ambiguous. The status is 502 if the offending value in a leg's path
+// did not come from the client.
 pub(crate) const AMBIGUOUS_TARGET: EdgeError = EdgeError::new(
     StatusCode::BAD_REQUEST,
     "target",

@@ -93,6 +93,7 @@ impl<D: Decide> Edge<D> {
         }
         if !is_json(&message.headers) {
             let message = "the route takes bodies of JSON";
+            // Error: The route transforms the request body, whose `Content-Type` is not JSON.
             return Err(EdgeError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", message));
         }
         let encoding = Encoding::from_headers(&message.headers);

@@ -26,8 +26,7 @@ pub(crate) const RESERVED_DIVISOR: usize = 4;
 /// [`EvictionPolicy::Idle`]. A new one has as long for its handshake and its first request.
 const IDLE_MIN: u32 = 2;
 
-/// Addresses, and connections of each, that are scanned for one newcomer: this bounds the work of
-/// an accept.
+/// Addresses, and connections of each, scanned for one newcomer; bounds the work of an accept.
 const ORIGINS_SCANNED: usize = 4;
 const CONNECTIONS_SCANNED: usize = 256;
 
@@ -228,6 +227,8 @@ impl Connections {
         conn.start_drain();
         if let Some(number) = self.evicted.count() {
             let advice = "the listener is full, and this address holds more of it than others";
+            // Event: A full listener closed a connection of the busiest address.
+            // Action: Check `from`. Restrict `allow_from`, or raise `ulimit -Hn`.
             tracing::warn!(event = "connection_evicted", number, from = %origin, "{advice}");
         }
         self.has_capacity(listener)

@@ -176,6 +176,8 @@ impl Cores {
                 .name(format!("{}-{index}", options.name))
                 .spawn(move || {
                     if let Err(error) = runtime() {
+                        // Event: A worker thread failed to start its runtime. Action: Check
+                        // `error`. Raise `ulimit -Hn` or lower `node.workers`, then restart.
                         tracing::error!(event = "core_failed", index, %error);
                     }
                 })?;
@@ -206,6 +208,8 @@ impl Cores {
         self.closing.cancel();
         for thread in self.threads {
             if thread.join().is_err() {
+                // Event: A listener's thread had panicked; logged at shutdown.
+                // Action: Report a bug with the panic message.
                 tracing::error!(event = "core_panicked");
             }
         }
@@ -272,6 +276,8 @@ impl Acceptor {
                 // The peer went away, or file descriptors ran out: neither ends the listener.
                 Err(error) => {
                     if let Some(number) = self.failed.count() {
+                        // Event: Accepting a connection failed. The listener retries.
+                        // Action: If `error` reports too many open files, raise `ulimit -Hn`.
                         tracing::warn!(event = "accept_failed", number, %error);
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -322,6 +328,8 @@ impl Acceptor {
     /// Throttled, because refused clients can reconnect at once and would fill the log.
     fn refuse(&self, peer: Peer, reason: &str) {
         if let Some(number) = self.refused.count() {
+            // Event: A listener was full or busy, or another user connected to the admin socket.
+            // Action: Check `reason`. For a full listener, raise `ulimit -Hn` or add nodes.
             tracing::warn!(event = "connection_refused", number, %peer, reason);
         }
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use tollgate_cli::{Cli, print_error, run};
 
-/// Fewer cycles and less memory per call than the system's allocator: see docs/performance.md.
+/// Fewer cycles and less memory per call than the system's allocator: see docs/adr/dependencies.md.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -158,6 +158,8 @@ fn serve_without_file(is_reference: bool) -> CliResult {
     let events = log::init(&config.telemetry);
     if let Some(why) = skip_reason {
         let then = "the variables decide; `--config` reads the file";
+        // Event: A `tollgate.yaml` exists but is ignored, and environment variables configure the
+        // node. Action: Pass `--config` to use the file.
         tracing::warn!(event = "file_not_read", file = DEFAULT_CONFIG, why, "{then}");
     }
     warn_of_ignored();
@@ -173,6 +175,8 @@ fn warn_of_ignored() {
     let ignored = environment::ignored(&value);
     if !ignored.is_empty() {
         let names = ignored.join(", ");
+        // Event: Some variables of envoyproxy/ratelimit are set but have no effect in Tollgate.
+        // Action: Unset them. `tollgate check --env` explains each.
         tracing::warn!(event = "environment_ignored", names, "they do nothing here");
     }
 }
@@ -182,6 +186,8 @@ fn warn_of_overridden() {
     let overridden = environment::overridden(&value);
     if !overridden.is_empty() {
         let names = overridden.join(", ");
+        // Event: The configuration file overrides some environment variables.
+        // Action: Unset them, or move their values into the file.
         tracing::warn!(event = "environment_overridden", names, "the file wins");
     }
 }

@@ -21,7 +21,7 @@ use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 use crate::wait::{self, Probe};
 
 /// What commands find beside Tollgate and what a shell has itself. Nothing here installs or builds.
-const TOOLS: [&str; 5] = ["cat", "cp", "curl", "mkdir", "openssl"];
+const TOOLS: [&str; 8] = ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "tr"];
 
 /// For one command, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,7 +68,7 @@ impl Terminal {
         let proxy = format!("http://{}", dead_proxy.address()?);
         let inherited = tollgate.get_envs().filter_map(|(name, value)| Some((name, value?)));
         let mut shell = Command::new("/bin/sh");
-        shell.env_clear().envs(inherited).env("PATH", dir.path());
+        shell.env_clear().envs(inherited).env("PATH", dir.path()).env("TMPDIR", dir.path());
         shell.env(ADMIN_SOCKET_VARIABLE, at.join("admin.sock"));
         shell.env("http_proxy", &proxy).env("https_proxy", &proxy);
         shell.env("no_proxy", "127.0.0.1,localhost,tollgate");

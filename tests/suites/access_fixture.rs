@@ -89,7 +89,7 @@ const NOBODY: u32 = 65_534;
 /// Has a process of another user carry the bytes of a connection.
 const RELAY: &str = r#"exec 3<>"/dev/tcp/$0/$1" && { cat <&3 & exec cat >&3; }"#;
 
-/// As docs/keys.md has it; nothing of it opens a listener.
+/// As docs/identity.md has it; nothing of it opens a listener.
 const SECTIONS: &str = "
 limits: {many: {by: [user], limit: 100000, window: 365d}}
 providers: {keys: {api_key: {}}}
@@ -208,7 +208,7 @@ impl AccessFixture {
         if (listener, caller) == (Listener::Peers, Caller::RemovedMember) {
             // It has the secret, and is refused by its name.
             let Err(refused) = self.cluster.start_again("c").await else {
-                return Ok(Some("take part"));
+                return Ok(Some("replicate"));
             };
             ensure!(format!("{refused:#}").contains("tollgate cluster add c"), "{refused:#}");
             return Ok(Some(NOTHING));
@@ -310,11 +310,11 @@ fn levels(listener: Listener) -> Vec<(&'static str, Vec<Call>)> {
                 Call::Grpc("/tollgate.v1.Decisions/Reserve", reserve.encode_to_vec()),
             ];
             let changes = vec![Call::Grpc("/tollgate.v1.Decisions/Reset", reset.encode_to_vec())];
-            vec![("ask", checks), ("change", changes)]
+            vec![("check", checks), ("change", changes)]
         }
         Listener::Http => {
             let checks = vec![post("/v1/check"), post("/v1/reserve")];
-            vec![("ask", checks), ("change", vec![post("/v1/reset")])]
+            vec![("check", checks), ("change", vec![post("/v1/reset")])]
         }
         Listener::Edge => vec![("pass", vec![Call::Http(Method::GET, "/", Value::Null)])],
         Listener::Admin | Listener::AdminSocket => vec![
@@ -324,7 +324,7 @@ fn levels(listener: Listener) -> Vec<(&'static str, Vec<Call>)> {
             ("administer", vec![Call::Authorized(Method::DELETE, "/v1/tokens/0123456789")]),
         ],
         Listener::Peers => {
-            vec![("take part", vec![Call::Grpc("/tollgate.peer.v1.Peer/Hello", Vec::new())])]
+            vec![("replicate", vec![Call::Grpc("/tollgate.peer.v1.Peer/Hello", Vec::new())])]
         }
     }
 }

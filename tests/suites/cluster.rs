@@ -15,6 +15,7 @@ use tollgate_tests::rls::{admitted, request};
 use tollgate_tests::upstream::Upstream;
 
 use crate::cluster_callers::{Callers, node_client};
+use crate::metrics_reference;
 
 /// A year: a window that rolls over in the middle of a run admits twice.
 pub(crate) const LIMITS: &str = "
@@ -124,17 +125,15 @@ async fn nodes_agree_on_cluster_status() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documented_cluster_metrics_are_exported() -> anyhow::Result<()> {
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
-    let documented = include_str!("../../docs/metrics.md").lines().filter_map(|line| {
-        let name = line.strip_prefix("| `")?.split('`').next()?;
-        let is_clusters =
-            ["tollgate_raft_", "tollgate_cluster_"].map(|start| name.starts_with(start));
-        is_clusters.contains(&true).then_some(name)
-    });
-    let documented: Vec<_> = documented.collect();
+    let is_of_cluster =
+        |name: &&str| name.starts_with("tollgate_raft_") || name.starts_with("tollgate_cluster_");
+    let documented: Vec<_> =
+        metrics_reference::rows().map(|row| row[0]).filter(is_of_cluster).collect();
     ensure!(documented.len() > 20, "{documented:?}");
     for node in cluster.nodes() {
         let metrics = http::get(node.addresses().admin, "/metrics", &[]).await?;
         let metrics = metrics.text().into_owned();
+        metrics_reference::ensure_documented(&metrics)?;
         for name in &documented {
             let is_exported = metrics.lines().any(|line| {
                 line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' ']))

@@ -6,11 +6,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use tollgate_tests::binary;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::skip::skip;
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_TIMEOUT};
 use tollgate_tests::wait::{self, Probe};
+use tollgate_tests::{binary, http};
+
+use crate::metrics_reference;
 
 const START_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -51,7 +53,9 @@ async fn every_printed_command_works() -> anyhow::Result<()> {
         let is_right = status == 0 || response.starts_with(&format!("HTTP/1.1 {status}"));
         ensure!(is_right && response.contains(expected), "{line}\n{response}");
     }
-    Ok(())
+    let scrape = text.lines().find(|line| line.contains("/metrics")).context("no /metrics")?;
+    let admin = addresses(scrape).pop_first().context("no admin address")?;
+    metrics_reference::ensure_documented(&http::get(admin, "/metrics", &[]).await?.text())
 }
 
 #[tokio::test]

@@ -292,15 +292,14 @@ fn units_pass_systemd_analyze() -> anyhow::Result<()> {
 }
 
 #[test]
-fn operations_guide_uses_documented_metrics() -> anyhow::Result<()> {
+fn runbook_names_only_existing_metrics() -> anyhow::Result<()> {
     let words = |text: &'static str| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    let documented: Vec<_> = words(include_str!("../../docs/metrics.md")).collect();
-    let pages = [include_str!("../../docs/operations.md"), include_str!("../../docs/alerts.md")];
-    let guide = pages.into_iter().flat_map(words);
-    let named: Vec<_> = guide.filter(|word| word.starts_with("tollgate_")).collect();
-    ensure!(named.len() > 10, "{named:?}");
+    let documented: Vec<_> = words(include_str!("../../docs/reference/metrics.md")).collect();
+    let runbook = words(include_str!("../../docs/alerts.md"));
+    let named: Vec<_> = runbook.filter(|word| word.starts_with("tollgate_")).collect();
+    ensure!(!named.is_empty());
     for name in named {
-        ensure!(documented.contains(&name), "{name} is not in docs/metrics.md");
+        ensure!(documented.contains(&name), "{name} is not in docs/reference/metrics.md");
     }
     Ok(())
 }

@@ -218,7 +218,7 @@ fn named_ports_match_node_listeners() -> anyhow::Result<()> {
     let ports = manifests.ports()?;
     // What the configuration leaves out is as the example has it, which is tested to be the
     // default.
-    let example = deploy_dir().join("../docs/config.example.yaml");
+    let example = deploy_dir().join("../docs/reference/config.example.yaml");
     let defaults = python::yaml(&python, &example)?.remove(0);
     for (name, port) in ports.iter().filter(|(name, _)| *name != "peer") {
         let own = &manifests.config["listeners"][name]["address"];

@@ -1,4 +1,4 @@
-//! The example in `deploy/examples/envoy` does what `docs/ratelimit.md` says of it: its files as
+//! The example in `deploy/examples/envoy` does what `docs/proxies.md` says of it: its files as
 //! they stand, with ports that are free.
 
 use std::fs;

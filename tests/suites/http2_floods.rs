@@ -1,7 +1,7 @@
 //! Floods of HTTP/2 frames on the decide listener: memory stays bounded, the attacker's connection
 //! ends where its frames are worth nothing, and others are served.
 //!
-//! docs/security.md lists the attacks with their numbers. Each is bounded in frames and connections
+//! tests/ATTACKS.md lists the attacks with their numbers. Each is bounded in frames and connections
 //! and ends by itself.
 
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What reaches an upstream behind each proxy, configured as docs/authorization.md says: only
+//! What reaches an upstream behind each proxy, configured as docs/proxies.md says: only
 //! Tollgate sets identity headers, and credentials go no further than configured.
 
 use std::net::SocketAddr;

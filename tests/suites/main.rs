@@ -91,6 +91,7 @@ mod lease_fixture;
 mod leases;
 mod ledger_shares;
 mod manual;
+mod metrics_reference;
 mod native;
 mod noisy_neighbours;
 mod observed_cluster;

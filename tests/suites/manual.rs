@@ -1,18 +1,18 @@
-//! Checks every configuration and runs every command in README.md and docs/.
+//! Checks every configuration and runs every command in the repository's Markdown files.
 //!
-//! A block that takes more than this machine says so in its page, in the line before it:
-//! `<!-- not run: takes Kubernetes -->`. The other suites try what a page claims; here it only has
-//! to work.
+//! CONTRIBUTING.md lists the markers with which a page steers this. The other suites test what a
+//! page claims; here its examples must work and print what the page shows.
 
 mod blocks;
+mod ports;
 mod runner;
 
 use std::fs;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use tollgate_tests::{binary, skip, terminal};
 
-use self::blocks::Block;
+use self::blocks::{Block, Kind};
 use self::runner::{Dependencies, PageRunner};
 use crate::deploy::OPEN_LISTENER;
 
@@ -43,30 +43,42 @@ fn refusal(block: &Block) -> anyhow::Result<Option<String>> {
 }
 
 #[test]
-fn every_configuration_in_the_docs_loads() -> anyhow::Result<()> {
-    let blocks: Vec<_> = blocks::pages()?.into_iter().flatten().collect();
+fn every_documented_configuration_loads() -> anyhow::Result<()> {
     let mut refused = Vec::new();
-    for block in blocks.iter().filter(|block| block.is_configuration()) {
-        refused.extend(refusal(block)?);
+    for block in blocks::pages()?.iter().flat_map(|page| &page.blocks) {
+        match block.kind {
+            Kind::Configuration | Kind::LimitFile => refused.extend(refusal(block)?),
+            Kind::Unknown => refused.push(format!("{}: nothing tests this block", block.at)),
+            // A running node loads the edits in the next test.
+            Kind::Edit | Kind::Commands | Kind::Skipped => {}
+        }
     }
     ensure!(refused.is_empty(), "{}", refused.join("\n"));
     Ok(())
 }
 
 #[tokio::test]
-async fn every_command_in_the_docs_works() -> anyhow::Result<()> {
+async fn every_documented_command_works() -> anyhow::Result<()> {
     if let Some(tool) = terminal::missing_tool() {
-        let name = "manual::every_command_in_the_docs_works";
-        skip::skip(name, &format!("there is no {tool}"));
+        skip::skip("manual::every_documented_command_works", &format!("there is no {tool}"));
         return Ok(());
     }
     let peers = Dependencies::start().await?;
+    let pages = blocks::pages()?;
     let mut failed = Vec::new();
-    for page in blocks::pages()? {
+    for page in &pages {
+        if pages.iter().any(|other| other.continues.as_ref() == Some(&page.path)) {
+            continue;
+        }
+        let earlier = page.continues.as_ref().map(|path| {
+            let earlier = pages.iter().find(|other| other.path == *path);
+            earlier.with_context(|| format!("there is no {}", path.display()))
+        });
         let mut reader = PageRunner::new(&peers);
-        for block in &page {
+        for block in earlier.transpose()?.into_iter().chain([page]).flat_map(|page| &page.blocks) {
             if let Err(error) = reader.run_block(block).await {
                 failed.push(format!("{}: {error:#}", block.at));
+                break;
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The proxy configurations from docs/authorization.md, adapted to local addresses and to a
+//! The proxy configurations from docs/proxies.md, adapted to local addresses and to a
 //! provider that reads `X-Auth-Token`.
 
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tollgate_tests::proxy::file;
 
-const DOCUMENT: &str = include_str!("../../docs/authorization.md");
+const DOCUMENT: &str = include_str!("../../docs/proxies.md");
 
 /// The addresses of proxy, node and upstream.
 #[derive(Clone, Copy)]

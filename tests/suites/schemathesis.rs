@@ -1,4 +1,4 @@
-//! Tests `docs/openapi.yaml` against a real node: schemathesis sends conforming and non-conforming
+//! Tests `docs/reference/openapi.yaml` against a real node: schemathesis sends conforming and non-conforming
 //! requests and checks every response.
 
 use std::fs;
@@ -91,7 +91,7 @@ impl Run<'_> {
 
 /// The document.
 fn document() -> anyhow::Result<PathBuf> {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.yaml");
+    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/openapi.yaml");
     Ok(document.canonicalize()?)
 }
 

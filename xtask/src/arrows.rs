@@ -41,7 +41,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
     ])),
-    ("cli", Only(&["api", "config", "core", "listen", "runtime"])),
+    ("cli", Only(&["api", "config", "core", "listen", "runtime", "testing"])),
     ("registry", Only(&[
         "api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
@@ -62,7 +62,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ])),
     ("cluster", Only(&[
         "admin", "api", "config", "core", "listen", "raft", "registry", "runtime", "service",
-        "telemetry",
+        "telemetry", "testing",
     ])),
     ("server", Only(&[
         "admin", "api", "cli", "cluster", "config", "core", "edge", "listen", "otlp", "proxy",

@@ -1,12 +1,12 @@
 //! `cargo xtask codegen`: writes the generated files that are committed.
 //!
-//! Each has a test that compares it with its source; most of those write it when told to.
+//! Each has a test that compares it with its source; most of those write it if `WRITE` is set.
 
 use anyhow::Result;
 
-use crate::grafana;
 use crate::process::{self, cargo};
 use crate::workspace::Workspace;
+use crate::{grafana, reference};
 
 /// Makes the tests write instead of compare.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
@@ -14,6 +14,7 @@ const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
 /// Writes all of them.
 pub(crate) fn all(workspace: &Workspace) -> Result<()> {
     grafana::write(&workspace.root)?;
+    reference::write(workspace)?;
     code()?;
     documents()
 }
@@ -23,7 +24,7 @@ pub(crate) fn code() -> Result<()> {
     run_tests(&["--package", "tollgate-proto", "--test", "generated"])
 }
 
-/// Writes `docs/tollgate.schema.json` and `docs/openapi.yaml`, which the binary embeds.
+/// Writes the files of `docs/reference/` that need the product's types.
 pub(crate) fn documents() -> Result<()> {
     // The whole workspace, so that dependencies keep the features that they were built with.
     run_tests(&["--workspace", "--lib", "generated_file_is_current"])

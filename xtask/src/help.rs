@@ -12,9 +12,9 @@ Every day
                      always ends with a table of minutes and the list of what was skipped and why.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
-  codegen            writes proto/src/generated from proto/tollgate (needs no protoc), the JSON
-                     Schema and OpenAPI document in docs/, and the dashboards in deploy/grafana.
-                     A test fails where one is stale.
+  codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference
+                     from the code, and the dashboards in deploy/grafana. A test fails where one
+                     is stale.
   test [ARGS]        installs what the tests need into target/, builds the binaries, runs
                      cargo test --workspace. ARGS go to cargo test as they are:
                        cargo xtask test denies_the_hit -- --nocapture
@@ -39,7 +39,8 @@ Conventions (both are part of ci)
   tidy               file and function lengths, missing //! headers, sleeps in tests, machine
                      paths, unreachable files, blanket allows, undocumented metrics, crates
                      without a licence, unpinned toolchain or base images, retired names, tuple
-                     parameters, and what would break cargo install --git.
+                     parameters, what would break cargo install --git, and the manual's links
+                     and wording.
                      Exceptions to the file length are in xtask/tidy-exceptions.txt.
   arrows             which workspace crate may depend on which; what core may never depend on;
                      no import cycles between the top-level modules of a crate.

@@ -17,6 +17,7 @@ mod help;
 mod install;
 mod notices;
 mod process;
+mod reference;
 mod released;
 mod setup;
 mod sim;

@@ -4,18 +4,21 @@
 //! files; `cargo xtask fix` applies the automatic fixes.
 
 mod attributes;
-mod code;
+pub(crate) mod code;
 mod functions;
 mod installable;
 mod lengths;
+mod links;
 mod machine_paths;
+mod markdown;
 mod metric_names;
 mod modules;
 mod names;
 mod parameters;
 pub(crate) mod pins;
+mod prose;
 mod sleeps;
-mod tree;
+pub(crate) mod tree;
 
 use anyhow::{Result, bail};
 
@@ -56,6 +59,8 @@ fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
     findings.extend(functions::check(&tree));
     findings.extend(attributes::check(&tree));
     findings.extend(sleeps::check(&tree, &reachable));
+    findings.extend(links::check(&tree, &paths));
+    findings.extend(prose::check(&tree));
     findings.extend(machine_paths::check(&tree));
     findings.extend(modules::check(&tree, &reachable));
     findings.extend(metric_names::check(&tree));

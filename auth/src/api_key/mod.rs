@@ -99,14 +99,18 @@ impl ApiKeys {
         let refused = |reason| AuthnResult::Invalid(CredentialError::Key(reason));
         let own = |result| KeyLookup { result, is_foreign: false };
         if text.len() > TEXT_BYTES_MAX {
+            // Error: The API key is too long.
             return own(refused("long"));
         }
         let minted = MintedToken::parse(text);
         if minted.is_none() && !self.store.has_imported() {
+            // Error: No API key matches, or its secret was rotated out. Check `tollgate keys list`.
             return KeyLookup { result: refused("unknown_key"), is_foreign: true };
         }
         let started = self.store.now();
         if self.store.is_older_than(self.settings.staleness_max, started) {
+            // Error: The node's API keys are not loaded, or older than
+            // `authorization.max_staleness`. Check `tollgate cluster status`.
             return own(AuthnResult::Unavailable(Unavailable("stale_keys")));
         }
         let local = minted.and_then(|minted| self.verify_minted(minted, now));
@@ -179,10 +183,15 @@ impl ApiKeys {
         let key = &entry.key;
         let refused = match key.status {
             KeyStatus::Revoked if self.settings.is_revoked_unknown => {
+                // Error: The API key is revoked, and `authorization.api_keys.revoked` is
+                // `unauthenticated`.
                 CredentialError::Key("revoked_key")
             }
+            // Error: The API key is revoked. Issue another with `tollgate keys create`.
             KeyStatus::Revoked => CredentialError::Suspended("revoked_key"),
+            // Error: The API key is suspended. `tollgate keys resume` reactivates it.
             KeyStatus::Suspended => CredentialError::Suspended("suspended_key"),
+            // Error: The API key has expired. `tollgate keys update` changes its expiry.
             KeyStatus::Active if key.has_expired(now) => CredentialError::Key("expired_key"),
             KeyStatus::Active => {
                 return AuthnResult::Verified(entry.identity(&self.settings.provider));

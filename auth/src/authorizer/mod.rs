@@ -43,6 +43,8 @@ use crate::{
 pub const ROUTE_KEY: &str = "route";
 
 /// The denial reason when a required credential is missing.
+// Error: The request has no credential that the route accepts. Check the route's `require` and the
+// provider's `from`.
 pub const NO_CREDENTIALS: &str = "nothing_shown";
 
 /// Authorizes requests under one immutable configuration.
@@ -120,6 +122,7 @@ impl Authorizer {
             route: None,
             identity: None,
             shadow: None,
+            // Error: The evaluation ended without a result. Report a bug.
             outcome: Err(Denial::new(DenialKind::Internal, "not_judged")),
         };
         verdict.outcome = self.run_checks(newer, request, now, &mut verdict).await;
@@ -148,6 +151,7 @@ impl Authorizer {
         verdict.identity = Some(Arc::clone(&identity));
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
             let challenges = rule.scope_challenges();
+            // Error: The credential lacks one of the route's `scopes`.
             return Err(Denial { challenges, ..Denial::new(DenialKind::Scope, "scope") });
         }
         let context = PolicyContext {
@@ -162,6 +166,7 @@ impl Authorizer {
         verdict.shadow = rule.shadow.as_ref().map(evaluate);
         match rule.allow.as_ref().map_or(PolicyResult::Allow, evaluate) {
             PolicyResult::Allow => {}
+            // Error: The route's `allow` policy evaluated to false.
             PolicyResult::Deny => return Err(Denial::new(DenialKind::Forbidden, "policy")),
             PolicyResult::Error(reason) => return Err(Denial::new(DenialKind::Forbidden, reason)),
         }
@@ -178,11 +183,14 @@ impl Authorizer {
         let path = normalize(request.target, self.tolerated).map_err(deny_ambiguous)?;
         if path.segments_changed {
             // The proxy would forward a different path from the one authorized.
+            // Error: The path has segments such as `..` or `//` that the proxy would forward. In
+            // Envoy, set `normalize_path` and `merge_slashes`.
             return Err(Denial::new(DenialKind::Invalid, "not_canonical"));
         }
         let host = match request.host {
             // An HTTP/1.0 client sent no host, and the caller routed without one.
             "" if request.context.iter().any(|(key, _)| *key == ROUTE_KEY) => "".into(),
+            // Error: The request's host is missing or invalid.
             host => route::normalize_host(host).ok_or(Denial::new(DenialKind::Invalid, "host"))?,
         };
         Ok((host, path))
@@ -226,6 +234,7 @@ impl Authorizer {
     ) -> Result<Vec<AuthnAttempt<'a>>, Denial> {
         let resolve = |index: &usize| {
             let own = self.providers.get(*index);
+            // Error: The route refers to a provider that does not exist. Report a bug.
             let own = own.ok_or(Denial::new(DenialKind::Internal, "no_provider"))?;
             let is_newest = std::ptr::eq(self, newer);
             Ok(if is_newest { Ok(own) } else { newer.provider(&own.name).ok_or(own) })
@@ -260,6 +269,7 @@ impl Authorizer {
         let mut named = request.context.iter().filter(|(key, _)| *key == ROUTE_KEY);
         let found = match named.next() {
             // An unknown id is an operator error; do not fall back to another route.
+            // Error: The proxy named a route ID that is not in `routes`.
             Some((_, id)) => self.by_id.get(*id).ok_or("unknown_route"),
             None => {
                 let query = RouteRequest {
@@ -272,6 +282,7 @@ impl Authorizer {
                 };
                 let found =
                     self.routes.find_unambiguous(&query, readings).map_err(deny_ambiguous)?;
+                // Error: No route matches the request. Test it with `tollgate explain --url`.
                 found.map(|(_, rule)| rule).ok_or("no_route")
             }
         };
@@ -288,6 +299,7 @@ impl Authorizer {
     ) -> Result<(Arc<Identity>, Vec<Carrier<'a>>), Denial> {
         let (requirement, providers) = match &rule.access {
             RouteAccess::Public => return Ok((Arc::clone(&self.anonymous), Vec::new())),
+            // Error: The route has `require: deny`.
             RouteAccess::Deny => return Err(Denial::new(DenialKind::Forbidden, "route")),
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };

@@ -69,6 +69,8 @@ impl<'a> AuthnAttempt<'a> {
     /// Refuses any presented credential, because the provider was removed.
     pub(super) fn into_refused(mut self) -> Self {
         if self.outcome.result != AuthnResult::Missing {
+            // Error: The request was routed by an earlier configuration, whose provider has since
+            // been removed.
             self.outcome.result = AuthnResult::Invalid(CredentialError::Refused("provider_gone"));
         }
         self

@@ -166,6 +166,7 @@ impl Certificates {
         let mut lines = headers.all(CLIENT_CERT);
         let Some(line) = lines.next() else { return Ok(None) };
         if lines.next().is_some() {
+            // Error: The request has several `Client-Cert` headers.
             return Err(CredentialError::Malformed("certificate_repeated"));
         }
         self.identity_for(&client_cert::principal(header_text(line)?)?).map(Some)
@@ -173,13 +174,16 @@ impl Certificates {
 
     fn identity_for(&self, name: &str) -> Result<Identity, CredentialError> {
         if name.len() > NAME_BYTES_MAX {
+            // Error: The client certificate's name is too long.
             return Err(CredentialError::Malformed("certificate_name_too_long"));
         }
         // Some libraries end a name at its NUL, others do not: `admin\0.example.com`.
         if name.bytes().any(|byte| byte.is_ascii_control()) {
+            // Error: The client certificate's name has a control character.
             return Err(CredentialError::Malformed("certificate_name_control"));
         }
         let rest = self.trusted.iter().find_map(|trusted| trusted.rest(name));
+        // Error: The client certificate's name matches nothing in the provider's `trust`.
         let rest = rest.ok_or(CredentialError::Refused("certificate_not_trusted"))?;
         let part = |part| match part {
             NamePart::Nothing => None,
@@ -198,7 +202,9 @@ impl Certificates {
 
 fn header_text(line: &[u8]) -> Result<&str, CredentialError> {
     if line.len() > HEADER_BYTES_MAX {
+        // Error: The header with the client certificate is too long.
         return Err(CredentialError::Malformed("certificate_too_long"));
     }
+    // Error: The header with the client certificate is not UTF-8.
     str::from_utf8(line).map_err(|_| CredentialError::Malformed("certificate_not_utf8"))
 }

@@ -14,6 +14,7 @@ use crate::CredentialError;
 /// Maximum pairs in one element; more is malformed.
 const PAIRS_MAX: usize = 128;
 
+// Error: `X-Forwarded-Client-Cert` is malformed.
 const MALFORMED: CredentialError = CredentialError::Malformed("certificate_xfcc");
 
 /// One proxy's description of its client's certificate.

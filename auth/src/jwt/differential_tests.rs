@@ -1,5 +1,5 @@
 //! Differential tests: this layer is stricter than another library at its strictest.
-//! docs/adr/2026-12-17-tokens.md relies on them.
+//! docs/adr/identity.md relies on them.
 
 use std::sync::LazyLock;
 

@@ -8,59 +8,60 @@ use std::sync::Arc;
 /// more for operators. Neither contains token data except claim names.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum JwtError {
-    /// More than 16 KiB.
+    /// The JWT exceeds 16 KiB.
     TooLong,
-    /// Not three segments: another kind of credential, maybe.
+    /// The credential is not a JWT: it does not have three segments.
     Malformed,
-    /// Five segments: it is encrypted (RFC 7516 §7.1).
+    /// The JWT is encrypted (RFC 7516 §7.1), which is not supported.
     Encrypted,
-    /// A segment is not canonical base64url (RFC 7515 §2).
+    /// A segment of the JWT is not canonical base64url (RFC 7515 §2).
     Encoding,
-    /// A segment is not one JSON object.
+    /// A segment of the JWT is not a JSON object.
     Json,
-    /// This member has the wrong type or is out of range.
+    /// A claim or header parameter of the JWT has the wrong type or is out of range.
     Member(Arc<str>),
-    /// An object has a duplicate member.
+    /// An object in the JWT has a duplicate member.
     DuplicateMember,
-    /// Nested too deeply.
+    /// The JWT's JSON is nested too deeply.
     TooDeep,
-    /// Too many members or elements.
+    /// The JWT has too many members or elements.
     TooLarge,
-    /// Its algorithm is not one of the provider's.
+    /// The JWT's `alg` is not in `algorithms`.
     Algorithm,
-    /// Its header uses an unsupported extension.
+    /// The JWT's header uses an unsupported extension, such as `crit`, `b64` or `zip`.
     Extension,
-    /// Its type is not that of an access token.
+    /// The JWT's `typ` is not in `types`.
     Type,
-    /// It has no type, and must have one.
+    /// The JWT has no `typ`, and `require_type` is true.
     Untyped,
-    /// This required claim is missing or empty.
+    /// A claim that the provider requires is missing or empty. See `require`.
     Missing(Arc<str>),
-    /// It names no issuer.
+    /// The JWT's `iss` is missing or not a string.
     Issuer,
-    /// No provider has its issuer.
+    /// The JWT's `iss` is not the `issuer` of any provider that the route accepts.
     UnknownIssuer,
-    /// Its tenant does not match its issuer or the configuration.
+    /// The JWT's tenant claim does not match its `iss` or is not in `tenants`.
     Tenant(Arc<str>),
-    /// Its audience does not match.
+    /// The JWT's `aud` has none of `audiences`.
     Audience,
-    /// Its audience is the client itself, as in ID tokens, and no configured audience allows that.
+    /// The JWT's `aud` is the client itself, as in an ID token. Send an access token, or list the
+    /// client in `audiences`.
     IdToken,
-    /// This claim names an unlisted client.
+    /// The JWT's client is not in `clients`.
     Client(&'static str),
-    /// It names no client.
+    /// `clients` is set, and the JWT has no `client_id`, `azp`, `cid` or `appid`.
     NoClient,
-    /// It has expired.
+    /// The JWT's `exp` has passed by more than `leeway`.
     Expired,
-    /// It is not valid yet.
+    /// The JWT's `nbf` or `iat` is more than `leeway` in the future. Check the clocks.
     NotYetValid,
-    /// It lives longer than the provider's tokens may.
+    /// The time from the JWT's `iat` to its `exp` exceeds `max_lifetime`.
     Lifetime,
-    /// It was revoked.
+    /// The JWT is revoked. See `tollgate revocations list` and `authorization.revoked`.
     Revoked,
-    /// The provider has no such key.
+    /// The provider's JWKS has no key for the JWT's `kid` and `alg`.
     UnknownKey,
-    /// Its key did not sign it.
+    /// The JWT's signature does not match any key of the provider.
     Signature,
 }
 

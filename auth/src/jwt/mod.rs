@@ -9,7 +9,7 @@
 //!
 //! Each claim has one type and one place, each text one spelling: anything that two parsers could
 //! read differently is refused. The libraries that parse keys and check signatures do not validate
-//! tokens; see docs/adr/2026-12-17-tokens.md.
+//! tokens; see docs/adr/identity.md.
 
 mod cache;
 mod claim_mapping;

@@ -71,6 +71,9 @@ impl Verifier {
     pub async fn verify(&self, token: &Token<'_>, now: Wall) -> Verification {
         let is_strict = self.settings.is_revocation_strict;
         if self.revocations.is_cut_off() || is_strict && self.revocations.is_stale() {
+            // Error: The node may have missed revocations: it was removed, or exceeds
+            // `authorization.max_staleness` with `strict_revocation`. Check
+            // `tollgate cluster status`.
             return Unavailable("stale_revocations").into();
         }
         let cache_key = token.digest().map(|digest| CacheKey { provider: self.id, digest });

@@ -91,6 +91,7 @@ impl Policy {
             Ok(value) => match value.downcast_ref::<CelBool>() {
                 Some(allowed) if **allowed => PolicyResult::Allow,
                 Some(_) => PolicyResult::Deny,
+                // Error: The `allow` policy returned a value that is not a boolean.
                 None => PolicyResult::Error("not_bool"),
             },
             Err(error) => PolicyResult::Error(error.reason()),
@@ -126,12 +127,14 @@ impl fmt::Debug for Policy {
 
 /// Why evaluation failed.
 enum EvalError {
-    /// A value is absent from this request.
+    /// The `allow` policy read a claim, header or element that the request lacks. Test for it
+    /// first, for example with `has()`.
     Missing,
-    /// A type mismatch, which fails every request with these types.
+    /// The `allow` policy applied an operation to values of the wrong type.
     Type(ExecutionError),
+    /// The `allow` policy exceeded its evaluation budget, for example on a long list.
     TooCostly,
-    /// Anything else, as a division by zero.
+    /// The `allow` policy failed in another way, such as a division by zero.
     Failed,
 }
 

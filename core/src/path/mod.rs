@@ -54,28 +54,30 @@ pub struct NormalizedPath<'a> {
 /// Why a path is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathError {
-    /// It does not begin with `/`.
+    /// The request target does not start with `/`. Only `OPTIONS` may use `*`.
     NotAPath,
-    /// A `%` without two hexadecimal digits.
+    /// The path has a `%` without two hexadecimal digits.
     Encoding,
-    /// `%25` before two digits: somebody may decode twice.
+    /// The path is encoded twice, as in `%252F`. `authorization.tolerate` can allow
+    /// `double_encoding`.
     EncodedTwice,
-    /// `%2F` or `%5C`.
+    /// The path has `%2F` or `%5C`. `authorization.tolerate` can allow `encoded_slash`.
     EncodedSlash,
-    /// A backslash, which some take for a slash.
+    /// The path has a backslash, which some upstreams read as a slash.
     Backslash,
-    /// `;`.
+    /// The path has `;`. `authorization.tolerate` can allow `semicolon`.
     Semicolon,
-    /// `#`, which no client sends.
+    /// The request target has `#`.
     Fragment,
-    /// A control character or a space, encoded or not.
+    /// The path has a control character or a raw space.
     Control,
-    /// A non-ASCII byte.
+    /// The path has a non-ASCII byte that is not percent-encoded.
     Unencoded,
-    /// `..` after an empty segment, which resolves differently if slashes are merged first.
+    /// The path has `..` after an empty segment, which resolves differently if slashes are merged
+    /// first.
     EmptySegment,
-    /// Decoded once more or without its empty segments, it is the path of another route, or of
-    /// none.
+    /// A tolerated path matches another route, or none, when decoded again or stripped of empty
+    /// segments.
     OtherRoute,
 }
 

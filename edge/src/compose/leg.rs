@@ -41,6 +41,8 @@ const TIMEOUT: EdgeError = EdgeError::new(
     "a service did not answer in time",
 );
 
+// Error: A leg's upstream returned a status that is neither a success nor an error, such as a
+// redirect.
 const UNEXPECTED_STATUS: EdgeError = EdgeError::new(
     StatusCode::BAD_GATEWAY,
     "answer_status",

@@ -31,6 +31,8 @@ pub(crate) struct Page {
 }
 
 /// A response that cannot be inserted because another leg's array or scalar blocks its path.
+// Error: Another leg's array or scalar blocks this leg's `at`. Appears only in the composed
+// response's list of errors.
 const BLOCKED: LegFailure = LegFailure { status: StatusCode::BAD_GATEWAY, reason: "no_place" };
 
 /// Puts the parts together, which stand in the order of the legs.

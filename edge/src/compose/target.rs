@@ -41,6 +41,8 @@ impl RenderError {
     /// The client error and log message; `None` if this is not a failure.
     pub(super) fn failure(self) -> Option<(EdgeError, String)> {
         let message = "the upstream request cannot be built: a value is missing";
+        // Error: A leg's request needs a value that the client's request or an earlier leg did not
+        // supply.
         let missing = EdgeError::new(StatusCode::BAD_GATEWAY, "missing_value", message);
         Some(match self {
             Self::EmptyList => return None,

@@ -106,6 +106,7 @@ impl ChunkedParser {
             }
             (State::TrailerEnd, b'\n') => Ok(State::TrailerStart),
             (State::LastEnd, b'\n') => Ok(State::Done),
+            // Error: The chunked encoding of the request body is invalid.
             _ => Err(FramingError::malformed("chunk")),
         }
     }

@@ -15,24 +15,25 @@ impl FramingError {
         Self { status: 400, reason }
     }
 
-    /// The client closed in the middle of the head.
+    // Error: The client closed the connection in the middle of the request head.
     pub(crate) const UNFINISHED: Self = Self::malformed("unfinished_head");
 
-    /// It did not come in time.
+    // Error: The request did not arrive in time, or arrived so slowly that the upstream stopped
+    // waiting.
     pub(crate) const TIMEOUT: Self = Self { status: 408, reason: "request_timeout" };
 
-    /// Its target is too long.
+    // Error: The request target exceeds `listeners.edge.head_bytes_max`.
     pub(crate) const TARGET: Self = Self { status: 414, reason: "target_too_long" };
 
-    /// It expects something other than `100-continue`.
+    // Error: `Expect` has a value other than `100-continue`.
     pub(crate) const EXPECTATION: Self = Self { status: 417, reason: "expectation" };
 
-    /// Its headers are too many or too long.
+    // Error: The request head exceeds `listeners.edge.head_bytes_max` or has more than 100 headers.
     pub(crate) const HEADERS: Self = Self { status: 431, reason: "headers_too_large" };
 
-    /// Unsupported transfer coding.
+    // Error: The request uses a transfer coding other than `chunked`.
     pub(crate) const CODING: Self = Self { status: 501, reason: "transfer_encoding" };
 
-    /// Unsupported HTTP version.
+    // Error: The HTTP version is not supported.
     pub(crate) const VERSION: Self = Self { status: 505, reason: "version" };
 }

@@ -163,6 +163,8 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
 
     /// Injects the response to a malformed request.
     fn respond(&mut self, stream: u32) {
+        // Error: The HTTP/2 request is malformed. The response has no body if the client's
+        // flow-control window is closed.
         let response = (self.refuse)(FramingError::malformed("malformed_head"));
         self.refused = stream;
         let mut headers = vec![STATUS, 3];

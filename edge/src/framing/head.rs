@@ -83,6 +83,7 @@ pub(crate) fn too_long(partial: &[u8]) -> FramingError {
 /// [`HeadError`] if it can be read in more than one way, goes beyond a bound, or has to be encoded
 /// first.
 pub(crate) fn validate(head: &[u8]) -> Result<Framing, HeadError> {
+    // Error: A line of the request head does not end with CRLF.
     let lines = head.strip_suffix(b"\r\n\r\n").ok_or(FramingError::malformed("line_end"))?;
     let mut rest = lines;
     let first = next_line(&mut rest).unwrap_or_default();
@@ -102,7 +103,9 @@ pub(crate) fn validate(head: &[u8]) -> Result<Framing, HeadError> {
     }
     match (fields.length, fields.codings) {
         (length, 0) => Ok(Framing::Length(length.unwrap_or(0))),
+        // Error: The request has both `Content-Length` and `Transfer-Encoding`.
         (Some(_), _) => Err(FramingError::malformed("two_lengths").into()),
+        // Error: An HTTP/1.0 request has `Transfer-Encoding`.
         (None, _) if !is_http11 => Err(FramingError::malformed("transfer_encoding").into()),
         (None, 1) if fields.is_chunked => Ok(Framing::Chunked),
         (None, _) => Err(FramingError::CODING.into()),
@@ -149,6 +152,7 @@ fn next_line<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Validates the request line; returns whether it is HTTP/1.1.
 fn validate_request_line(line: &[u8]) -> Result<bool, HeadError> {
+    // Error: The request line is malformed.
     let malformed = FramingError::malformed("request_line");
     let mut parts = line.split(|byte| *byte == b' ');
     let (method, target, version) = (parts.next(), parts.next(), parts.next());
@@ -222,6 +226,7 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
         _ => return Err(FramingError::malformed(name_error(line))),
     };
     if !is_text(value) {
+        // Error: A header value has a control character.
         return Err(FramingError::malformed("header_value"));
     }
     let value = value.trim_ascii();
@@ -239,6 +244,7 @@ fn validate_header(line: &[u8], fields: &mut FramingHeaders) -> Result<(), Frami
             .ok_or(FramingError::EXPECTATION),
         14 if name.eq_ignore_ascii_case(b"content-length") => {
             let length = parse_length(value).filter(|_| fields.length.is_none());
+            // Error: `Content-Length` is repeated or is not a plain decimal number.
             fields.length = Some(length.ok_or(FramingError::malformed("content_length"))?);
             Ok(())
         }
@@ -271,9 +277,12 @@ fn is_text(value: &[u8]) -> bool {
 /// What is wrong with the name of a header.
 fn name_error(line: &[u8]) -> &'static str {
     match line.split(|byte| *byte == b':').next() {
+        // Error: A header line has no colon.
         Some(name) if name.len() == line.len() => "header",
+        // Error: A header name has an underscore, which some upstreams read as a hyphen.
         Some(name) if is_token(name) => "underscore",
         // Some parsers treat a leading space as line folding.
+        // Error: A header name is empty or has an invalid character, such as a leading space.
         _ => "header_name",
     }
 }

@@ -142,6 +142,9 @@ impl EdgeRollout {
         let is_served = self.directive().weight > Weight::NONE || self.directive().admits_first;
         if is_served && live.brake.lock().observe(now, &stats) {
             live.braked.store(epoch, Relaxed);
+            // Event: Half of the new version's latest responses were errors, so this edge stopped
+            // sending it requests. Action: Check `tollgate canary status`, then fix the version or
+            // run `tollgate canary abort`.
             tracing::warn!(
                 event = "rollout_brake",
                 rollout = &*self.name,

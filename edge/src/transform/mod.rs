@@ -104,10 +104,14 @@ impl TransformError {
     pub(crate) fn to_request_error(self) -> EdgeError {
         let (status, reason, message) = match self {
             Self::Json => {
+                // Error: The route transforms the request body, which is invalid JSON or too
+                // complex.
                 (StatusCode::BAD_REQUEST, "json", "the body is no JSON, or has too much in it")
             }
             Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,
             Self::Buffer(BufferError::Full) => return overflow(),
+            // Error: The route transforms the request body, whose `Content-Encoding` is neither
+            // gzip nor deflate.
             Self::Buffer(BufferError::Encoding) => (
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 "encoding",
@@ -128,6 +132,7 @@ impl TransformError {
     /// The client error for a failed response transform.
     pub(crate) fn to_response_error(self) -> EdgeError {
         let (status, reason, message) = match self {
+            // Error: The response to transform or compose is invalid JSON or too complex.
             Self::Json => (
                 StatusCode::BAD_GATEWAY,
                 "answer_not_json",
@@ -135,11 +140,15 @@ impl TransformError {
             ),
             Self::Buffer(BufferError::TooLong) => {
                 let message = "the service's answer is longer than its route allows";
+                // Error: The response exceeds `response_body.bytes_max` or
+                // `compose.body_bytes_max`.
                 (StatusCode::BAD_GATEWAY, "answer_too_long", message)
             }
             Self::Buffer(BufferError::Full) => return overflow(),
             Self::Buffer(BufferError::Encoding) => {
                 let message = "the service's answer is compressed in a way that is not known";
+                // Error: The response to transform or compose has an unsupported
+                // `Content-Encoding`.
                 (StatusCode::BAD_GATEWAY, "answer_encoding", message)
             }
             Self::Buffer(BufferError::Truncated) => {
@@ -157,6 +166,7 @@ fn overflow() -> EdgeError {
     let message = "too much is buffered for other requests at the moment";
     EdgeError {
         retry_after: Some(1),
+        // Error: The edge's memory for buffered bodies is exhausted. `Retry-After` is 1.
         ..EdgeError::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
     }
 }

@@ -47,6 +47,8 @@ pub(super) async fn refresh(service: &Service) {
                     }
                 }
                 Ok(Err(error)) => {
+                    // Event: An endpoint's DNS lookup failed or timed out. Its known addresses stay
+                    // in use. Action: Check the name server and the upstream's `endpoints`.
                     tracing::warn!(event = "upstream_unknown", endpoint = %endpoint, %error);
                 }
                 Err(_) => tracing::warn!(event = "upstream_unknown", endpoint = %endpoint, "late"),

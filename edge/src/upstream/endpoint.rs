@@ -179,11 +179,15 @@ impl HasBreaker for Endpoint {
         match change {
             Transition::Opened { length, cause } => {
                 let (seconds, cause) = (length.as_secs_f64(), cause.description());
+                // Event: An endpoint's circuit breaker opened for `seconds`.
+                // Action: Check the endpoint; `upstream_failed` has the errors. The upstream's
+                // `breaker` sets the thresholds.
                 tracing::warn!(event = "upstream_out", service, endpoint, seconds, cause);
             }
             Transition::Closed => {
                 // Drop the failure penalty, or others would be preferred for long.
                 self.reset_cost();
+                // Event: An endpoint's circuit breaker closed.
                 tracing::info!(event = "upstream_back", service, endpoint);
             }
         }

@@ -91,6 +91,9 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
                 let (service, endpoint) = (&*service.name, &*endpoint.addr.address);
                 // The failed check's status or connection error.
                 let got = response.err();
+                // Event: Health checks marked an endpoint as healthy or unhealthy. `got` is the
+                // failed check's result.
+                // Action: If `is_well` is false, check the endpoint and the upstream's `health`.
                 tracing::warn!(
                     event = "upstream_health",
                     service,

@@ -280,6 +280,7 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<ReplayBody>,
             polled
         });
         if let Err(error) = closed.await {
+            // Event: An HTTP/2 connection to an endpoint ended with an error.
             tracing::debug!(event = "upstream_connection_failed", %error);
         }
     });

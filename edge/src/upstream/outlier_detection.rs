@@ -18,6 +18,9 @@ pub(super) async fn run(service: &Service, clock: &dyn Clock) {
             {
                 let (name, address) = (&*service.name, &*endpoint.addr.address);
                 let median_ms = sample.median.map(|median| median.as_millis() as u64);
+                // Event: An endpoint has more errors or higher latency than the others and is
+                // ejected. Action: Check the endpoint. The upstream's `breaker.outliers` sets the
+                // thresholds.
                 tracing::warn!(
                     event = "upstream_outlier",
                     service = name,

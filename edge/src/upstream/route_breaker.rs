@@ -81,8 +81,11 @@ impl HasBreaker for RouteCircuit {
         match change {
             Transition::Opened { length, cause } => {
                 let (seconds, cause) = (length.as_secs_f64(), cause.description());
+                // Event: A route's circuit breaker opened for `seconds`.
+                // Action: Check the upstream. The route's `breaker` sets the thresholds.
                 tracing::warn!(event = "breaker_open", %route, %service, seconds, cause);
             }
+            // Event: A route's circuit breaker closed.
             Transition::Closed => tracing::info!(event = "breaker_closed", %route, %service),
         }
     }

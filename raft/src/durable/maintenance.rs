@@ -172,6 +172,8 @@ impl Inner {
             let segments = Arc::clone(&self.segments);
             if let Err(error) = self.executor.run(move || segments.sync()).await {
                 // The next change of the log fails, and openraft ends the group.
+                // Event: Syncing a Raft log to disk failed. The group stops on this node at its
+                // next write. Action: Repair the disk, then restart the node.
                 tracing::error!(event = "log_not_synced", %error);
                 return std::future::pending().await;
             }
@@ -188,6 +190,8 @@ impl Inner {
             let _guard = snapshot_lock.lock().await;
             since = self.clock.monotonic();
             if let Err(error) = self.write_snapshot().await {
+                // Event: Writing a Raft snapshot failed. A running node retries.
+                // Action: Check the free space and permissions of the data directory.
                 tracing::error!(event = "snapshot_not_written", %error);
                 tokio::time::sleep(RETRY_AFTER).await;
             }

@@ -90,6 +90,8 @@ impl Segments {
     /// From now on nothing is acknowledged: what is written after a hole is lost with it.
     pub(super) fn fail(&self, error: &io::Error) {
         if self.failed.set(error.to_string()).is_ok() {
+            // Event: Writing a Raft log failed. The node acknowledges no more writes in this group.
+            // Action: Free or repair the disk, then restart the node.
             tracing::error!(
                 event = "log_not_written",
                 %error,

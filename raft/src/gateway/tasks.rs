@@ -80,6 +80,8 @@ impl GatewayTasks {
             tokio::select! {
                 Some(ended) = tasks.join_next() => {
                     let error = ended.err().map(|error| error.to_string());
+                    // Event: A task that submits decisions to the cluster ended unexpectedly.
+                    // Action: Restart the node and report a bug.
                     tracing::error!(event = "gateway_ended", error, "a task of the gateway ended");
                     return;
                 }

@@ -18,6 +18,8 @@ pub(super) fn apply(
     let batch = match decode_batch(data) {
         Ok(batch) => batch,
         Err(error) => {
+            // Event: A Raft log entry cannot be decoded and has no effect.
+            // Action: Compare the members' versions in `tollgate cluster status`, and report a bug.
             tracing::error!(
                 event = "batch_unreadable",
                 %error,

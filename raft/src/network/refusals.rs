@@ -82,6 +82,8 @@ impl RefusalStats {
     pub(crate) fn count_non_member(&self, id: NodeId) {
         if let Some(number) = self.count(Refusal::NotMember) {
             let id = format!("{id:016x}");
+            // Event: This node rejected a call from a removed or replaced member.
+            // Action: Stop that process, or run `tollgate cluster add NAME` and restart it.
             tracing::warn!(event = "peer_not_a_member", id, number, "refused: {NOT_A_MEMBER}");
         }
     }
@@ -98,6 +100,8 @@ impl RefusalStats {
         };
         match refusal {
             Refusal::OwnSecretRejected if rounds == 1 => {
+                // Event: A peer rejected this node's `cluster.secret`.
+                // Action: Set the same `cluster.secret` on all members.
                 tracing::warn!(
                     event = "own_secret_refused",
                     name,
@@ -105,6 +109,8 @@ impl RefusalStats {
                 );
             }
             Refusal::NoResponse if rounds == ROUNDS_LOGGED => {
+                // Event: A peer did not respond to ten attempts in a row.
+                // Action: Check that it runs and is reachable at its address in `cluster.members`.
                 tracing::warn!(event = "peer_unanswered", name, "{name} does not answer: {reason}");
             }
             _ => {}
@@ -118,6 +124,7 @@ impl RefusalStats {
             refusal == Refusal::OwnSecretRejected || rounds >= ROUNDS_LOGGED
         };
         if before.is_some_and(was_logged) {
+            // Event: A peer that was unreachable or rejected this node responds again.
             tracing::info!(event = "peer_answers", name);
         }
     }

@@ -86,6 +86,8 @@ impl RejectedPeers {
         let mut logged = self.0.lock();
         if logged.len() < MEMBERS_MAX && logged.insert(name.to_owned()) {
             let who = if name.is_empty() { "somebody" } else { name };
+            // Event: A peer connected with a different `cluster.secret`.
+            // Action: If it belongs to this cluster, set the same `cluster.secret` on all members.
             tracing::warn!(
                 event = "peer_secret_refused",
                 name,

@@ -77,6 +77,7 @@ pub(crate) fn serve(
         .serve_with_incoming_shutdown(service, incoming, shutdown.cancelled_owned());
     Box::pin(async move {
         if let Err(error) = served.await {
+            // Event: The listener for peers failed. Action: Restart the node.
             tracing::error!(event = "peer_listener_ended", %error);
         }
     })
@@ -174,6 +175,8 @@ impl peer_server::Peer for PeerService {
                         Some((request, (None, requests)))
                     }
                     Err(malformed) => {
+                        // Event: A peer sent a malformed replication message. Action: Compare the
+                        // members' versions in `tollgate cluster status`, and report a bug.
                         tracing::warn!(event = "peer_message_refused", %malformed, group = route.group);
                         None
                     }

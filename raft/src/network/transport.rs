@@ -138,6 +138,8 @@ pub(super) fn bounded(
                 })),
                 (Ok(_), None) => {
                     if let Some(number) = refusals.count(Refusal::Connections) {
+                        // Event: The listener for peers rejected a connection because it already
+                        // has 128. Action: Restrict `cluster.listen` to members with a firewall.
                         tracing::warn!(
                             event = "peer_connection_refused",
                             number,
@@ -147,6 +149,8 @@ pub(super) fn bounded(
                     None
                 }
                 (Err(error), _) => {
+                    // Event: Accepting a connection from a peer failed.
+                    // Action: Check `error`. If file descriptors ran out, raise `ulimit -Hn`.
                     tracing::warn!(event = "peer_not_accepted", %error);
                     None
                 }
@@ -169,6 +173,8 @@ impl PeerConnection {
             && let Some(refusals) = self.refusals.take()
             && let Some(number) = refusals.count(Refusal::AuthTimeout)
         {
+            // Event: A connection to `cluster.listen` did not present `cluster.secret` in time and
+            // was closed.
             tracing::info!(
                 event = "peer_stranger_closed",
                 number,

@@ -257,6 +257,7 @@ async fn apply(
         }
     };
     group.propose(term, entry).await.map_err(|error| Status::unavailable(error.to_string()))?;
+    // Event: The leader committed an operator's change of the membership.
     tracing::info!(event = "members_changed", change = ?change);
     Ok(Ok(()))
 }

@@ -133,6 +133,8 @@ async fn assign_slot(
         return Ok(Err(format!("another process took the place of {name} meanwhile")));
     }
     report.admission.is_committed = true;
+    // Event: The leader admitted a restarted node in place of its previous process, or an invited
+    // node.
     tracing::info!(event = "member_replaced", name, id = joiner.id, instead_of = previous);
     Ok(Ok(spec))
 }

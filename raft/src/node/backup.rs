@@ -122,6 +122,8 @@ impl NodeInner {
         let running =
             RunningGroups::start(self, id, spec, None, storage, &Arc::new(config)).await?;
         self.state.lock().running = Some(Arc::clone(&running));
+        // Event: The node bootstrapped a new cluster from the data in `--recover-from`. Action:
+        // Start the other members with empty data directories. Omit the flag at the next start.
         tracing::warn!(event = "cluster_recovered", %cluster, from = %at);
         Ok(running)
     }

@@ -133,6 +133,8 @@ async fn level_loop(node: &NodeInner) {
         if level > spec.level() && spec.members().iter().all(|member| responds(member.id)) {
             let raised = meta.propose(term, MetaState::raise_level_entry(level));
             if let Ok(Ok(_)) = tokio::time::timeout(PROPOSE_TIMEOUT, raised).await {
+                // Event: All members support a higher feature level, and the cluster now uses it.
+                // Older versions can no longer join.
                 tracing::info!(event = "feature_level_raised", level);
             }
         }
@@ -140,6 +142,8 @@ async fn level_loop(node: &NodeInner) {
 }
 
 async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
+    // Event: The node's cluster no longer exists or has replaced it. The node joins or bootstraps
+    // again. Action: None if `tollgate cluster status` soon lists it as a member.
     tracing::warn!(event = "membership_given_up", cluster = %running.cluster);
     match node.abandon(running).await {
         Ok(()) => {
@@ -149,6 +153,8 @@ async fn abandon(node: &NodeInner, running: &RunningGroups) -> bool {
             true
         }
         Err(error) => {
+            // Event: The node failed to discard its obsolete membership.
+            // Action: Check `error` and the data directory, then restart the node.
             tracing::error!(event = "membership_not_given_up", %error);
             false
         }
@@ -276,8 +282,11 @@ pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
     match phase {
         Phase::Waiting { missing } => {
             let missing = missing.join(", ");
+            // Event: The node waits for the members in `missing` before it bootstraps or joins a
+            // cluster.
             tracing::info!(event = "cluster_awaited", missing);
         }
+        // Event: The node found a running cluster and waits for a majority to admit it.
         Phase::Joining { cluster, reported_by, .. } => tracing::info!(
             event = "cluster_joining",
             %cluster,
@@ -287,8 +296,12 @@ pub(super) fn set_phase(node: &NodeInner, phase: Phase) {
         Phase::Resuming { missing } if missing.is_empty() => {}
         Phase::Resuming { missing } => {
             let missing = missing.join(", ");
+            // Event: The node has stored cluster data and waits for the members in `missing`.
             tracing::info!(event = "cluster_resuming", missing);
         }
+        // Event: The node cannot bootstrap or join its cluster, for example because another process
+        // has its name.
+        // Action: Fix the `reason`, usually in the section `cluster`, and start the node again.
         Phase::Refused(reason) => tracing::error!(event = "cluster_refused", reason),
         Phase::Bootstrapped | Phase::Member | Phase::Removed(_) => {}
     }

@@ -37,6 +37,9 @@ impl IdentityConflicts {
         if let Some(last_seen) = all.get_mut(&text) {
             *last_seen = now;
         } else if all.len() < MEMBERS_MAX {
+            // Event: Another process uses this node's name, or a peer expects another member at
+            // this address.
+            // Action: Stop or rename the duplicate, or correct `cluster.members` on the peer.
             tracing::warn!(event = "peer_complains", "{text}");
             all.insert(text, now);
         }

@@ -212,6 +212,8 @@ impl RunningGroups {
         self.shutdown.cancel();
         let stopped = join_all(self.groups.iter().map(|group| group.raft().shutdown()));
         if tokio::time::timeout(STOP_TIMEOUT, stopped).await.is_err() {
+            // Event: The Raft groups did not stop in time.
+            // Action: None. If it recurs, check the disk's latency.
             tracing::warn!(event = "groups_not_stopped");
             return false;
         }

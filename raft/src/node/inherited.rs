@@ -93,6 +93,8 @@ impl NodeInner {
         };
         let inherited = if is_aside { aside } else { current }.map(Arc::new);
         if let Some(InheritedState { position, meta }) = inherited.as_deref() {
+            // Event: The node found records of an earlier cluster, such as API keys, in its data
+            // directory.
             tracing::info!(
                 event = "inherited_state_found",
                 origin = %position.origin,
@@ -117,6 +119,9 @@ impl NodeInner {
             }
             // Treat it as a lost disk: a majority has everything acknowledged.
             Err(error) => {
+                // Event: The records of an earlier cluster are corrupt. The node treats them as
+                // lost. Action: Check the disk, and verify with `tollgate keys list` that the other
+                // members have the records.
                 tracing::error!(event = "inherited_state_unreadable", %error);
                 Ok(None)
             }

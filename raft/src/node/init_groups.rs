@@ -60,6 +60,7 @@ pub(super) async fn finish_bootstrap(
     }
     // A single node does not log about clusters.
     if node.options.peers.len() > 1 {
+        // Event: The members bootstrapped a new cluster.
         tracing::info!(event = "cluster_bootstrapped", cluster = %running.cluster);
     }
     node.phase.send_replace(Phase::Member);
@@ -84,6 +85,7 @@ pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) 
             }
         }
     }
+    // Event: The node joined a running cluster.
     tracing::info!(event = "cluster_joined", cluster = %running.cluster);
     node.phase.send_replace(Phase::Member);
     true
@@ -151,6 +153,8 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
 
 async fn initialize(running: &RunningGroups, group: &Group) {
     if let Err(error) = group.initialize(running.initial_members()).await {
+        // Event: A Raft group failed to initialize.
+        // Action: Check `error` and `tollgate cluster status`, then restart the node.
         tracing::error!(event = "group_not_started", group = group.id(), %error);
     }
 }

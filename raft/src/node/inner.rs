@@ -176,6 +176,8 @@ impl NodeInner {
         let is_clean = running.stop().await;
         let Some(data_dir) = self.data_dir.clone() else { return };
         if !is_clean {
+            // Event: The node did not record a clean shutdown.
+            // Action: Check the disk. The next start recovers as after a crash.
             tracing::warn!(event = "data_not_closed");
             return;
         }

@@ -316,6 +316,7 @@ impl Cluster {
         self.inner.stop().await;
         self.inner.tasks.close();
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.inner.tasks.wait()).await.is_err() {
+            // Event: The cluster's tasks did not end in time at shutdown. Action: None.
             tracing::warn!(event = "cluster_not_stopped");
         }
     }

@@ -28,6 +28,8 @@ pub(super) fn restrict_permissions(dir: &Path) {
     let Some(mode) = world_accessible_mode(dir) else { return };
     let at = dir.display();
     if has_only_own(dir) && make_private(dir) {
+        // Event: The data directory was open to all users, so the node restricted it. `chmod 750`
+        // reopens it to its group.
         tracing::info!(
             event = "data_folder_closed",
             folder = %at,
@@ -39,6 +41,8 @@ pub(super) fn restrict_permissions(dir: &Path) {
     let is_writable = mode & WRITABLE != 0 && mode & STICKY == 0;
     if !are_closed || is_writable {
         let what = if is_writable { "change" } else { "read" };
+        // Event: Other users can read or change the data directory.
+        // Action: Run `chmod 700` on the directory.
         tracing::warn!(
             event = "data_folder_open",
             folder = %at,

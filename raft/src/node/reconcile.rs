@@ -130,6 +130,7 @@ async fn execute(group: &Group, step: Step) {
         .map(drop)
     };
     if let Ok(Err(error)) = tokio::time::timeout(CHANGE_TIMEOUT, change).await {
+        // Event: A step of a group's membership change failed. The leader retries.
         tracing::debug!(event = "members_not_changed", group = group.id(), %error);
     }
 }

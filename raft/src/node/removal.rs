@@ -61,6 +61,8 @@ pub(super) async fn wait_removed(node: &NodeInner) {
 /// until their memberships have changed.
 pub(super) async fn retire(node: &NodeInner) {
     let reason = node.removal_message();
+    // Event: The node was removed or replaced. It counts nothing and accepts no API keys or admin
+    // tokens. Action: To restore it, run `tollgate cluster add NAME` on a member, then restart it.
     tracing::error!(event = "cluster_removed_this_node", "{reason}");
     node.phase.send_replace(Phase::Removed(reason));
     let Some(running) = node.running() else { return };

@@ -67,6 +67,9 @@ impl NodeInner {
         let ResumableState { identity, spec, opened } = match resumable {
             Ok(resumable) => resumable,
             Err(why) if files.durability_of(GroupId::MAX) == Durability::Memory => {
+                // Event: The node cannot resume from its data directory and starts as a new member.
+                // The level is `info` with `durability: memory`.
+                // Action: None at the first start. Otherwise check `why`.
                 tracing::info!(event = "data_not_resumed", why);
                 return Ok(None);
             }
@@ -209,6 +212,7 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
         tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
     if is_member {
         if node.options.peers.len() > 1 {
+            // Event: The node resumed its membership from its data directory.
             tracing::info!(event = "cluster_resumed", cluster = %running.cluster);
         }
         node.phase.send_replace(Phase::Member);
@@ -259,6 +263,9 @@ fn is_stale_copy(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
         let Some((member, observed)) = observed.max_by_key(|(_, observed)| *observed) else { return false };
         let is_old = Some(observed) > last;
         if is_old {
+            // Event: The data directory lacks entries that this node had acknowledged. The node
+            // rejoins as a new member. Action: Never start a node from a copy of its directory.
+            // Restore backups with `--recover-from`.
             tracing::error!(
                 event = "data_is_an_old_copy",
                 group = group.id(),
@@ -308,6 +315,9 @@ fn restore_time(running: &RunningGroups, members: &[&PeerInfo]) -> bool {
         }
     }
     if jumped >= JUMP_WARN_MIN {
+        // Event: All nodes were down, and the cluster's time advanced by `seconds` according to a
+        // majority's wall clocks.
+        // Action: If `seconds` does not match the outage, correct the machines' clocks.
         tracing::warn!(
             event = "time_jumped",
             seconds = jumped.as_secs(),

@@ -17,6 +17,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn transfer_all(groups: &[Arc<Group>], factory: &NetworkFactory) {
     let transfers = join_all(groups.iter().map(|group| transfer_one(group, factory)));
     if tokio::time::timeout(TRANSFER_TIMEOUT, transfers).await.is_err() {
+        // Event: The node did not transfer all of its leaderships within 1 s.
+        // Action: None. The other members hold a leader election.
         tracing::warn!(event = "leadership_not_transferred");
     }
 }

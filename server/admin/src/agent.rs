@@ -19,6 +19,7 @@ impl Api {
         }
         let message = "this is an agent, which has no counters, API keys or cluster of its own: \
                        call the admin listener of a node";
+        // Error: The process is an agent, which has no counters, API keys or cluster. Call a node.
         Err(ApiError::not_found("agent", message.to_owned()))
     }
 

@@ -284,6 +284,7 @@ impl Api {
                  reservations list --key {text}` shows them, and `release` frees them"
             ),
         };
+        // Error: The counter does not exist. It may have expired or been reset.
         ApiError::not_found("no_counter", message)
     }
 

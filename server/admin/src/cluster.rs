@@ -42,24 +42,24 @@ pub trait ClusterAdmin: Send + Sync {
 /// Answers another member's query with JSON, or says why not.
 pub type InspectFn = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 
-/// The body of `POST /v1/cluster`: one of these.
+/// The body of `POST /v1/cluster`. Set exactly one field.
 #[derive(Clone, Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterChange"))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum ClusterRequest {
-    /// A node of this name may join, as one more member.
+    /// Allows the node with this name to join as a new member.
     Add(String),
-    /// The member of this name belongs to the cluster no more, or is no longer awaited.
+    /// Removes the member with this name, or withdraws its invitation.
     Remove(String),
-    /// A member is to lead a group.
+    /// Transfers the leadership of a Raft group to a member.
     Transfer {
-        /// The group's number; 0 is the one that knows the members.
+        /// The group's number. Group 0 stores the membership.
         group: u32,
         /// The member's name.
         to: String,
     },
-    /// Writes the state of every group into this folder of the node's machine, which must be empty or
-    /// not there. Only over the admin socket.
+    /// Writes the state of every group to this directory on the node's machine. The directory must
+    /// be empty or not exist. Only over the admin socket.
     Snapshot(PathBuf),
 }
 

@@ -17,7 +17,7 @@ use super::keys::parse_body;
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "DashboardLinkRequest"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct LinkRequest {
-    /// The role of the link's session. Default: `viewer`.
+    /// The role of the dashboard session. Default: `viewer`.
     role: Option<Role>,
 }
 

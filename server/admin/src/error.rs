@@ -17,6 +17,7 @@ pub(crate) struct ApiError {
 
 impl ApiError {
     pub(super) fn bad_request(message: String) -> Self {
+        // Error: A parameter or the body is invalid.
         Self { status: StatusCode::BAD_REQUEST, reason: "bad_request", message }
     }
 
@@ -24,11 +25,17 @@ impl ApiError {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, reason, message }
     }
 
+    // Error `no_cluster`: The node is a single node, not a cluster member.
+    // Error `unknown_reservation`: No open reservation has this ID.
+    // Error `no_revocation`: No revocation has this ID. See `tollgate revocations list`.
+    // Error `no_rollout`: The configuration has no rollout with this name.
     pub(super) fn not_found(reason: &'static str, message: String) -> Self {
         Self { status: StatusCode::NOT_FOUND, reason, message }
     }
 
     pub(super) fn conflict(message: String) -> Self {
+        // Error: The current state does not allow the change, as when resuming a revoked API key.
+        // The message has the cause.
         Self { status: StatusCode::CONFLICT, reason: "conflict", message }
     }
 
@@ -58,6 +65,7 @@ impl ApiError {
     }
 
     pub(super) fn internal(message: String) -> Self {
+        // Error: The node failed, for example to write a file. The message has the cause.
         Self { status: StatusCode::INTERNAL_SERVER_ERROR, reason: "internal", message }
     }
 }

@@ -31,21 +31,22 @@ const RELEASE_BATCH: usize = 64;
 /// The greatest number of seconds that a reservation can last.
 const TTL_SECONDS_MAX: usize = 3_600;
 
-/// The body of `POST /v1/reservations/release`: `ids`, or what all of them have in common.
+/// The body of `POST /v1/reservations/release`. Set either `ids` or at least one filter. A
+/// reservation must match all filters.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ReleaseRequest {
-    /// These. Nothing else goes with them.
+    /// The IDs to release, at most 1,000. Cannot be combined with filters.
     pub(super) ids: Vec<String>,
-    /// Those that hold something of a counter whose label has this in it.
+    /// Matches reservations on a counter whose label contains this text.
     pub(super) contains: String,
-    /// Those that hold something of the counter of this key.
+    /// Matches reservations on the counter with this key.
     pub(super) key: String,
-    /// Those that callers without credentials made from this IP address (of IPv6, its /64), by way
-    /// of this node.
+    /// Matches reservations that callers without credentials made from this IP address (for IPv6,
+    /// its /64). Only the node that received a reservation knows its address.
     pub(super) address: String,
-    /// Those that last at least so much longer.
+    /// Matches reservations with at least this much time left.
     pub(super) lasts_seconds: u64,
 }
 

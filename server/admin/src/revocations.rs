@@ -20,20 +20,21 @@ use super::query::Query;
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
 
-/// The body of `POST /v1/revocations`: with `token`, or else with `user`.
+/// The body of `POST /v1/revocations`. Set either `token` or `user`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RevocationRequest"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RevokeRequest {
-    /// Whose tokens (`iss`). Required.
+    /// The issuer (`iss`). Required.
     pub(super) issuer: String,
-    /// One token, by its `jti`.
+    /// Revokes the JWT with this `jti`.
     pub(super) token: String,
-    /// All tokens of this `sub`.
+    /// Revokes all JWTs with this `sub`.
     pub(super) user: String,
-    /// Only those that were issued before this moment, in seconds since 1970. Goes with `user`. Default: now.
+    /// Revokes only JWTs issued before this Unix time, in seconds. Only with `user`. Default: now.
     pub(super) issued_before: Option<u64>,
-    /// After so many seconds there is no such token left, and it is forgotten. 0: never.
+    /// Time until the revocation is deleted. It should cover the remaining lifetime of the JWTs.
+    /// Default: 0, which means never.
     pub(super) expires_seconds: u64,
 }
 

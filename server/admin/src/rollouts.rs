@@ -23,34 +23,35 @@ const REASON_BYTES_MAX: usize = 256;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RolloutRequest {
-    /// What is to be done.
+    /// The change to make.
     pub(crate) change: RolloutChange,
-    /// What the new version is to get. Goes with `set_weight`.
+    /// The new version's share of requests: 0 to 100, with at most two decimals. Required with
+    /// `set_weight`, and rejected with other changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) weight_percent: Option<f64>,
-    /// Why, for the audit event. Default: empty.
+    /// A reason for the audit event, at most 256 bytes. Default: empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) reason: String,
 }
 
-/// What operators do to a rollout.
+/// An operator's change to a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RolloutChange {
-    /// Begins it.
+    /// Starts the rollout.
     Start,
-    /// Keeps the weight as it is, whatever the figures.
+    /// Keeps the current weight, regardless of the statistics.
     Pause,
-    /// Goes on.
+    /// Resumes a paused rollout.
     Resume,
-    /// Goes one step on, whatever the figures.
+    /// Advances one step, regardless of the statistics.
     Promote,
-    /// Gives the new version all requests.
+    /// Sends all requests to the new version.
     PromoteFully,
-    /// Gives it none.
+    /// Rolls back: sends no requests to the new version.
     Abort,
-    /// Gives it `weight_percent`, and pauses.
+    /// Sets the new version's share to `weight_percent`, and pauses.
     SetWeight,
 }
 

@@ -56,6 +56,8 @@ impl SocketServer {
         let thread =
             std::thread::Builder::new().name("admin-socket".to_owned()).spawn(move || {
                 if let Err(error) = run() {
+                    // Event: The admin socket stopped accepting connections.
+                    // Action: Restart the node. Until then, use `--endpoint`.
                     tracing::error!(event = "admin_socket_failed", %error);
                 }
             })?;

@@ -22,16 +22,16 @@ use super::error::ApiError;
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "TokenRequest"))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CreateTokenRequest {
-    /// What it is called: 1 to 64 letters, digits and any of . _ - @ / :
+    /// The token's name: 1 to 64 letters, digits or characters of `._-@/:`.
     #[cfg_attr(test, schemars(regex(pattern = "^[A-Za-z0-9._@/:-]{1,64}$")))]
     name: String,
-    /// Its role. Absent or null: a caller of the decision API.
+    /// The admin role. Omit it or send null for a caller of the decision API.
     #[serde(default)]
     role: Option<Role>,
-    /// Permissions beside those of the role.
+    /// Permissions in addition to those of the role.
     #[serde(default)]
     permissions: Vec<Permission>,
-    /// How long it lasts. Absent: 90 days; null: it never ends.
+    /// Time until the token expires. Default: 90 days. Null means never.
     #[serde(default, deserialize_with = "present")]
     #[cfg_attr(test, schemars(range(min = 1, max = TTL_MAX.as_secs())))]
     expires_seconds: Option<Option<u64>>,
@@ -130,6 +130,8 @@ pub(super) async fn revoke(
         after: &NOTHING,
     });
     access.publish_tokens().await.map_err(|error| {
+        // Error: The admin token is revoked on this node, but other members may accept it until
+        // they receive the revocation.
         ApiError::unavailable(
             "not_shared",
             format!(
@@ -172,12 +174,18 @@ impl From<TokenChangeError> for ApiError {
         let message = error.to_string();
         match error {
             TokenChangeError::Name | TokenChangeError::Ttl => Self::bad_request(message),
+            // Error: No admin token has this ID.
             TokenChangeError::Unknown(_) => Self::not_found("no_token", message),
             TokenChangeError::Full | TokenChangeError::TooManyTombstones => {
+                // Error: The node stores the maximum number of admin tokens or of revoked admin
+                // tokens.
                 Self::unavailable("no_room", message)
             }
             TokenChangeError::Removed => Self::unavailable("removed", message),
             TokenChangeError::File(_) | TokenChangeError::Random(_) => {
+                // Event: An admin token was not created or revoked, because of a file error or
+                // missing randomness.
+                // Action: Make `listeners.admin.tokens_file` writable, then repeat the command.
                 tracing::error!(event = "token_not_changed", error = message);
                 Self::internal(message)
             }

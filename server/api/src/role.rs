@@ -5,16 +5,17 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// What an operator may do; each may do all that those before it may.
+/// An admin role. Each role includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Looks at everything, changes nothing.
+    /// Has read-only access.
     Viewer,
-    /// Also resets counters, gives hits back, and may bring its own limits.
+    /// Also manages counters, reservations, API keys, revocations and rollouts, and has all
+    /// permissions.
     Operator,
-    /// Also makes and revokes tokens.
+    /// Also manages admin tokens, the cluster and dashboard links.
     Admin,
 }
 
@@ -43,24 +44,24 @@ impl fmt::Display for Role {
     }
 }
 
-/// What a caller of the decision API may do beside asking for decisions.
+/// A permission for a privileged operation of the decision API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[value(rename_all = "snake_case")]
 #[cfg_attr(feature = "schema", schemars(inline))]
 pub enum Permission {
-    /// Bring limits of its own with a request.
+    /// Send inline limits with a request.
     InlineLimits,
-    /// Give hits back to a counter.
+    /// Return spent hits to a counter.
     Refund,
-    /// Forget a counter.
+    /// Reset a counter.
     Reset,
-    /// Be an edge of these nodes: hear how rollouts stand, and tell how they do.
+    /// Attach as a standalone edge: receive rollout state and report statistics.
     Edge,
     /// Hold leases.
     Lease,
-    /// Be a sidecar of these nodes: hold leases, and read API keys' digests and revocations.
+    /// Attach as an agent: hold leases, choose any tier, and read API key digests and revocations.
     Agent,
 }
 

@@ -24,12 +24,12 @@ Examples:
   tollgate cluster add d                   allow node d to join
   tollgate cluster remove d --dry-run      check whether d can be removed
   tollgate cluster transfer 1 b            make b the leader of group 1
-  tollgate cluster snapshot /backup/today  write all counters to a directory";
+  tollgate cluster snapshot /backup/today  write a backup to a directory";
 
 const ADD_HELP: &str = "\
 After this command, start the node with a configuration whose `cluster.members`
-lists it and the other members. Keep the number of members odd: four members
-tolerate no more failures than three.
+lists it and the other members. A file lists three or five members, so to grow
+to five, list both new members, then add and start each.
 
 A member that restarts or moves to another machine rejoins under its name
 without this command. A removed member needs this command and a restart.
@@ -62,9 +62,9 @@ Examples:
   tollgate cluster transfer 1 b";
 
 const SNAPSHOT_HELP: &str = "\
-The snapshot holds this node's state, including the end of its log. It also
-works after the loss of a majority. Use snapshots as backups: never start a node
-from an old copy of its data directory.
+The snapshot has the counters, API keys, revocations, admin tokens and rollouts
+of this node, including the end of its log. The command needs the admin socket.
+It also works after the loss of a majority.
 
 Examples:
   tollgate cluster snapshot /backup/today
@@ -136,7 +136,7 @@ enum ClusterCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Write all counters to a directory on the node's machine
+    /// Write all counters and records to a directory on the node's machine
     #[command(after_help = SNAPSHOT_HELP)]
     Snapshot {
         /// Target directory; must be empty or absent

@@ -43,11 +43,8 @@ The node logs `file_not_read` if it skips an existing file. A binary named
 `ratelimit` runs `tollgate serve` when it has no arguments.
 
 `--recover-from` bootstraps a new cluster from this node after the permanent
-loss of a majority. With `cluster.durability: memory`, pass a directory that
-`tollgate cluster snapshot` wrote. With `os` or `disk`, you can pass the node's
-own directory in `cluster.data_dir`. Start the other members with empty data
-directories, and omit the flag on later starts. Hits that had not reached this
-node are lost.
+loss of a majority. `docs/cluster.md#recover-from-a-lost-majority` has the
+steps.
 
 The node creates its admin socket, with mode 0600, at `$TOLLGATE_ADMIN_SOCKET`,
 else `$XDG_RUNTIME_DIR/tollgate.sock`, else `/tmp/tollgate-UID/admin.sock`. It

@@ -252,6 +252,8 @@ fn print_document(text: &str) -> CliResult {
 mod help_tests;
 #[cfg(test)]
 mod json_output_tests;
+#[cfg(test)]
+mod reference_tests;
 
 #[cfg(test)]
 mod tests {

@@ -47,6 +47,7 @@ impl WaitLog {
             *self = Self { message, throttle: LogThrottle::default() };
         }
         if self.throttle.count().is_some() {
+            // Event: The starting node is not a cluster member yet. The message has the cause.
             tracing::info!(event = "cluster_waiting", "{}", self.message);
         }
     }

@@ -85,6 +85,8 @@ impl HandshakeFailures {
         let number = self.by_address.lock().entry(address.to_owned()).or_default().count();
         if let Some(number) = number {
             let error = tls::describe_error(&error);
+            // Event: The TLS handshake with a peer failed. Action: Set `cluster.tls` on all members
+            // or none. Each certificate needs the same CA and the host of the member's address.
             tracing::warn!(event = "peer_handshake_failed", address, number, error, "{ADVICE}");
         }
         error

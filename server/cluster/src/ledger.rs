@@ -76,6 +76,7 @@ impl ReplicatedLedger {
         let led = || status.groups.iter().filter(|group| group.state == "leader");
         let before = self.led.swap(led().fold(0, |all, group| all | bit(group)), Ordering::Relaxed);
         for group in led().filter(|group| before & bit(group) == 0) {
+            // Event: This node became the leader of a Raft group.
             tracing::info!(event = "leader_elected", group = group.id, term = group.term);
         }
     }
@@ -85,6 +86,7 @@ impl ReplicatedLedger {
         let before = self.no_quorum_secs.load(Ordering::Relaxed);
         let Some(problem) = quorum_loss(status) else {
             if before >= NO_QUORUM_LOG_SECS {
+                // Event: The node reaches a majority of its cluster again.
                 tracing::info!(event = "cluster_majority_back");
             }
             return self.no_quorum_secs.store(0, Ordering::Relaxed);
@@ -92,6 +94,9 @@ impl ReplicatedLedger {
         let now = before.saturating_add(1);
         self.no_quorum_secs.store(now, Ordering::Relaxed);
         if now == NO_QUORUM_LOG_SECS {
+            // Event: The node has reached no majority for 2 s. Limits follow their
+            // `on_unavailable`. Action: Start or reconnect the missing members. If they are lost
+            // permanently, use `--recover-from`.
             tracing::warn!(event = "cluster_majority_lost", "{problem}");
         }
     }

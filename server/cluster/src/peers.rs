@@ -39,6 +39,8 @@ impl PeerTransport {
         clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
         if let Some(warning) = cluster.warning() {
+            // Event: Members send their secret and counters over the network in plaintext.
+            // Action: Set `cluster.tls` on all members.
             tracing::warn!(event = "peers_without_tls", "{warning}");
         }
         let Some(tls) = &cluster.tls else {
@@ -72,6 +74,8 @@ impl PeerTransport {
 /// Never ends: a node whose certificate cannot be renewed goes on with the one that it has.
 async fn renew(renewal: Option<CertReloader>) {
     if let Err(error) = tls::renew(renewal.into_iter().collect()).await {
+        // Event: Certificate reloading for peers has stopped. The current certificate stays in use.
+        // Action: Restart the node before the certificate expires.
         tracing::error!(event = "tls_not_renewed", listener = LISTENER, %error);
     }
     std::future::pending::<()>().await;

@@ -1,72 +1,83 @@
 //! The cluster's metrics.
 
-use metrics::{Label, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Label, counter, gauge};
 use tollgate_raft::gateway::GatewayStats;
 use tollgate_raft::group::GroupStatus;
 use tollgate_raft::status::ClusterStatus;
 
 use super::ReplicatedLedger;
 
-const LEADS: &str = "tollgate_raft_leads";
-const HAS_LEADER: &str = "tollgate_raft_has_leader";
-const ELECTIONS: &str = "tollgate_raft_elections_total";
-const TERM: &str = "tollgate_raft_term";
-const COMMITTED: &str = "tollgate_raft_committed_index";
-const APPLIED: &str = "tollgate_raft_applied_index";
-const LAG: &str = "tollgate_raft_lag_entries";
-const LOG_BYTES: &str = "tollgate_raft_log_bytes";
-const SNAPSHOTS: &str = "tollgate_raft_snapshots_installed_total";
-const KEYS: &str = "tollgate_raft_keys";
-const BYTES: &str = "tollgate_raft_bytes";
-const SESSIONS: &str = "tollgate_raft_sessions";
-const MEMBERS: &str = "tollgate_cluster_members";
-const WAITING: &str = "tollgate_cluster_waiting_calls";
-const CALLS: &str = "tollgate_cluster_calls_total";
-const BATCHES: &str = "tollgate_cluster_batches_total";
-const BATCH_BYTES: &str = "tollgate_cluster_batch_bytes_total";
-const QUEUE_TIME: &str = "tollgate_cluster_queue_microseconds_total";
-const COMMIT_TIME: &str = "tollgate_cluster_commit_microseconds_total";
-const FORWARD_TIME: &str = "tollgate_cluster_forward_microseconds_total";
-const FORWARDED: &str = "tollgate_cluster_forwarded_batches_total";
-const RESENT: &str = "tollgate_cluster_resent_batches_total";
-const ENTRIES: &str = "tollgate_cluster_entries_total";
-const DENIED: &str = "tollgate_cluster_denied_from_memory_total";
-const ROLLED_BACK: &str = "tollgate_cluster_taken_back_total";
-const UNANSWERED: &str = "tollgate_cluster_unanswered_total";
-const REFUSED: &str = "tollgate_cluster_refused_total";
+use tollgate_telemetry::declare_metrics;
+use tollgate_telemetry::metrics::catalog;
+
+declare_metrics! {
+    /// 1 if this node leads the group.
+    LEADS: Gauge = "tollgate_raft_leads" { group: "`0` holds the membership and API keys" };
+    /// 1 if this node knows of a leader that reaches a majority.
+    HAS_LEADER: Gauge = "tollgate_raft_has_leader" { group: "" };
+    /// Elections that gave the group a leader, since this node's start.
+    ELECTIONS: Counter = "tollgate_raft_elections_total" { group: "" };
+    /// The group's term, which also counts failed elections.
+    TERM: Gauge = "tollgate_raft_term" { group: "" };
+    /// The commit index, as this node knows it.
+    COMMITTED: Gauge = "tollgate_raft_committed_index" { group: "" };
+    /// The newest entry that this node has applied.
+    APPLIED: Gauge = "tollgate_raft_applied_index" { group: "" };
+    /// Committed entries that this node has not applied yet. Alert if it stays above 1,000.
+    LAG: Gauge = "tollgate_raft_lag_entries" { group: "" };
+    /// Bytes of log entries that this node keeps.
+    LOG_BYTES: Gauge = "tollgate_raft_log_bytes" { group: "" };
+    /// Snapshots that this node installed from a leader.
+    SNAPSHOTS: Counter = "tollgate_raft_snapshots_installed_total" { group: "" };
+    /// Counters of the group on this node.
+    KEYS: Gauge = "tollgate_raft_keys" { group: "" };
+    /// Bytes of the group's counters.
+    BYTES: Gauge = "tollgate_raft_bytes" { group: "" };
+    /// Nodes whose last responses the group keeps to deduplicate resent batches.
+    SESSIONS: Gauge = "tollgate_raft_sessions" { group: "" };
+    /// Members, by whether this node reaches them. It counts itself as up.
+    MEMBERS: Gauge = "tollgate_cluster_members" { state: "`up`, `down`" };
+    /// Calls that wait on this node for a batch.
+    WAITING: Gauge = "tollgate_cluster_waiting_calls" { group: "" };
+    /// Calls that were put into batches. A call counts once for each of its groups.
+    CALLS: Counter = "tollgate_cluster_calls_total";
+    /// Batches that this node made.
+    BATCHES: Counter = "tollgate_cluster_batches_total";
+    /// Bytes of the batches that this node made.
+    BATCH_BYTES: Counter = "tollgate_cluster_batch_bytes_total";
+    /// Time that calls waited for their batch.
+    QUEUE_TIME: Counter = "tollgate_cluster_queue_microseconds_total";
+    /// Time from a batch's creation to its responses.
+    COMMIT_TIME: Counter = "tollgate_cluster_commit_microseconds_total";
+    /// Batches forwarded to the leader on another node.
+    FORWARDED: Counter = "tollgate_cluster_forwarded_batches_total";
+    /// Time until the leader responded to forwarded batches.
+    FORWARD_TIME: Counter = "tollgate_cluster_forward_microseconds_total";
+    /// Batches that were sent again because their leader was lost.
+    RESENT: Counter = "tollgate_cluster_resent_batches_total";
+    /// Entries that this node proposed as a leader.
+    ENTRIES: Counter = "tollgate_cluster_entries_total";
+    /// Charges that this node denied from its denial cache, without a log entry.
+    DENIED: Counter = "tollgate_cluster_denied_from_memory_total";
+    /// Charges rolled back because another group denied its part of the request.
+    ROLLED_BACK: Counter = "tollgate_cluster_taken_back_total";
+    /// Calls that got no response from the cluster.
+    UNANSWERED: Counter = "tollgate_cluster_unanswered_total" {
+        reason: "`overloaded`, `not_sent` (the deadline passed in the queue), `no_leader`, \
+            `timed_out`, `refused`",
+    };
+    /// Rejected calls and connections between peers, and rounds without a response. A node exports
+    /// it before it is a member, too.
+    REFUSED: Counter = "tollgate_cluster_refused_total" {
+        by: "`node` (this one), `peer`",
+        reason: "`secret`, `not_a_member`, `connections` (too many), `silent` (no secret in \
+            time), `no_answer`",
+    };
+}
 
 /// Registers the metric descriptions.
 pub(super) fn describe() {
-    describe_gauge!(LEADS, "1 if this node leads the group.");
-    describe_gauge!(HAS_LEADER, "1 if this node knows of a leader that reaches a majority.");
-    describe_counter!(
-        ELECTIONS,
-        "Elections that gave the group a leader, since this node's start."
-    );
-    describe_gauge!(TERM, "The group's term: attempts to elect a leader, failed ones included.");
-    describe_gauge!(COMMITTED, "The commit index, as this node knows it.");
-    describe_gauge!(APPLIED, "The newest entry that this node has applied.");
-    describe_gauge!(LAG, "Committed entries that this node has not applied yet.");
-    describe_gauge!(LOG_BYTES, "Bytes of entries that this node keeps.");
-    describe_counter!(SNAPSHOTS, "Snapshots of the group that this node installed from a leader.");
-    describe_gauge!(KEYS, "Keys of the group on this node.");
-    describe_gauge!(BYTES, "Bytes that the group's keys account for.");
-    describe_gauge!(SESSIONS, "Nodes whose last answers the group remembers.");
-    describe_gauge!(MEMBERS, "Members, by whether they answer this node.");
-    describe_gauge!(WAITING, "Calls that wait on this node for a batch of the group.");
-    describe_counter!(CALLS, "Calls that were put into batches; one over several groups in each.");
-    describe_counter!(BATCHES, "Batches that this node made.");
-    describe_counter!(BATCH_BYTES, "Bytes of the batches that this node made.");
-    describe_counter!(QUEUE_TIME, "Time that calls waited for their batch.");
-    describe_counter!(COMMIT_TIME, "Time from a batch's creation to its responses.");
-    describe_counter!(FORWARDED, "Batches forwarded to the leader on another node.");
-    describe_counter!(FORWARD_TIME, "Time until the leader responded to forwarded batches.");
-    describe_counter!(RESENT, "Batches that were sent again because their leader was lost.");
-    describe_counter!(ENTRIES, "Entries that this node proposed as a leader.");
-    describe_counter!(DENIED, "Charges that this node denied from memory, without an entry.");
-    describe_counter!(ROLLED_BACK, "Charges rolled back because another group refused its part.");
-    describe_counter!(UNANSWERED, "Calls that the cluster did not answer, by reason.");
-    describe_counter!(REFUSED, "Refusals between this node and its peers, by reason.");
+    catalog::describe(METRICS);
 }
 
 /// Updates all metrics.
@@ -153,3 +164,7 @@ fn record_gateway(stats: &GatewayStats) {
         counter!(UNANSWERED, "reason" => reason).absolute(count.total());
     }
 }
+
+#[cfg(test)]
+#[path = "metrics_reference_tests.rs"]
+mod tests;

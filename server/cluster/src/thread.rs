@@ -69,6 +69,8 @@ impl ClusterThread {
     pub(super) fn stop(self) {
         self.shutdown.cancel();
         if self.thread.join().is_err() {
+            // Event: The cluster's thread had panicked; logged at shutdown.
+            // Action: Report a bug with the panic message.
             tracing::error!(event = "cluster_panicked");
         }
     }
@@ -165,6 +167,9 @@ fn start(
         let advice = "/proc/sys/kernel/random/boot_id cannot be read, so after a crash this node \
                       forgets its counters as if the machine had failed; systemd hides it with \
                       `ProcSubset=pid`";
+        // Event: The kernel's boot ID is unreadable, so with `durability: os` the node discards its
+        // counters after a crash. Action: Make `/proc/sys/kernel/random/boot_id` readable; under
+        // systemd, remove `ProcSubset=pid`.
         tracing::warn!(event = "boot_id_unknown", "{advice}");
     }
     let parts = NodeParts {

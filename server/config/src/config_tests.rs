@@ -358,7 +358,7 @@ fn oversized_list_is_refused_early() {
 }
 
 /// Every key with its default and a comment.
-const EXAMPLE: &str = include_str!("../../../docs/config.example.yaml");
+const EXAMPLE: &str = include_str!("../../../docs/reference/config.example.yaml");
 
 proptest! {
     #[test]

@@ -12,7 +12,7 @@ use tollgate_testing::generated::assert_current;
 use crate::raw::RawConfig;
 use crate::{Config, document};
 
-const EXAMPLE: &str = include_str!("../../../docs/config.example.yaml");
+pub(super) const EXAMPLE: &str = include_str!("../../../docs/reference/config.example.yaml");
 
 fn schema() -> String {
     let generator = SchemaSettings::draft2020_12().into_generator();
@@ -21,14 +21,15 @@ fn schema() -> String {
     format!("{:#}\n", schema.as_value())
 }
 
-/// Joins the lines of descriptions, because editors would display the line breaks.
+/// Joins the lines of each paragraph, because editors would display the line breaks.
 fn unwrap_lines(schema: &mut Schema) {
     if let Some(Value::String(text)) = schema.get_mut("description") {
-        *text = text.replace('\n', " ");
+        let paragraphs: Vec<_> = text.split("\n\n").map(|lines| lines.replace('\n', " ")).collect();
+        *text = paragraphs.join("\n\n");
     }
 }
 
-fn schema_value() -> Value {
+pub(super) fn schema_value() -> Value {
     serde_json::from_str(&schema()).unwrap()
 }
 
@@ -62,7 +63,7 @@ fn mentions(value: &Value, steps: &[&str]) -> bool {
 
 #[test]
 fn generated_file_is_current() {
-    assert_current("docs/tollgate.schema.json", &schema());
+    assert_current("docs/reference/tollgate.schema.json", &schema());
 }
 
 #[test]
@@ -109,15 +110,12 @@ fn example_lists_every_property_with_default() {
     let mut all = BTreeSet::new();
     properties(&schema_value(), "", &mut all);
     for path in &all {
-        let commented = [".cluster.members.*.", ".agent.tls"];
-        if let Some(key) = commented.iter().find_map(|prefix| path.strip_prefix(prefix)) {
-            // Members need a secret, and TLS has no value that means off: comments show them.
-            let (_, key) = key.rsplit_once('.').unwrap_or(("", key));
-            assert!(EXAMPLE.contains(&format!("{key}: ")), "the example lacks `{path}`");
+        // Members need a secret, and TLS has no value that means off: only configuration.md has them.
+        if [".cluster.members.*.", ".agent.tls"].iter().any(|prefix| path.starts_with(prefix)) {
             continue;
         }
         let steps: Vec<_> = path.split('.').skip(1).collect();
-        assert!(mentions(&example, &steps), "docs/config.example.yaml lacks `{path}`");
+        assert!(mentions(&example, &steps), "docs/reference/config.example.yaml lacks `{path}`");
     }
     let mut defaults = serde_json::to_value(RawConfig::default()).unwrap();
     // Defaults of nothing at all would show nothing.

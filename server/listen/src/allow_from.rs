@@ -51,6 +51,8 @@ impl AllowFrom {
         inner.refused.increment(1);
         if let Some(number) = inner.log_throttle.count() {
             let (listener, key) = (inner.listener, inner.key);
+            // Event: A listener rejected a connection from an address outside its `allow_from`.
+            // Action: If `peer` is legitimate, add it to `allow_from` and restart.
             tracing::warn!(event = "peer_not_allowed", listener, number, %peer, "it is not in {key}");
         }
         false

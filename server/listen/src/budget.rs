@@ -84,6 +84,9 @@ impl MemoryBudget {
         metrics::count_over_budget();
         if let Some(number) = self.0.log_throttle.count() {
             let held = self.used();
+            // Event: A call was rejected because calls in flight use their whole memory budget.
+            // Action: Raise `bounds.in_flight_bytes_max`, or find the caller that sends large or
+            // slow messages.
             tracing::warn!(event = "no_room", number, held, "{BudgetError}");
         }
         BudgetError

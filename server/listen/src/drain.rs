@@ -69,6 +69,8 @@ pub async fn until_drained<C, E, L>(
             tokio::select! {
                 result = connection => result,
                 () = after(age.grace) => {
+                    // Event: A connection that was due to close, for example by
+                    // `max_connection_age`, exceeded its grace period.
                     tracing::debug!(event = "connection_cut_off", listener, %peer, "its time is over");
                     return;
                 }
@@ -88,6 +90,7 @@ pub async fn until_drained<C, E, L>(
         }
     };
     if let Err(error) = result {
+        // Event: A client connection ended with an error.
         tracing::debug!(event = "connection_failed", listener, %peer, %error);
     }
 }

@@ -42,6 +42,8 @@ pub fn flush_pending() {
 }
 
 fn warn(path: &Path, message: &str) {
+    // Event: Other users can access a file that holds a secret or a TLS key.
+    // Action: Run the `chmod` command in the message.
     tracing::warn!(event = "secret_exposed", path = %path.display(), "{message}");
 }
 

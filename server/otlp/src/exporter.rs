@@ -53,6 +53,8 @@ impl Exporter {
     pub fn start(settings: Settings, sources: Sources) -> io::Result<Option<Self>> {
         let Settings { traces, metrics, service, warnings } = settings;
         for warning in warnings {
+            // Event: An `OTEL_*` variable is invalid or unsupported and has no effect.
+            // Action: Correct or unset the variable in the message.
             tracing::warn!(event = "otlp_variable_ignored", "{warning}");
         }
         if traces.is_none() && metrics.is_none() {
@@ -75,6 +77,8 @@ impl Exporter {
     pub fn shutdown(self) {
         self.shutdown.cancel();
         if self.thread.join().is_err() {
+            // Event: The OTLP exporter's thread had panicked; logged at shutdown.
+            // Action: Report a bug with the panic message.
             tracing::error!(event = "otlp_panicked");
         }
     }
@@ -95,6 +99,8 @@ impl Worker {
         };
         tokio::select! {
             _ = both => {}
+            // Event: The last OTLP export did not finish within 2 s at shutdown, so its data is
+            // lost. Action: None, unless it recurs: then check the collector.
             () = timeout => tracing::warn!(event = "otlp_not_flushed", "the collector is too slow"),
         }
     }
@@ -166,6 +172,7 @@ impl Channel {
         let signal = target.signal.name();
         [true, false].into_iter().for_each(|is_ok| count_exports(signal, is_ok, 0));
         let collector = target.uri.authority().map(ToString::to_string);
+        // Event: OTLP export of traces or metrics has started.
         tracing::info!(event = "otlp_exporting", signal, collector, grpc = target.is_grpc);
         Self { client: Client::new(target), is_failing: false }
     }
@@ -175,7 +182,10 @@ impl Channel {
             (self.client.export(message).await, self.client.target.signal.name());
         count_exports(signal, result.is_ok(), 1);
         match (&result, std::mem::replace(&mut self.is_failing, result.is_err())) {
+            // Event: OTLP exports started to fail. Logged once per outage.
+            // Action: Check the collector and `OTEL_EXPORTER_OTLP_ENDPOINT`.
             (Err(error), false) => tracing::warn!(event = "otlp_export_failed", signal, %error),
+            // Event: OTLP exports succeed again.
             (Ok(()), true) => tracing::info!(event = "otlp_export_recovered", signal),
             _ => {}
         }

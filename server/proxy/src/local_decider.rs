@@ -55,6 +55,7 @@ impl Decide for LocalDecider {
         let parent = request.trace.map(|trace| trace.context);
         let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
+            // Error: The evaluation panicked. Report a bug.
             let denial = Denial::new(DenialKind::Internal, "panic");
             let response = denial_response(request, &denial, Vec::new());
             Verdict::Denied { response, reason: "panic" }

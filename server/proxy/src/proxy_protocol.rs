@@ -36,6 +36,8 @@ pub(super) async fn read_source(
         |ip: IpAddr| trusted.iter().any(|network| network.contains(&ip.to_canonical()));
     let Peer::Address(address) = peer else { return Some(peer) };
     if !is_trusted(address.ip()) {
+        // Event: With `proxy_protocol`, the edge closed a connection from an address outside
+        // `trusted_proxies`.
         tracing::debug!(event = "proxy_not_trusted", %peer);
         return None;
     }

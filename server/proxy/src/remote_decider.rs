@@ -65,16 +65,19 @@ impl Decide for RemoteDecider {
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Verdict {
         let Some(service) = &snapshot.decided_by else {
+            // Error: The standalone edge has no `listeners.edge.decided_by`.
             return unavailable(request, "not_configured");
         };
         match self.check(service, &check_request(request, &self.name).encode_to_vec()).await {
             Ok(response) => verdict(request, response),
             Err(error) => {
                 metrics::count_undecided();
+                // Event: A standalone edge received no decision from its nodes for a request.
                 tracing::debug!(event = "undecided", %error);
                 let authorizer = &snapshot.0.authorization.authorizer;
                 let passed = request.fails_open.then(|| authorizer.undecided(request.route));
                 let Some(allowed) = passed.flatten() else {
+                    // Error: No node responded to the standalone edge. Check `decided_by`.
                     return unavailable(request, "undecided");
                 };
                 let degraded = HeaderName::try_from(DEGRADED).ok();
@@ -172,6 +175,8 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
             }
             Verdict::Denied { response, reason: "denied" }
         }
+        // Error: The standalone edge cannot interpret the node's response. Check that `decided_by`
+        // names Tollgate nodes.
         _ => unavailable(request, "unreadable"),
     }
 }

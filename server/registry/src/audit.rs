@@ -21,37 +21,45 @@ pub const DIRECTIVE: &str = "audit=info";
 /// What was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A counter was reset.
+    /// A counter was reset. If unknown: Run `tollgate counters show RESOURCE`.
     CounterReset,
-    /// Hits were refunded.
+    /// Hits were refunded. If unknown: Run `tollgate counters show RESOURCE`. Repeat the refund
+    /// only with the first call's idempotency key.
     Refund,
-    /// A reservation was released.
+    /// A reservation was released. If unknown: Run `tollgate reservations list`. Repeating the
+    /// command is safe.
     ReservationReleased,
-    /// A token was created.
+    /// An admin token was created.
     TokenCreated,
-    /// A token was revoked.
+    /// An admin token was revoked.
     TokenRevoked,
-    /// Cluster membership or leadership changed, or a backup was written.
+    /// Cluster membership or leadership changed, or a backup was written. If unknown: Run
+    /// `tollgate cluster status`, and look for `members_changed` in the leader's log.
     ClusterChanged,
-    /// A node's new incarnation replaced the previous one, or an invited node joined.
+    /// A restarted node replaced its previous process, or an invited node joined. The leader logs
+    /// it. If unknown: Run `tollgate cluster status`.
     MemberAdmitted,
-    /// An API key was created.
+    /// An API key was created. If unknown: Run `tollgate keys show RESOURCE`.
     ApiKeyCreated,
-    /// An API key's attributes or validity changed.
+    /// An API key's attributes or status changed. If unknown: Run `tollgate keys show RESOURCE`.
     ApiKeyChanged,
-    /// An API key got a new secret.
+    /// An API key got a new secret. If unknown: Run `tollgate keys show RESOURCE`.
     ApiKeyRotated,
-    /// An API key was deleted.
+    /// An API key was deleted. If unknown: Run `tollgate keys show RESOURCE`.
     ApiKeyForgotten,
-    /// External API keys were imported.
+    /// External API keys were imported. If unknown: Run `tollgate keys list --client CLIENT`.
+    /// Repeating the import is safe.
     ApiKeysImported,
-    /// An issuer's JWTs were revoked.
+    /// JWTs were revoked. If unknown: Run `tollgate revocations list`. Repeating the command is
+    /// safe.
     TokensRevoked,
-    /// An issuer's JWTs are valid again.
+    /// A revocation of JWTs was removed. If unknown: Run `tollgate revocations list`. Repeating the
+    /// command is safe.
     TokensRestored,
-    /// A rollout's traffic share changed, or it was paused or ended.
+    /// A rollout's weight changed, or it was paused or ended. If unknown: Run
+    /// `tollgate canary status`.
     RolloutChanged,
-    /// A link to the dashboard was made.
+    /// A dashboard link was created.
     DashboardLinkCreated,
 }
 
@@ -100,6 +108,29 @@ impl Action {
 }
 
 /// One administrative write.
+///
+/// # Event `audit`
+///
+/// The node that receives an administrative write logs one `audit` event, regardless of
+/// `telemetry.log_level` and `RUST_LOG`. `tollgate_audit_events_total` counts them. Reads, dry runs
+/// and rejected calls log none.
+///
+/// - `action`: the kind of write, from the table below.
+/// - `outcome`: `done` or `unknown`.
+/// - `who`: `socket:UID`, `token:ID:NAME` or `certificate:NAME`. It is `dashboard:UID` for a
+///   session from that user's link, and `node:NAME` for a node's own action. It is `anybody` if the
+///   listener grants the permission to all callers.
+/// - `source`: the caller's address, or `unix` for a Unix socket.
+/// - `resource` and `label`: a counter's key and description, a reservation's ID and first counter,
+///   or the ID and name of an admin token or API key.
+/// - `before` and `after`: the old and the new value, with `-` for none and `?` for unknown hits. A
+///   counter has its hits, and an admin token its role, permissions and expiry. An API key has its
+///   status, client, tier, limits and any changed name. A rollout has its weight, phase and reason.
+///   An import has the number of keys per client, over several lines if needed.
+///
+/// The outcome is `unknown` if the cluster did not respond in time or the caller disconnected. The
+/// write may have been applied, or may still be; `resource` and `after` describe it. A node that is
+/// killed, or stopped by a second signal, logs nothing for its pending writes.
 pub struct AuditEvent<'a> {
     /// Who wrote.
     pub who: &'a Actor,
@@ -165,6 +196,7 @@ impl<F: FnOnce()> Drop for InDoubtGuard<F> {
 fn log(audit: &AuditEvent<'_>, outcome: &'static str) {
     let AuditEvent { who, action, target, label, before, after } = audit;
     metrics::count_audit_event(action.name());
+    // Event: An administrative write was made or may have been made. See its section below.
     tracing::info!(
         target: "audit",
         event = "audit",

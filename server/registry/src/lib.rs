@@ -157,6 +157,8 @@ impl Registry {
             }
         };
         if tokio::time::timeout(SYNC_TIMEOUT, complete).await.is_err() {
+            // Event: The starting node has not received all records yet, and rejects API keys until
+            // it has. Action: If it persists, check `tollgate cluster status`.
             tracing::warn!(event = "records_awaited", "API keys are refused until all are loaded");
         }
     }

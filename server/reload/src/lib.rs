@@ -130,6 +130,8 @@ impl Reload {
         if let Some(reload_loop) = self.reload_loop
             && let Err(error) = reload_loop.run().await
         {
+            // Event: Reloading has stopped. The active configuration stays in use.
+            // Action: Restart the process to apply changes.
             tracing::error!(event = "reload_ended", %error, "the active configuration stays");
         }
         std::future::pending::<()>().await;

@@ -153,6 +153,8 @@ impl Reloader {
         self.unstable_reads = 0;
         if self.refused.take().is_some() {
             self.node.status.recover();
+            // Event: After a rejected change, the files or the xDS server's resources are valid
+            // again.
             tracing::info!(event = "config_recovered", "the files match the active configuration");
         }
     }
@@ -161,6 +163,8 @@ impl Reloader {
         let keys = restart_required::keys(&self.node.config, new);
         if !keys.is_empty() && keys != self.warned {
             let keys = keys.join(", ");
+            // Event: A reload changed settings that apply only at startup. The other changes are
+            // active. Action: Restart the process to apply `keys`.
             tracing::warn!(event = "reload_needs_restart", keys, "the rest is applied");
         }
         self.warned = keys;
@@ -170,6 +174,7 @@ impl Reloader {
 /// Logs a successful load.
 pub(super) fn log_loaded(content: ContentHash, domains: usize, limits: usize) {
     let hash = format!("{:016x}", content.hash());
+    // Event: A configuration became active.
     tracing::info!(event = "config_loaded", hash, domains, limits);
 }
 
@@ -178,6 +183,8 @@ pub(super) fn log_rejected(issues: usize, report: &str, is_loaded: bool) {
     let first = report.lines().next().unwrap_or_default();
     let then =
         if is_loaded { "the old one stays" } else { "no call is answered until it is right" };
+    // Event: A new configuration is invalid. The previous one, if any, stays active.
+    // Action: Run `tollgate check` or `tollgate status` to list the errors, and fix them.
     tracing::error!(event = "config_rejected", issues, first, "{then}");
 }
 

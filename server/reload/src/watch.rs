@@ -83,6 +83,8 @@ impl ConfigWatcher {
         };
         if failure.is_some() && failure != self.failure {
             let error = failure.as_deref().unwrap_or_default();
+            // Event: Watching the configuration files failed. Tollgate polls them every 30 s
+            // instead. Action: Check `error` and the inotify limits. SIGHUP reloads at once.
             tracing::warn!(event = "config_watch_failed", error, "polling every 30 s instead");
         }
         self.failure = failure;

@@ -18,7 +18,7 @@ pub enum CallError {
     /// The message is refused.
     #[error(transparent)]
     Refused(#[from] RequestError),
-    /// The in-flight memory budget is exhausted.
+    /// Calls in flight have exhausted `bounds.in_flight_bytes_max`.
     #[error(transparent)]
     OverBudget(#[from] BudgetError),
     /// No decision can be made now.
@@ -30,6 +30,7 @@ impl CallError {
     /// A reason code for metrics and JSON bodies; part of the API.
     pub fn reason(&self) -> &'static str {
         match self {
+            // Error: The request is malformed, exceeds a bound, or has no domain or no descriptors.
             Self::Malformed(_) | Self::Refused(_) => "bad_request",
             Self::OverBudget(_) => "no_room",
             Self::Unavailable(unavailable) => unavailable.reason(),

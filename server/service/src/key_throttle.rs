@@ -86,6 +86,9 @@ impl KeyThrottle {
         let until = counted.err()?;
         if let Some(number) = self.warnings.count() {
             let address = source.map(tracing::field::display);
+            // Event: An address exceeded `authorization.api_keys.wrong_keys_max`. Its invalid API
+            // keys now get 429.
+            // Action: Fix the client's key, or block `address` if it is guessing keys.
             tracing::warn!(event = "wrong_keys_slowed", number, address);
         }
         Some(Duration::from_nanos(until.saturating_add(step).saturating_sub(end)))

@@ -33,17 +33,20 @@ pub fn error(status: StatusCode, reason: &str, message: &str) -> FullResponse {
 
 /// The call panicked.
 pub fn internal() -> FullResponse {
+    // Error: A handler panicked. Report a bug.
     error(StatusCode::INTERNAL_SERVER_ERROR, "internal", "internal error")
 }
 
 /// No such path.
 pub fn not_found(paths: &str) -> FullResponse {
+    // Error: The listener does not serve this path.
     error(StatusCode::NOT_FOUND, "not_found", &format!("this listener serves {paths}"))
 }
 
 /// The path exists, the method does not.
 pub fn method_not_allowed(allowed: &str) -> FullResponse {
     let message = format!("this path takes {allowed}");
+    // Error: The path does not support this method. `Allow` lists the methods.
     let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", &message);
     response.headers_mut().extend(HeaderValue::from_str(allowed).ok().map(|all| (ALLOW, all)));
     response

@@ -20,6 +20,8 @@ impl ColdStartReporter {
         metrics::count_cold_start();
         let active = decider.active();
         let limits_spent = active.limits.limits().filter(|(_, limit)| begins_spent(limit)).count();
+        // Event: The counter store started empty. `limits_spent` counts the limits that start
+        // exhausted because of their `cold_start`.
         tracing::info!(event = "cold_start", limits_spent, "no counter is known from before");
     }
 }

@@ -50,6 +50,8 @@ pub(super) fn build(
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Decider> {
     for chosen in config.unbounded_limits() {
+        // Event: A limit counts by a value that clients choose, so one client can fill the counter
+        // store. Action: Add a limit that counts by address, client or user to the same requests.
         tracing::warn!(event = "limit_key_chosen_by_clients", limit = %chosen.limit, "{chosen}");
     }
     let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;

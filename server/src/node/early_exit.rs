@@ -33,6 +33,7 @@ impl EarlyExit {
                 }
             });
             if let Some(signal) = signal {
+                // Event: A signal stopped the process during startup, before it served any request.
                 tracing::info!(
                     event = "early_shutdown",
                     signal = signal.name(),

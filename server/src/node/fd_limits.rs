@@ -54,9 +54,13 @@ impl FdShares {
         let shares = Self::divide(files, runtimes, listeners);
         let Self { decide, http, admin, edge } = shares;
         if shares == Self::divide(usize::MAX, runtimes, listeners) {
+            // Event: The limit of open files was divided among the listeners. The fields are their
+            // connection limits.
             tracing::info!(event = "files_shared", files, decide, http, admin, edge);
         } else {
             let advice = "raise the hard limit of open files (ulimit -Hn) for more connections";
+            // Event: The limit of open files reduces the listeners' connection limits.
+            // Action: Raise `ulimit -Hn`, or `LimitNOFILE` under systemd.
             tracing::warn!(event = "files_scarce", files, decide, http, admin, edge, "{advice}");
         }
         shares

@@ -91,12 +91,16 @@ impl InheritedSockets {
             Ok(stream) => stream,
             Err(error) => {
                 let path = path.display();
+                // Event: `--take-over` found no running edge, so this edge binds its own sockets.
+                // Action: None at the first start. Otherwise give both edges the same
+                // `TOLLGATE_ADMIN_SOCKET`.
                 tracing::warn!(event = "hot_restart_no_predecessor", %path, %error);
                 return Ok(None);
             }
         };
         stream.set_read_timeout(Some(PEER_TIMEOUT))?;
         let sockets = receive(&stream).with_context(|| format!("{}", path.display()))?;
+        // Event: This edge received the sockets of the running edge.
         tracing::info!(event = "hot_restart_started");
         let ([first, admin], others) = sockets;
         let edge = std::iter::once(first).chain(others).collect();
@@ -145,6 +149,8 @@ impl HotRestart {
             Ok(()) => {}
             Err(error) => {
                 let advice = "no other edge can take over from this one";
+                // Event: The socket for hot restarts failed, so no other edge can take over from
+                // this one. Action: Check `error` and the directory of the admin socket.
                 tracing::warn!(event = "hot_restart_unavailable", %error, "{advice}");
                 std::future::pending::<()>().await;
             }
@@ -160,10 +166,14 @@ impl HotRestart {
         loop {
             let (mut stream, _) = listener.accept().await?;
             if socket::admitted_uid(&stream, owner).is_none() {
+                // Event: A process of another user tried to take over the sockets.
+                // Action: Run the new edge as the same user.
                 tracing::warn!(event = "hot_restart_refused", reason = "another user");
                 continue;
             }
             if let Err(error) = send(&stream, &self.sockets) {
+                // Event: A new edge failed to take over. This edge keeps serving.
+                // Action: Check the new edge's log, then repeat `tollgate edge --take-over`.
                 tracing::warn!(event = "hot_restart_failed", %error);
                 continue;
             }

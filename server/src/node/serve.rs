@@ -145,6 +145,7 @@ async fn finish(
     shutdown.stop_admin();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await?;
+    // Event: Shutdown is complete.
     tracing::info!(event = "drained");
     Ok(())
 }
@@ -210,9 +211,11 @@ fn announce(state: &HealthState, addresses: &Addresses) {
         .zip(edge.iter().map(|edge| Some(edge.to_string())));
     for (listener, address) in all.into_iter().chain(edges) {
         address.into_iter().for_each(|address| {
+            // Event: A listener is bound to `address`.
             tracing::info!(event = "listening", listener, %address);
         });
     }
+    // Event: Startup is complete, and the listeners accept connections.
     tracing::info!(event = "ready", version = env!("CARGO_PKG_VERSION"));
 }
 

@@ -6,7 +6,7 @@
 //!    bound.
 //! 3. *Operators*: admin and its socket end last.
 //!
-//! A second signal ends the process at once. See `docs/adr/2026-11-24-drain.md`.
+//! A second signal ends the process at once. See `docs/adr/runtime.md`.
 
 use std::time::Duration;
 
@@ -57,6 +57,8 @@ impl Shutdown {
             received = signals.next() => received,
             () = handed_over => {
                 let connections = acceptors.caller_connections();
+                // Event: A new edge has taken over. This edge finishes its requests in flight and
+                // exits.
                 tracing::info!(event = "hot_restart_done", connections, "finishing calls in flight");
                 self.handed_over.start();
                 self.callers.start();
@@ -72,6 +74,8 @@ impl Shutdown {
         }
         let notice = if is_hurried { Duration::ZERO } else { notice };
         let (signal, notice_ms) = (received.name(), notice.as_millis());
+        // Event: Shutdown has begun. Health checks fail, while the listeners keep serving for
+        // `notice_ms`.
         tracing::info!(event = "draining", signal, notice_ms, "health checks report draining");
         self.announced.start();
         health.stop().await;
@@ -80,6 +84,8 @@ impl Shutdown {
             received = signals.next() => force_exit(received),
         }
         let connections = acceptors.caller_connections();
+        // Event: The listeners have stopped accepting connections and finish the requests in
+        // flight.
         tracing::info!(event = "closing", connections, "finishing calls in flight");
         self.callers.start();
         Ok(())
@@ -107,6 +113,8 @@ pub(super) async fn wait(
 }
 
 fn force_exit(received: ShutdownSignal) -> ! {
+    // Event: Shutdown closed open connections because the drain timed out or a second signal
+    // arrived. Action: None, unless it recurs: then look for clients with long requests.
     tracing::warn!(event = "drain_cut_off", signal = received.name(), "second signal");
     std::process::exit(FORCED_EXIT_CODE)
 }

@@ -158,6 +158,8 @@ fn admin_socket(path: &Path, bound: Result<AdminSocket, SocketError>) -> Option<
         Err(error) => {
             let advice = "the command line cannot reach this node; TOLLGATE_ADMIN_SOCKET names \
                           another path";
+            // Event: The admin socket cannot be bound, so local commands cannot reach this process
+            // through it. Action: Set `TOLLGATE_ADMIN_SOCKET` to a usable path and restart.
             tracing::warn!(event = "admin_socket_unavailable", %error, "{advice}");
             None
         }

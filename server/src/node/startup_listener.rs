@@ -110,6 +110,8 @@ impl StartupListener {
             runtime.block_on(both).map(|((), ())| ())
         };
         let accepting = std::thread::Builder::new().name("startup".to_owned()).spawn(accept)?;
+        // Event: The admin listener serves probes during startup. `/readyz` reports why the node is
+        // not ready.
         tracing::info!(event = "alive", %address, "/readyz tells what the node waits for");
         Ok(Self { closing, accepting, cores })
     }
@@ -118,6 +120,8 @@ impl StartupListener {
     pub(super) fn close(self) {
         self.closing.start();
         if !matches!(self.accepting.join(), Ok(Ok(()))) {
+            // Event: The admin listener that serves probes during startup ended with an error.
+            // Action: None if `tollgate status` works. Otherwise restart the node.
             tracing::warn!(event = "startup_listener_not_closed");
         }
         self.cores.into_iter().for_each(Cores::join);
@@ -233,6 +237,7 @@ impl Handler for StartupHandler {
             }
             _ => {
                 let reason = self.progress.problems().join("; ");
+                // Error: The node is still starting. The message has the cause.
                 respond::error(StatusCode::SERVICE_UNAVAILABLE, "not_ready", &reason)
             }
         }

@@ -22,6 +22,8 @@ pub async fn catch_panic_async<T>(
 }
 
 fn report_panic<T>(on_panic: impl FnOnce() -> T) -> T {
+    // Event: A handler panicked. The call failed or was denied, and the process continues.
+    // Action: Report a bug with the panic message.
     tracing::error!(event = "call_panicked");
     metrics::counter!(crate::metrics::PANICS).increment(1);
     on_panic()

@@ -1,13 +1,21 @@
-//! The fenced blocks of README.md and of the pages under docs/, and what each is for.
+//! The fenced blocks of every Markdown file, and what each is for.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Precedes a block that cannot run on one machine, and gives the reason.
 const NOT_RUN: &str = "<!-- not run: ";
 
-/// What only other products' YAML has: Envoy's, Kubernetes' and Traefik's.
-const FOREIGN: [&str; 3] = ["\"@type\":", "apiVersion:", "forwardAuth:"];
+/// Names the page whose examples come before this page's.
+const CONTINUES: &str = "<!-- continues: ";
+
+/// A Markdown file.
+pub(super) struct Page {
+    /// Relative to the repository's root.
+    pub(super) path: PathBuf,
+    pub(super) continues: Option<PathBuf>,
+    pub(super) blocks: Vec<Block>,
+}
 
 /// A fenced block.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,8 +23,34 @@ pub(super) struct Block {
     /// The page and its line.
     pub(super) at: String,
     pub(super) text: String,
-    language: String,
-    is_run: bool,
+    pub(super) kind: Kind,
+}
+
+/// What a block is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// `tollgate.yaml`, or a part that is valid by itself.
+    Configuration,
+    /// Sections that replace those of the running configuration.
+    Edit,
+    LimitFile,
+    Commands,
+    /// Output, a doctest of the client crate, or a block with a reason not to run it.
+    Skipped,
+    Unknown,
+}
+
+impl Kind {
+    fn new(language: &str, text: &str) -> Self {
+        match language {
+            "yaml" if text.starts_with("# in ") => Self::Edit,
+            "yaml" if text.lines().any(|line| line.starts_with("domain:")) => Self::LimitFile,
+            "yaml" => Self::Configuration,
+            "console" | "sh" => Self::Commands,
+            "text" | "json" | "rust,no_run" => Self::Skipped,
+            _ => Self::Unknown,
+        }
+    }
 }
 
 /// A command, and the lines that the page shows below it.
@@ -26,67 +60,50 @@ pub(super) struct Command<'a> {
     pub(super) expected: Vec<&'a str>,
 }
 
-/// The blocks of each page.
-pub(super) fn pages() -> anyhow::Result<Vec<Vec<Block>>> {
+/// Every Markdown file of the repository.
+pub(super) fn pages() -> anyhow::Result<Vec<Page>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut files = vec![root.join("README.md")];
-    for entry in fs::read_dir(root.join("docs"))? {
-        files.push(entry?.path());
+    let (mut pages, mut directories) = (Vec::new(), vec![root.clone()]);
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            let (file, name) = (entry.path(), entry.file_name());
+            let is_source = name != "target" && !name.as_encoded_bytes().starts_with(b".");
+            if entry.file_type()?.is_dir() && is_source {
+                directories.push(file);
+            } else if file.extension().is_some_and(|extension| extension == "md") {
+                pages.push(read(file.strip_prefix(&root)?, &fs::read_to_string(&file)?));
+            }
+        }
     }
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
-    files.sort();
-    let mut pages = Vec::new();
-    for file in files {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        pages.push(read(&name, &fs::read_to_string(&file)?));
-    }
+    pages.sort_by(|one, other| one.path.cmp(&other.path));
     Ok(pages)
 }
 
-fn read(page: &str, text: &str) -> Vec<Block> {
-    let (mut blocks, mut open, mut before, mut indent) = (Vec::new(), None::<Block>, "", 0);
-    for (number, line) in (1..).zip(text.lines()) {
-        let Some(language) = line.trim_start().strip_prefix("```") else {
-            if let Some(block) = &mut open {
-                block.text.push_str(line.get(indent..).unwrap_or_default());
-                block.text.push('\n');
-            }
-            before = line.trim_start();
-            continue;
-        };
-        if let Some(block) = open.take() {
-            blocks.push(block);
-            before = "";
-            continue;
+fn read(path: &Path, source: &str) -> Page {
+    let marker = source.lines().find_map(|line| line.strip_prefix(CONTINUES)?.strip_suffix(" -->"));
+    let continues = marker.map(|name| path.with_file_name(name));
+    let (mut blocks, mut lines, mut before) = (Vec::new(), (1..).zip(source.lines()), "");
+    while let Some((number, line)) = lines.next() {
+        if let Some(language) = line.trim_start().strip_prefix("```") {
+            let indent = line.len() - line.trim_start().len();
+            let inside = lines.by_ref().take_while(|(_, line)| line.trim() != "```");
+            let text: String = inside
+                .flat_map(|(_, line)| [line.get(indent..).unwrap_or_default(), "\n"])
+                .collect();
+            let is_run = !before.starts_with(NOT_RUN);
+            let kind = if is_run { Kind::new(language, &text) } else { Kind::Skipped };
+            blocks.push(Block { at: format!("{}:{number}", path.display()), text, kind });
         }
-        indent = line.len() - line.trim_start().len();
-        let (at, language) = (format!("{page}:{number}"), language.trim().to_owned());
-        let is_run = !before.starts_with(NOT_RUN);
-        open = Some(Block { at, text: String::new(), language, is_run });
+        before = line.trim_start();
     }
-    blocks
+    Page { path: path.to_owned(), continues, blocks }
 }
 
 impl Block {
-    /// A part of `tollgate.yaml`, or a rate-limit file.
-    pub(super) fn is_configuration(&self) -> bool {
-        self.language == "yaml"
-            && self.is_run
-            && !FOREIGN.iter().any(|foreign| self.text.contains(foreign))
-    }
-
-    pub(super) fn is_limit_file(&self) -> bool {
-        self.text.lines().any(|line| line.starts_with("domain:"))
-    }
-
     /// The commands to run: those behind `$`, or the whole block as a script.
     pub(super) fn commands(&self) -> Vec<Command<'_>> {
-        let is_session = self.text.starts_with("$ ");
-        let is_script = ["console", "sh", "bash", "shell"].contains(&&*self.language);
-        if !self.is_run || !(is_session || is_script) {
-            return Vec::new();
-        }
-        if !is_session {
+        if !self.text.starts_with("$ ") {
             return vec![Command { text: self.text.trim_end().to_owned(), expected: Vec::new() }];
         }
         let mut commands = Vec::<Command<'_>>::new();
@@ -130,31 +147,28 @@ fn words_match(expected: &[&str], printed: &[&str]) -> bool {
         || ((is_wildcard(word) || word == other) && words_match(words, others))
 }
 
-/// A number, a time or an id, which differ from run to run.
+/// Stands for a time or an ID, which differ from run to run.
 fn is_wildcard(word: &str) -> bool {
-    word.contains(|letter: char| letter.is_ascii_digit() || letter == '…')
+    word.contains('…')
 }
 
 #[test]
 fn only_a_reason_skips_a_block() {
     let text =
-        "```console\n$ a \\\n  b\nshown\n```\n<!-- not run: takes Kubernetes -->\n```sh\nc\n```\n
-- d\n\n  ```yaml\n  e:\n    f: 1\n  ```\n";
-    let blocks = read("page.md", text);
-    let commands: Vec<_> = blocks.iter().flat_map(Block::commands).collect();
-    assert_eq!(commands, [Command { text: "a \\\n  b".into(), expected: vec!["shown"] }]);
-    assert!(blocks[2].is_configuration(), "{blocks:?}");
+        "```console\n$ a \\\n  b\nshown\n```\n<!-- not run: needs Kubernetes -->\n```sh\nc\n```\n
+- d\n\n  ```yaml\n  e:\n    f: 1\n  ```\n```nginx\n```\n";
+    let blocks = read(Path::new("page.md"), text).blocks;
+    let kinds: Vec<_> = blocks.iter().map(|block| block.kind).collect();
+    assert_eq!(kinds, [Kind::Commands, Kind::Skipped, Kind::Configuration, Kind::Unknown]);
+    let command = Command { text: "a \\\n  b".into(), expected: vec!["shown"] };
+    assert_eq!(blocks[0].commands(), [command]);
     assert_eq!((&*blocks[2].at, &*blocks[2].text), ("page.md:13", "e:\n  f: 1\n"));
 }
 
 #[test]
-fn numbers_and_ids_may_differ() {
-    let expected = vec!["made  4gKq0wYtRb  in 3d 4h", "", "tg_…"];
-    let command = Command { text: String::new(), expected };
-    assert_eq!(command.first_missing("warning\nmade  abc  in 1h\ntg_x\n"), None);
-    assert_eq!(
-        command.first_missing("made  abc  for 1h\ntg_x\n"),
-        Some("made  4gKq0wYtRb  in 3d 4h")
-    );
-    assert_eq!(command.first_missing("tg_x\nmade  abc  in 1h\n"), Some("tg_…"));
+fn only_an_ellipsis_matches_anything() {
+    let command = Command { text: String::new(), expected: vec!["429  in …", "", "tg_…"] };
+    assert_eq!(command.first_missing("warning\n429 in 3d 4h\ntg_x\n"), None);
+    assert_eq!(command.first_missing("200 in 1h\ntg_x\n"), Some("429  in …"));
+    assert_eq!(command.first_missing("tg_x\n429 in 1h\n"), Some("tg_…"));
 }

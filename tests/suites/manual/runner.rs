@@ -3,38 +3,31 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 use tollgate_tests::certificates::{SanType, TestCa};
-use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::terminal::Terminal;
 use tollgate_tests::upstream::Upstream;
+use tollgate_tests::wait::{self, Probe};
 
-use super::blocks::Block;
+use super::blocks::{Block, Command, Kind};
+use super::ports::Ports;
 use crate::yaml;
 
-/// Files that the pages assume: keys exported by other software.
-const FILES: [(&str, &str); 2] = [
-    ("keys.csv", "key,client\nkCsvCsvCsvCsvCsvCsv1,acme\n"),
-    (
-        "kong.yaml",
-        "_format_version: '3.0'
-consumers:
-- {username: bolt, keyauth_credentials: [{key: kKongKongKongKongKo1}]}
-",
-    ),
-];
+/// For a reload, on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where a node listens if the page does not say it.
 const LISTENERS: [(&str, &str); 3] =
     [("decide", "127.0.0.1:8081"), ("http", "127.0.0.1:8080"), ("admin", "127.0.0.1:6070")];
 
-const DAEMON_COMMANDS: [&str; 2] = ["tollgate serve", "tollgate edge"];
+const SERVE: &str = "tollgate serve";
 
 /// The issuer and upstream that the pages assume.
 pub(super) struct Dependencies {
@@ -54,24 +47,17 @@ pub(super) struct PageRunner<'a> {
     config: Map<String, Value>,
     /// What the page calls the file.
     file: String,
-    /// Reset whenever the configuration changes.
+    /// Ends with a new configuration, and when the page starts a node.
     session: Option<Session>,
 }
 
-/// A terminal in a folder with the files of the page.
+/// A terminal in a directory with the files of the page.
 struct Session {
     terminal: Terminal,
     /// Placeholders in commands, and their values.
     substitutions: BTreeMap<&'static str, String>,
     ports: Ports,
-    _dir: TempDir,
-}
-
-/// Maps documented ports to real ones.
-#[derive(Default)]
-struct Ports {
-    used: BTreeMap<u16, SocketAddr>,
-    held: Vec<HeldPort>,
+    dir: TempDir,
 }
 
 impl<'a> PageRunner<'a> {
@@ -79,46 +65,55 @@ impl<'a> PageRunner<'a> {
         Self { deps, config: Map::new(), file: "tollgate.yaml".into(), session: None }
     }
 
-    /// Does what a block says.
+    /// Does what a reader does with a block.
     pub(super) async fn run_block(&mut self, block: &Block) -> anyhow::Result<()> {
-        if block.is_configuration() && !block.is_limit_file() {
-            return self.write(&block.text);
+        match block.kind {
+            Kind::Configuration => self.replace(&block.text),
+            Kind::Edit => self.edit(&block.text).await,
+            Kind::Commands => self.run_commands(block).await,
+            Kind::LimitFile | Kind::Skipped | Kind::Unknown => Ok(()),
         }
-        let commands = block.commands();
-        if commands.is_empty() {
-            return Ok(());
-        }
-        let session = match &mut self.session {
-            Some(session) => session,
-            empty => {
+    }
+
+    fn replace(&mut self, text: &str) -> anyhow::Result<()> {
+        self.config = sections(text)?;
+        let name = text.strip_prefix("# ").and_then(|text| text.lines().next());
+        name.unwrap_or("tollgate.yaml").clone_into(&mut self.file);
+        self.session = None;
+        Ok(())
+    }
+
+    /// Replaces sections, and waits until the node has loaded them.
+    async fn edit(&mut self, text: &str) -> anyhow::Result<()> {
+        let session = self.session.as_mut().context("no node runs that could reload")?;
+        self.config.extend(sections(text)?);
+        let before = session.loaded_config().await?;
+        session.write_config(self.deps, &self.config, &self.file)?;
+        wait::until("the reload", TIMEOUT, async || match session.loaded_config().await {
+            Ok(now) if now["hash"] != before["hash"] => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        })
+        .await
+    }
+
+    async fn run_commands(&mut self, block: &Block) -> anyhow::Result<()> {
+        let starts_node = block.text.contains(SERVE);
+        let session = match self.session.take().filter(|_| !starts_node) {
+            Some(session) => self.session.insert(session),
+            None => {
                 let mut session = Session::open(self.deps, &self.config, &self.file)?;
-                if !DAEMON_COMMANDS.iter().any(|command| block.text.contains(command)) {
-                    session.run(&format!("tollgate serve --config {}", self.file)).await?;
+                if !starts_node {
+                    session.serve(&format!("{SERVE} --config {}", self.file)).await?;
                 }
-                empty.insert(session)
+                self.session.insert(session)
             }
         };
-        for command in commands {
-            let printed = session.run(&command.text).await?;
+        for command in block.commands() {
+            let printed = session.run(&command).await?;
             if let Some(line) = command.first_missing(&printed) {
                 bail!("`{}` does not print `{line}` but\n{printed}", command.text);
             }
         }
-        Ok(())
-    }
-
-    /// Adds sections to the configuration; a repeated section starts a new one.
-    fn write(&mut self, text: &str) -> anyhow::Result<()> {
-        let Value::Object(sections) = yaml::document(text)? else { bail!("no sections") };
-        if sections.keys().any(|section| self.config.contains_key(section)) {
-            self.config.clear();
-        }
-        self.config.extend(sections);
-        let name = text.strip_prefix("# ").and_then(|text| text.split([',', '\n']).next());
-        if let Some(name) = name.filter(|name| name.ends_with(".yaml")) {
-            name.clone_into(&mut self.file);
-        }
-        self.session = None;
         Ok(())
     }
 }
@@ -130,40 +125,60 @@ impl Session {
         file: &str,
     ) -> anyhow::Result<Self> {
         let dir = tempfile::tempdir()?;
-        let mut ports = Ports::default();
-        let upstream = deps.upstream.address();
-        ports.used.insert(upstream.port(), upstream);
-        let config = ports.remap(&with_defaults(deps, sections)?.to_string())?;
-        write_referenced_files(dir.path(), &config)?;
-        for (name, text) in FILES.into_iter().chain([(file, &*config)]) {
-            fs::write(dir.path().join(name), text)?;
-        }
-        let claims = json!({
-            "iss": "https://idp.example.com", "roles": ["writer"], "scope": "orders",
-        });
-        let substitutions = BTreeMap::from([
-            ("$TOKEN", deps.issuer.token("ann", &claims)?),
-            ("/tmp/tollgate-0/admin.sock", "admin.sock".into()),
-        ]);
-        Ok(Self { terminal: Terminal::open(dir.path())?, substitutions, ports, _dir: dir })
+        write_referenced_files(dir.path(), &serde_json::to_string(sections)?)?;
+        let token = deps.issuer.token("ann", &json!({"iss": "https://idp.example.com"}))?;
+        let mut session = Self {
+            terminal: Terminal::open(dir.path())?,
+            substitutions: BTreeMap::from([("$TOKEN", token)]),
+            ports: Ports::new(deps.upstream.address()),
+            dir,
+        };
+        session.write_config(deps, sections, file)?;
+        Ok(session)
     }
 
-    /// Runs a command; a daemon is left running once it is ready.
-    async fn run(&mut self, command: &str) -> anyhow::Result<String> {
-        let mut command = self.ports.remap(command)?;
+    fn write_config(
+        &mut self,
+        deps: &Dependencies,
+        sections: &Map<String, Value>,
+        file: &str,
+    ) -> anyhow::Result<()> {
+        let config = self.ports.remap(&with_defaults(deps, sections)?.to_string())?;
+        // A node that read a half-written file could load it as an empty configuration.
+        let draft = self.dir.path().join("draft");
+        fs::write(&draft, config)?;
+        Ok(fs::rename(draft, self.dir.path().join(file))?)
+    }
+
+    async fn loaded_config(&mut self) -> anyhow::Result<Value> {
+        let status: Value =
+            serde_json::from_str(&self.terminal.run("tollgate status -o json").await?)?;
+        Ok(status["config"].clone())
+    }
+
+    /// Starts a node as in a terminal of its own, and waits until it is ready.
+    async fn serve(&mut self, command: &str) -> anyhow::Result<String> {
+        self.terminal.start(command)?;
+        self.terminal.run("tollgate status --wait --timeout 15s").await
+    }
+
+    async fn run(&mut self, command: &Command<'_>) -> anyhow::Result<String> {
+        let mut text = self.ports.remap(&command.text)?;
         for (written, actual) in &self.substitutions {
-            command = command.replace(written, actual);
+            text = text.replace(written, actual);
         }
-        let stays = DAEMON_COMMANDS.iter().any(|stays| command.starts_with(stays));
-        let printed = if stays && !command.ends_with('&') {
-            self.terminal.start(&command)?;
-            self.terminal.run("tollgate status --wait --timeout 15s").await?
-        } else {
-            self.terminal.run(&command).await?
-        };
+        if text.starts_with(SERVE) {
+            return self.serve(&text).await;
+        }
+        if !command.expected.is_empty() {
+            // The page shows the response, so an error status is no failure.
+            text = text.replace("curl ", "command curl --no-progress-meter ");
+        }
+        let printed = self.terminal.run(&text).await?;
         for line in printed.lines() {
-            if line.starts_with("tg_") {
-                self.substitutions.extend([("tg_…", line.to_owned()), ("$KEY", line.to_owned())]);
+            let first = line.split(' ').next().unwrap_or_default();
+            if first.len() == 32 && first.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                self.substitutions.insert("COUNTER_KEY", first.to_owned());
             }
             let response: Value = serde_json::from_str(line).unwrap_or_default();
             if let Some(reservation) = response.get("reservation").and_then(Value::as_str) {
@@ -174,42 +189,9 @@ impl Session {
     }
 }
 
-impl Ports {
-    /// Rewrites each `HOST:PORT` to a local address.
-    fn remap(&mut self, text: &str) -> anyhow::Result<String> {
-        let mut rewritten = String::new();
-        let mut rest = text;
-        while let Some((before, after)) = rest.split_once(':') {
-            rewritten.push_str(before);
-            let is_outside = |letter: char| !(letter.is_alphanumeric() || ".:[]".contains(letter));
-            let host = rewritten.rsplit(is_outside).next().unwrap_or_default();
-            let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-            let (is_host, start) =
-                (host == "localhost" || address.is_ok(), rewritten.len() - host.len());
-            let digits = after.find(|letter: char| !letter.is_ascii_digit());
-            let (port, next) = after.split_at(digits.unwrap_or(after.len()));
-            match port.parse() {
-                Ok(port) if is_host => {
-                    rewritten.truncate(start);
-                    rewritten.push_str(&self.mapped(port)?.to_string());
-                }
-                _ => rewritten.extend([":", port]),
-            }
-            rest = next;
-        }
-        Ok(rewritten + rest)
-    }
-
-    fn mapped(&mut self, port: u16) -> anyhow::Result<SocketAddr> {
-        if let Some(address) = self.used.get(&port) {
-            return Ok(*address);
-        }
-        let held = HeldPort::any()?;
-        let address = held.address()?;
-        self.held.push(held);
-        self.used.insert(port, address);
-        Ok(address)
-    }
+fn sections(text: &str) -> anyhow::Result<Map<String, Value>> {
+    let Value::Object(sections) = yaml::document(text)? else { bail!("no sections") };
+    Ok(sections)
 }
 
 /// Fills in default addresses, and the test's issuer and upstream.
@@ -221,11 +203,14 @@ fn with_defaults(deps: &Dependencies, sections: &Map<String, Value>) -> anyhow::
             *written = json!(address);
         }
     }
+    if sections.contains_key("upstreams") && config["listeners"]["edge"].is_null() {
+        config["listeners"]["edge"] = json!({"address": "127.0.0.1:8000"});
+    }
     for upstream in entries(&mut config, "upstreams") {
         upstream["endpoints"] = json!([deps.upstream.address()]);
     }
     for provider in entries(&mut config, "providers") {
-        if let Some(jwt) = provider.get_mut("jwt") {
+        if let Some(jwt) = provider.get_mut("jwt").filter(|jwt| jwt["keys"].is_null()) {
             jwt["keys"] = json!({"inline": deps.issuer.keys()?.to_string()});
         }
     }

@@ -56,7 +56,7 @@ fn old_client_program_still_passes() -> anyhow::Result<()> {
 #[test]
 #[ignore = "`cargo xtask released` runs it"]
 fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
-    let defaults = fs::read_to_string(repository().join("docs/config.example.yaml"))?;
+    let defaults = fs::read_to_string(repository().join("docs/reference/config.example.yaml"))?;
     let defaults = yaml::document(&defaults)?;
     for version in versions()? {
         let file = "config.example.yaml";

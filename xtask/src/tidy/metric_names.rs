@@ -1,4 +1,4 @@
-//! Requires every metric to be documented in docs/metrics.md.
+//! Requires every metric to be documented in docs/reference/metrics.md.
 //!
 //! Looks at string literals in the `metrics` module of each crate under server/. Names that are
 //! assembled at run time are not detected.
@@ -7,7 +7,7 @@ use super::Finding;
 use super::tree::Tree;
 
 const PREFIXES: [&str; 2] = ["tollgate_", "ratelimit_"];
-const DOCUMENT: &str = "docs/metrics.md";
+const DOCUMENT: &str = "docs/reference/metrics.md";
 
 /// Reports undocumented metrics.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
@@ -50,7 +50,7 @@ mod tests {
         let lines = |path: &str, document: &str| -> Vec<usize> {
             let files = vec![
                 SourceFile::new(path, source.to_owned()),
-                SourceFile::new("docs/metrics.md", document.to_owned()),
+                SourceFile::new("docs/reference/metrics.md", document.to_owned()),
             ];
             check(&Tree { files }).into_iter().map(|finding| finding.line).collect()
         };

@@ -1,6 +1,7 @@
 //! The files that tidy checks: those that git tracks or would track.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -46,6 +47,11 @@ impl Tree {
     /// The Rust files, each with its index.
     pub(crate) fn rust(&self) -> impl Iterator<Item = (&SourceFile, &Code)> {
         self.files.iter().filter_map(|file| Some((file, file.code.as_ref()?)))
+    }
+
+    /// The Markdown files.
+    pub(crate) fn pages(&self) -> impl Iterator<Item = &SourceFile> {
+        self.files.iter().filter(|file| Path::new(&file.path).extension() == Some("md".as_ref()))
     }
 
     pub(crate) fn find(&self, path: &str) -> Option<&SourceFile> {

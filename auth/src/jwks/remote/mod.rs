@@ -168,6 +168,8 @@ impl RemoteKeys {
     }
 
     async fn refetch_for_kid(&self, kid: &str) -> Result<Arc<KeySet>, Unavailable> {
+        // Error: The JWT's `kid` is unknown, and refetching the JWKS failed. See the event
+        // `auth_keys_not_fetched`.
         const NOT_REFRESHED: Unavailable = Unavailable("keys_not_refreshed");
 
         // Subscribe before reading the set, so that no later update is missed.
@@ -219,7 +221,10 @@ impl KeyStore for RemoteKeys {
     fn current(&self) -> Result<Arc<KeySet>, Unavailable> {
         match &*self.cached.load() {
             Some(cached) if clock::now() < cached.expires_at => Ok(Arc::clone(&cached.keys)),
+            // Error: JWKS fetches have failed for longer than `keys.stale`. See the event
+            // `auth_keys_not_fetched`.
             Some(_) => Err(Unavailable("keys_too_old")),
+            // Error: No JWKS fetch has succeeded yet. Check the issuer and `keys.url`.
             None => Err(Unavailable("keys_not_fetched")),
         }
     }

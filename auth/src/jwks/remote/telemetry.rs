@@ -33,6 +33,7 @@ pub(super) fn record_change(
     LoggedKeys(logged): &mut LoggedKeys,
 ) {
     let (usable, left_out) = (keys.keys().len(), keys.skipped().len());
+    // Event: A provider's JWKS was loaded or has changed.
     tracing::info!(event = "auth_keys_changed", %provider, usable, left_out);
     gauge!(USABLE, "provider" => Arc::clone(provider)).set(usable as f64);
     for reason in KeyError::NAMES {
@@ -48,6 +49,7 @@ pub(super) fn record_change(
 
 /// Logs a skipped key and the reason.
 pub fn log_skipped_key(provider: &str, SkippedKey { kid, reason }: &SkippedKey) {
+    // Event: A key of a JWKS is unusable and ignored. The other keys stay in use.
     tracing::info!(
         event = "auth_key_left_out", %provider, ?kid, %reason, "the other keys of the set are used"
     );
@@ -56,6 +58,7 @@ pub fn log_skipped_key(provider: &str, SkippedKey { kid, reason }: &SkippedKey) 
 /// Records a successful fetch after this many failures.
 pub(super) fn record_success(provider: &Arc<str>, failures: u32) {
     if failures > 0 {
+        // Event: A JWKS fetch succeeded after failures.
         tracing::info!(event = "auth_keys_fetched_again", %provider, failures);
     }
     count(provider, "ok", true);
@@ -70,6 +73,8 @@ pub(super) fn record_failure(
 ) {
     if failures.is_power_of_two() {
         let retry_in_ms = wait.as_millis() as u64;
+        // Event: A JWKS fetch failed. The last valid keys stay in use for `keys.stale`. Action:
+        // Check the issuer and the provider's `keys.url`, `keys.ca` and `keys.private_networks`.
         tracing::warn!(
             event = "auth_keys_not_fetched", %provider, error = %failure, failures, retry_in_ms,
             "the last good keys stay as long as they may"

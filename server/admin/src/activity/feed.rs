@@ -107,6 +107,7 @@ impl Api {
         }
         let permit = Arc::clone(&self.feed.free).try_acquire_owned().map_err(|_| {
             let message = format!("this node streams to {STREAMS_MAX} readers, which is the most");
+            // Error: The node already serves 32 activity streams, its maximum.
             ApiError::unavailable("too_many_streams", message)
         })?;
         let (api, end) = (Arc::clone(self), self.decider.clock().monotonic().plus(STREAM_TIME));

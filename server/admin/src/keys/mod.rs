@@ -303,6 +303,7 @@ impl From<KeyError> for ApiError {
     fn from(error: KeyError) -> Self {
         let message = error.to_string();
         match error {
+            // Error: No API key has this ID.
             KeyError::Unknown(_) => Self::not_found("no_key", message),
             KeyError::Revoked(_) | KeyError::Rotating(_) | KeyError::Busy | KeyError::NoPepper => {
                 Self::conflict(message)
@@ -319,8 +320,12 @@ impl From<WriteError> for ApiError {
         match error {
             WriteError::TooLong => Self::bad_request(message),
             WriteError::Conflict { .. } | WriteError::LevelTooLow => Self::conflict(message),
+            // Error: The store of API keys, revocations and other records is full. Delete unused
+            // ones, for example with `tollgate keys forget`.
             WriteError::Full => Self::unavailable("no_room", message),
             WriteError::Removed => Self::unavailable("removed", message),
+            // Error: The cluster did not confirm a change of records or members in time. The change
+            // may still apply.
             WriteError::NoResponse => Self::unavailable("no_leader", message),
         }
     }

@@ -20,55 +20,57 @@ use crate::error::ApiError;
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyRequest"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct CreateKeyRequest {
-    /// The application or customer that it is for. Keys of one client share its limits. Required.
+    /// The application or customer that owns the key. Keys of one client share its limits.
+    /// Required.
     pub(crate) client: String,
-    /// What operators call it.
+    /// A name for operators.
     pub(crate) name: String,
-    /// The user, if it belongs to one.
+    /// The user, if the key belongs to one.
     pub(crate) user: String,
-    /// What decides how much the client may.
+    /// The tier, which selects the client's limits.
     pub(crate) tier: String,
     /// Roles for policies.
     pub(crate) roles: Vec<String>,
-    /// What it is given for.
+    /// The key's scopes.
     pub(crate) scopes: Vec<String>,
-    /// Numbers of its own for limits that count by `client` or `user`: `{"plan": "500/m"}`.
+    /// Rates that override named limits which count by `client` or `user`, such as
+    /// `{"plan": "500/m"}`.
     pub(crate) limits: BTreeMap<String, Rate>,
-    /// How long it counts. 0: it never ends.
+    /// Time until the key expires. Default: 0, which means never.
     pub(crate) expires_seconds: u64,
 }
 
-/// The body of `PATCH /v1/keys/ID`: what is absent stays.
+/// The body of `PATCH /v1/keys/ID`. Absent fields are not changed.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyChange"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct UpdateKeyRequest {
-    /// What operators call it.
+    /// A name for operators.
     pub(crate) name: Option<String>,
-    /// Another tier; empty for none.
+    /// The new tier. An empty string removes the tier.
     pub(crate) tier: Option<String>,
-    /// All of its roles.
+    /// Replaces all roles.
     pub(crate) roles: Option<Vec<String>>,
-    /// All of its scopes.
+    /// Replaces all scopes.
     pub(crate) scopes: Option<Vec<String>>,
-    /// All numbers of its own.
+    /// Replaces all rate overrides.
     pub(crate) limits: Option<BTreeMap<String, Rate>>,
-    /// How long it counts from now on. 0: it never ends.
+    /// Time from now until the key expires. 0 means never.
     pub(crate) expires_seconds: Option<u64>,
-    /// `active`, `suspended`, or `revoked`, which is for ever.
+    /// `active`, `suspended` or `revoked`. Revocation is permanent.
     pub(crate) status: Option<RequestedStatus>,
 }
 
-/// Whether a key is to count.
+/// The status of an API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyStatus"))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RequestedStatus {
-    /// It does.
+    /// The key is accepted.
     Active,
-    /// Not now.
+    /// The key is rejected until it is set to `active` again.
     Suspended,
-    /// Never again.
+    /// The key is rejected permanently.
     Revoked,
 }
 
@@ -77,31 +79,32 @@ pub(crate) enum RequestedStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyRotation"))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RotateKeyRequest {
-    /// How long the secret before counts beside the new one. Default: 86400, a day. 0: it ends at once.
+    /// Time for which the previous secret stays valid. Default: 86400 (one day). 0 invalidates it
+    /// immediately.
     #[cfg_attr(test, schemars(range(max = ROTATION_OVERLAP_MAX.as_secs())))]
     pub(crate) overlap_seconds: Option<u64>,
 }
 
-/// The body of `POST /v1/keys/import`: at most 1000 keys that were made elsewhere.
+/// The body of `POST /v1/keys/import`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ApiKeyImport"))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ImportKeysRequest {
-    /// The keys.
+    /// The keys to import, at most 1,000.
     pub(crate) keys: Vec<ImportEntry>,
-    /// Whether texts are taken, too, that look as if somebody was to replace them: `$KEY`, `<your-key>`.
+    /// Whether to accept keys that look like placeholders, such as `$KEY` or `<your-key>`.
     #[serde(default)]
     pub(crate) allow_placeholders: bool,
 }
 
-/// A key that was made elsewhere.
+/// An API key that another system issued.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ImportedApiKey"))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ImportEntry {
-    /// Its text, to the letter: 8 to 1024 printable characters without a space or a comma.
+    /// The exact secret: 8 to 1,024 printable characters, without spaces or commas.
     pub(crate) key: String,
-    /// What is known of it.
+    /// The key's metadata.
     pub(crate) of: CreateKeyRequest,
 }
 

@@ -123,6 +123,8 @@ impl AdminConnections {
         async move {
             let revoked = async {
                 let reason = watched.revoked().await;
+                // Event: The admin listener closed a connection whose certificate expired, is no
+                // longer trusted or lost its role.
                 tracing::info!(event = "operator_disconnected", %peer, reason);
             };
             let shutdown = CloseTriggers { draining, age: AGE, revoked };

@@ -59,6 +59,7 @@ impl BodyLimits {
         }
         Body::new(incoming, self.budget, self.bounds).read().await.map_err(|error| {
             let (status, reason) = match error {
+                // Error: Calls in flight have exhausted their memory budget.
                 BodyError::OverBudget(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_room"),
                 _ => (StatusCode::BAD_REQUEST, "bad_request"),
             };
@@ -89,6 +90,7 @@ impl Admin {
         let path = head.uri.path();
         let response = if head.headers.len() > limits.bounds.headers_max {
             let message = format!("more than {} header fields", limits.bounds.headers_max);
+            // Error: The request has too many headers.
             respond::error(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "bad_request", &message)
         } else if path == "/v1" || path.starts_with("/v1/") {
             return self.authenticate(head, incoming, auth, limits).await;

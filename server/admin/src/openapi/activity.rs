@@ -12,31 +12,47 @@ use crate::endpoints::AdminOp;
 
 pub(super) fn operation(builder: OperationBuilder<'_>) -> Operation {
     if builder.verb.op == AdminOp::CreateDashboardLink {
-        let about = "Makes a link that opens the dashboard once. Only over the admin socket.";
+        let about = "Creates a one-time link to the dashboard.";
         return builder
             .with_body::<LinkRequest, view::DashboardLink>("createDashboardLink", about)
             .dry_run();
     }
-    let about = "Shows what all nodes and their edges are doing. With `Accept: text/event-stream` \
-                 it sends such answers as server-sent events for 35 s; `Last-Event-ID` goes on.";
+    let about = "Returns the recent activity of all nodes and their edges.";
     let text = json!({ "type": "string", "maxLength": 256 });
     let count = |max: u32| json!({ "type": "integer", "minimum": 1, "maximum": max });
+    let cursor = "^([0-9a-f]{1,16}-[0-9a-f]{1,16}(\\.|$)){0,32}$";
     let apis = Api::ALL.map(Api::name);
     builder
         .returning::<view::Activity>("activity", about)
-        .query("show", "The lists. Default: traffic,top,counters.", &list(&Topic::ALL.map(|(_, name)| name)))
-        .query("limit", "Only limits, counters and decisions whose limit's name has this text.", &text)
-        .query("contains", "Only keys, counters, decisions and events that have this text.", &text)
-        .query("verdict", "Only decisions with these verdicts.", &list(&["allow", "deny", "shadow", "error"]))
-        .query("api", "Only decisions of these APIs.", &list(&apis))
+        .query(
+            "show",
+            "The lists to return. Default: `traffic,top,counters`.",
+            &list(&Topic::ALL.map(|(_, name)| name)),
+        )
+        .query(
+            "limit",
+            "Filters limits, counters and decisions by text in the limit's name.",
+            &text,
+        )
+        .query("contains", "Filters keys, counters, decisions and events by this text.", &text)
+        .query(
+            "verdict",
+            "Filters decisions by verdict.",
+            &list(&["allow", "deny", "shadow", "error"]),
+        )
+        .query("api", "Filters decisions by API.", &list(&apis))
         .query(
             "after",
-            "Only decisions and events since the answer with this `cursor`.",
-            &json!({ "type": "string", "pattern": "^([0-9a-f]{1,16}-[0-9a-f]{1,16}(\\.|$)){0,32}$" }),
+            "The `cursor` of an earlier response. Returns only newer decisions and events.",
+            &json!({ "type": "string", "pattern": cursor }),
         )
-        .query("rows", "Rows of counters, decisions and events, and limits with top keys. Default: 50.", &count(500))
-        .query("keys", "Top keys of each limit. Default: 5.", &count(20))
-        .error(503, "`too_many_streams`: the node streams to 32 readers.")
+        .query(
+            "rows",
+            "Maximum counters, decisions, events and limits with top keys. Default: 50.",
+            &count(500),
+        )
+        .query("keys", "Top keys per limit. Default: 5.", &count(20))
+        .error(503, "`too_many_streams`: the node already serves 32 streams.")
 }
 
 /// Some of these words, with commas between them.

@@ -18,10 +18,10 @@ use crate::rollouts::RolloutRequest;
 use crate::tokens::CreateTokenRequest;
 
 /// A 503 of every operation on what the members of a cluster share.
-const REMOVED: &str = "`removed`: this node is no member any more.";
+const REMOVED: &str = "`removed`: this node was removed from its cluster.";
 
 /// A 404 of operations on rollouts.
-const NO_ROLLOUT: &str = "`no_rollout`: the configuration has none of this name.";
+const NO_ROLLOUT: &str = "`no_rollout`: no rollout with this name is configured.";
 
 /// Its operations.
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
@@ -37,47 +37,46 @@ impl OperationBuilder<'_> {
     fn build(self) -> Operation {
         match self.verb.op {
             AdminOp::ListLimits => self
-                .returning::<view::Limits>("listLimits", "Shows the limits that decide.")
-                .query("domain", "Only those of this domain.", &text())
-                .query("path", "Only those whose path has this in it.", &text()),
+                .returning::<view::Limits>("listLimits", "Lists the active limits.")
+                .query("domain", "Filters by domain.", &text())
+                .query("path", "Filters by text in the path.", &text()),
             AdminOp::FindCounters => find_counters(self),
             AdminOp::TopCounters | AdminOp::ShowCounter | AdminOp::ResetCounter => counters(self),
             AdminOp::ListReservations | AdminOp::Release => reservations(self),
             AdminOp::Explain => {
-                let about = "Says what a request would be told and why, spending nothing.";
+                let about =
+                    "Explains the decision for a rate-limit request, without spending hits.";
                 let mut operation =
                     self.returning::<view::Explained>("explain", about).with_body_errors();
                 operation.body = Some(explain::request());
                 operation
             }
             AdminOp::ExplainRequest => {
-                let about =
-                    "Says whether a request may go on that a proxy would ask about, and why.";
+                let about = "Explains the authorization of an HTTP request, without spending hits.";
                 self.with_body::<view::ExplainInput, view::ExplainedRequest>(
                     "explainRequest",
                     about,
                 )
             }
             AdminOp::Status => {
-                self.returning::<view::Status>("status", "Shows the state of the node.")
+                self.returning::<view::Status>("status", "Returns the node's status.")
             }
             AdminOp::Cluster => self
                 .returning::<view::ClusterView>(
                     "cluster",
-                    "Shows the cluster as this node sees it.",
+                    "Returns this node's view of the cluster.",
                 )
-                .query("hashes", "Also a hash of each group's state. Default: false.", &boolean())
-                .error(404, "`no_cluster`: the node counts alone."),
+                .query("hashes", "Adds each group's state hash. Default: false.", &boolean())
+                .error(404, "`no_cluster`: the node is not in a cluster."),
             AdminOp::ChangeCluster => {
-                let about =
-                    "Changes who belongs to the cluster, or who leads, or writes a copy of it.";
+                let about = "Adds or removes a member, transfers leadership, or writes a snapshot.";
                 self.with_body::<ClusterRequest, view::ClusterChanged>("changeCluster", about)
-                    .error(404, "`no_cluster`: the node counts alone.")
-                    .error(409, "`conflict`: it makes no sense now, or would do harm.")
+                    .error(404, "`no_cluster`: the node is not in a cluster.")
+                    .error(409, "`conflict`: the change is invalid or unsafe in the current state.")
                     .dry_run()
             }
             AdminOp::Whoami => {
-                self.returning::<view::Whoami>("whoami", "Says who the caller is taken for.")
+                self.returning::<view::Whoami>("whoami", "Returns the caller's identity and role.")
             }
             AdminOp::ListTokens | AdminOp::CreateToken | AdminOp::RevokeToken => tokens(self),
             AdminOp::ListRevocations | AdminOp::Revoke | AdminOp::Unrevoke => revocations(self),
@@ -102,44 +101,44 @@ impl OperationBuilder<'_> {
 
     pub(super) fn returning<Reply: JsonSchema>(self, id: &'static str, about: &str) -> Operation {
         let Self { verb, schemas } = self;
-        let response = json_response("It was done.", &schemas.response::<Reply>());
+        let response = json_response("Success.", &schemas.response::<Reply>());
         let operation = Operation {
             path: path(verb),
             method: verb.method,
             id,
             tags: &["admin"],
-            summary: format!("{about} For the role {} and above.", verb.role),
+            summary: format!("{about} Minimum role: `{}`.", verb.role),
             security: Security::Token,
             parameters: Vec::new(),
             body: None,
             responses: Map::from_iter([("200".to_owned(), response)]),
         };
         operation
-            .error(400, "`bad_request`: a parameter or the body is wrong.")
-            .error(401, "`unauthenticated`: credentials are missing, wrong or have ended.")
-            .error(403, "`permission_denied`: this needs a greater role.")
+            .error(400, "`bad_request`: a parameter or the body is invalid.")
+            .error(401, "`unauthenticated`: credentials are missing, invalid or expired.")
+            .error(403, "`permission_denied`: the caller is not allowed to do this.")
             .error(431, "`bad_request`: too many header fields.")
-            .error(500, "`internal`.")
+            .error(500, "`internal`: an internal error.")
             .error(503, STALE_TOKENS)
     }
 }
 
 /// Counters, but for [`find_counters`].
 fn counters(builder: OperationBuilder<'_>) -> Operation {
-    let no_counter = "`no_counter`: it may have ended or been reset.";
+    let no_counter = "`no_counter`: the counter does not exist. It may have expired or been reset.";
     match builder.verb.op {
         AdminOp::TopCounters => builder
-            .returning::<view::Counters>("topCounters", "Shows the greatest counters.")
-            .query("by", "By what. Default: hits.", &json!({ "enum": ["hits", "fill"] }))
-            .query("n", "How many. Default: 20.", &rows()),
+            .returning::<view::Counters>("topCounters", "Lists the busiest or fullest counters.")
+            .query("by", "The sort order. Default: `hits`.", &json!({ "enum": ["hits", "fill"] }))
+            .query("n", "Maximum rows. Default: 20.", &rows()),
         AdminOp::ShowCounter => builder
-            .returning::<view::CounterRow>("showCounter", "Shows one counter.")
+            .returning::<view::CounterRow>("showCounter", "Returns one counter.")
             .path_param("The counter's key.", &key())
             .error(404, no_counter),
         _ => builder
-            .returning::<view::Reset>("resetCounter", "Forgets what a counter has counted.")
+            .returning::<view::Reset>("resetCounter", "Resets a counter.")
             .path_param("The counter's key.", &key())
-            .query("release", "Also release what reservations hold of it.", &boolean())
+            .query("release", "Also releases the counter's reservations.", &boolean())
             .error(404, no_counter)
             .dry_run(),
     }
@@ -147,49 +146,48 @@ fn counters(builder: OperationBuilder<'_>) -> Operation {
 
 /// API keys.
 fn keys(builder: OperationBuilder<'_>) -> Operation {
-    let no_key = "`no_key`: there is none of this ID.";
+    let no_key = "`no_key`: no API key has this ID.";
     let id = "The key's ID.";
     let operation = match builder.verb.op {
         AdminOp::ListKeys => builder
-            .returning::<view::Keys>("listKeys", "Shows API keys, by ID, in pages.")
-            .query("client", "Only those of this client.", &text())
-            .query("contains", "Only those whose client or name has this in it.", &text())
+            .returning::<view::Keys>("listKeys", "Lists API keys, without their secrets.")
+            .query("client", "Filters by client.", &text())
+            .query("contains", "Filters by text in the client or name.", &text())
             .query(
                 "status",
-                "Only those.",
+                "Filters by status.",
                 &json!({ "enum": ["", "active", "suspended", "revoked"] }),
             )
-            .query("after", "Where the page starts: `next` of the one before.", &text())
-            .query("limit", "Rows of a page. Default: 100.", &rows()),
+            .query("after", "The `next` value of the previous page.", &text())
+            .query("limit", "Rows per page. Default: 100.", &rows()),
         AdminOp::CreateKey => {
-            let about = "Makes an API key, whose text is shown in this answer and never again.";
+            let about = "Creates an API key and returns its secret once.";
             builder.with_body::<CreateKeyRequest, view::KeyIssued>("createKey", about).dry_run()
         }
         AdminOp::ImportKeys => {
-            let about = "Takes over API keys that were made elsewhere.";
+            let about = "Imports API keys that another system issued.";
             builder
                 .with_body::<ImportKeysRequest, view::KeysImported>("importKeys", about)
                 .dry_run()
         }
         AdminOp::ShowKey => builder
-            .returning::<view::KeyRow>("showKey", "Shows one API key.")
+            .returning::<view::KeyRow>("showKey", "Returns one API key, without its secrets.")
             .path_param(id, &text())
             .error(404, no_key),
         AdminOp::ChangeKey => {
-            let about = "Changes what is known of an API key, or whether it counts.";
+            let about = "Changes the metadata or status of an API key.";
             let operation =
                 builder.with_body::<UpdateKeyRequest, view::KeyChanged>("changeKey", about);
             operation.path_param(id, &text()).error(404, no_key).dry_run()
         }
         AdminOp::RotateKey => {
-            let about =
-                "Gives an API key a new secret, beside which the one before counts for a while.";
+            let about = "Creates a new secret for an API key and returns it once.";
             let operation =
                 builder.with_body::<RotateKeyRequest, view::KeyIssued>("rotateKey", about);
             operation.path_param(id, &text()).error(404, no_key).dry_run()
         }
         _ => builder
-            .returning::<view::KeyChanged>("forgetKey", "Forgets an API key altogether.")
+            .returning::<view::KeyChanged>("forgetKey", "Deletes an API key.")
             .path_param(id, &text())
             .error(404, no_key)
             .dry_run(),
@@ -199,7 +197,7 @@ fn keys(builder: OperationBuilder<'_>) -> Operation {
 
 fn reservations(builder: OperationBuilder<'_>) -> Operation {
     if builder.verb.op == AdminOp::Release {
-        let about = "Frees what reservations hold.";
+        let about = "Releases reservations.";
         return builder
             .with_body::<ReleaseRequest, view::ReservationsReleased>("releaseReservations", about)
             .error(404, "`unknown_reservation`: one of `ids` is not open; nothing was released.")
@@ -208,38 +206,35 @@ fn reservations(builder: OperationBuilder<'_>) -> Operation {
     let seconds = json!({ "type": "integer", "minimum": 1, "maximum": 3_600 });
     let after = json!({ "type": "string", "pattern": "^([0-9a-f]{32})?$" });
     builder
-        .returning::<view::Reservations>(
-            "listReservations",
-            "Shows open reservations, by ID, in pages.",
-        )
-        .query("contains", "Only those that hold of a counter whose label has this.", &text())
-        .query("key", "Only those that hold something of this counter.", &optional_key())
+        .returning::<view::Reservations>("listReservations", "Lists open reservations.")
+        .query("contains", "Filters by text in the label of a held counter.", &text())
+        .query("key", "Filters by the key of a held counter.", &optional_key())
         .query(
             "address",
-            "Only those that callers without credentials made from this IP address.",
+            "Filters by the IP address of callers without credentials that called this node.",
             &text(),
         )
-        .query("lasts_seconds", "Only those that last at least so much longer.", &seconds)
-        .query("after", "Where the page starts: `next` of the one before.", &after)
-        .query("limit", "Rows of a page. Default: 100.", &rows())
+        .query("lasts_seconds", "Filters by the minimum time left.", &seconds)
+        .query("after", "The `next` value of the previous page.", &after)
+        .query("limit", "Rows per page. Default: 100.", &rows())
 }
 
 fn revocations(builder: OperationBuilder<'_>) -> Operation {
     let operation = match builder.verb.op {
         AdminOp::ListRevocations => builder
-            .returning::<view::Revocations>("listRevocations", "Shows tokens that were taken back.")
-            .query("issuer", "Only those of this issuer.", &text())
-            .query("token", "Only the one of this `jti`.", &text())
-            .query("user", "Only those of this `sub`.", &text())
-            .query("limit", "How many. Default: 100.", &rows()),
+            .returning::<view::Revocations>("listRevocations", "Lists JWT revocations.")
+            .query("issuer", "Filters by issuer.", &text())
+            .query("token", "Filters by `jti`.", &text())
+            .query("user", "Filters by `sub`.", &text())
+            .query("limit", "Maximum rows. Default: 100.", &rows()),
         AdminOp::Revoke => {
-            let about = "Takes tokens of an issuer back: one, or all of a user.";
+            let about = "Revokes one JWT, or all JWTs of a user.";
             builder.with_body::<RevokeRequest, view::RevocationChanged>("revoke", about).dry_run()
         }
         _ => builder
-            .returning::<view::RevocationChanged>("unrevoke", "Lets tokens count again.")
+            .returning::<view::RevocationChanged>("unrevoke", "Deletes a JWT revocation.")
             .path_param("The revocation's ID.", &text())
-            .error(404, "`no_revocation`: there is none of this ID.")
+            .error(404, "`no_revocation`: no revocation has this ID.")
             .dry_run(),
     };
     with_write_errors(operation)
@@ -248,11 +243,11 @@ fn revocations(builder: OperationBuilder<'_>) -> Operation {
 fn rollouts(builder: OperationBuilder<'_>) -> Operation {
     if builder.verb.op == AdminOp::ListRollouts {
         return builder
-            .returning::<view::Rollouts>("listRollouts", "Shows how far new versions are.")
-            .query("name", "Only this one.", &text())
+            .returning::<view::Rollouts>("listRollouts", "Lists rollouts and their progress.")
+            .query("name", "Filters by name.", &text())
             .error(404, NO_ROLLOUT);
     }
-    let about = "Begins, changes or ends the rollout of a new version.";
+    let about = "Starts, changes or aborts a rollout.";
     let operation =
         builder.with_body::<RolloutRequest, view::RolloutChanged>("changeRollout", about);
     let operation = operation.path_param("The rollout's name.", &text());
@@ -261,19 +256,21 @@ fn rollouts(builder: OperationBuilder<'_>) -> Operation {
 
 fn tokens(builder: OperationBuilder<'_>) -> Operation {
     match builder.verb.op {
-        AdminOp::ListTokens => builder.returning::<view::Tokens>("listTokens", "Shows all tokens."),
+        AdminOp::ListTokens => {
+            builder.returning::<view::Tokens>("listTokens", "Lists admin tokens.")
+        }
         AdminOp::CreateToken => {
-            let about = "Makes a token, which is shown in this answer and never again.";
+            let about = "Creates an admin token and returns its secret once.";
             builder
                 .with_body::<CreateTokenRequest, view::TokenCreated>("createToken", about)
                 .error(503, REMOVED)
                 .dry_run()
         }
         _ => builder
-            .returning::<view::Revoked>("revokeToken", "Ends a token.")
-            .path_param("The token's public part.", &json!({ "type": "string", "minLength": 1 }))
-            .error(404, "`no_token`: there is none of this name.")
-            .error(503, "`not_shared`: it is revoked here, and other members may still take it.")
+            .returning::<view::Revoked>("revokeToken", "Revokes an admin token.")
+            .path_param("The token's public ID.", &json!({ "type": "string", "minLength": 1 }))
+            .error(404, "`no_token`: no admin token has this ID.")
+            .error(503, "`not_shared`: revoked on this node, but others may still accept it.")
             .error(503, REMOVED)
             .dry_run(),
     }
@@ -283,30 +280,30 @@ fn usage(builder: OperationBuilder<'_>) -> Operation {
     let operation = builder
         .returning::<view::Usage>(
             "usage",
-            "Shows what a client or user has spent, and what is left.",
+            "Returns the spent and remaining hits of a client or user.",
         )
-        .query("client", "Whose. Default: everybody's.", &text())
-        .query("user", "Whose.", &text())
-        .query("tier", "With the numbers of this tier. Default: that of the newest key.", &text());
+        .query("client", "The client. Default: all clients and users.", &text())
+        .query("user", "The user. Cannot be combined with `client`.", &text())
+        .query("tier", "Uses this tier's numbers. Default: the newest API key's tier.", &text());
     with_write_errors(operation)
 }
 
 /// Adds the errors of a write to the cluster's records.
 fn with_write_errors(operation: Operation) -> Operation {
-    let no_leader = "`no_leader` or `no_room`: the cluster cannot write it down now.";
-    let conflict = "`conflict`: it makes no sense now, or somebody else changes the same.";
+    let no_leader = "`no_leader` or `no_room`: the cluster cannot store the change now.";
+    let conflict = "`conflict`: the current state or a concurrent write prevents the change.";
     operation.error(409, conflict).error(503, no_leader).error(503, REMOVED)
 }
 
 /// Long: it has every filter.
 fn find_counters(builder: OperationBuilder<'_>) -> Operation {
     builder
-        .returning::<view::Counters>("findCounters", "Finds live counters, by key, in pages.")
-        .query("domain", "Only those of this domain.", &text())
-        .query("contains", "Only those whose label has this in it.", &text())
-        .query("over", "Only those with nothing left.", &boolean())
-        .query("after", "Where the page starts: `next` of the one before.", &optional_key())
-        .query("limit", "Rows of a page. Default: 100.", &rows())
+        .returning::<view::Counters>("findCounters", "Searches active counters.")
+        .query("domain", "Filters by domain.", &text())
+        .query("contains", "Filters by text in the label.", &text())
+        .query("over", "Returns only counters with no hits left.", &boolean())
+        .query("after", "The `next` value of the previous page.", &optional_key())
+        .query("limit", "Rows per page. Default: 100.", &rows())
 }
 
 impl Operation {
@@ -339,14 +336,13 @@ impl Operation {
 
     /// Adds the dry run parameter.
     pub(super) fn dry_run(self) -> Self {
-        let about = "Only say what would be changed. Default: false.";
+        let about = "Returns the result without making the change. Default: false.";
         self.query("dry_run", about, &boolean())
     }
 
     /// Adds the 503 of operations that read a body.
     fn with_body_errors(self) -> Self {
-        let words = "`no_room` or `not_loaded`: a bound of the node is reached, or no configuration was \
-                     right yet.";
+        let words = "`no_room`: the node is at capacity. `not_loaded`: no valid configuration yet.";
         self.error(503, words)
     }
 }

@@ -1,4 +1,4 @@
-//! The native API as JSON.
+//! The decision API as JSON.
 
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
@@ -19,7 +19,7 @@ fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {
             .post::<request::Check, response::Check<'static>>("check", Security::OptionalToken)
             .with_denial::<response::Check<'static>>()
             .idempotent()
-            .error(504, "`deadline_exceeded`: `timeout_seconds` was over before it was decided."),
+            .error(504, "`deadline_exceeded`: `timeout_seconds` passed before the decision."),
         Verb::CheckBatch => builder.post::<request::Batch, response::Batch<'static>>(
             "checkBatch",
             Security::OptionalToken,
@@ -66,8 +66,7 @@ impl OperationBuilder<'_> {
         who: Security,
     ) -> Operation {
         let body = self.schemas.request::<Body>();
-        let reply =
-            json_response("It was done, or it may pass.", &self.schemas.response::<Reply>());
+        let reply = json_response("Success.", &self.schemas.response::<Reply>());
         let operation = Operation {
             path: self.path.to_owned(),
             method: "POST",
@@ -80,14 +79,15 @@ impl OperationBuilder<'_> {
             responses: Map::from_iter([("200".to_owned(), reply)]),
         };
         operation
-            .error(400, "`bad_request`: the body is malformed or beyond a bound of the node.")
-            .error(500, "`internal`.")
+            .error(400, "`bad_request`: the body is malformed or exceeds a bound.")
+            .error(500, "`internal`: an internal error. The request may have been executed.")
             .error(
                 503,
-                "`not_loaded`, `ledger_full`, `reservations_full`, `idempotency_full` or `no_room`: \
-                 no configuration was right yet, or a bound of the node is reached. In a cluster \
-                 also `overloaded`, `no_leader` or `timed_out`: its nodes cannot agree; or \
-                 `removed`: this node is no member any more.",
+                "`not_loaded`: no valid configuration has been loaded yet. `ledger_full`, \
+                 `reservations_full`, `idempotency_full` or `no_room`: the node is at its bound \
+                 for counters, reservations, idempotency keys (100,000) or request memory. \
+                 `overloaded`, `no_leader` or `timed_out`: the cluster is unavailable. \
+                 `removed`: this node was removed from its cluster.",
             )
     }
 }
@@ -95,12 +95,13 @@ impl OperationBuilder<'_> {
 impl Operation {
     /// Adds the errors of operations that take a subject.
     fn with_subject(self) -> Self {
-        self.error(404, "`unknown_limit`: there is no named limit of that name.")
+        self.error(404, "`unknown_limit`: no named limit has this name.")
             .error(
                 401,
-                "`unauthenticated`: a token is needed, or the one shown is wrong or has ended.",
+                "`unauthenticated`: a required token is missing, or the token is invalid or \
+                 expired.",
             )
-            .error(403, "`permission_denied`: this needs a permission that the token has not.")
+            .error(403, "`permission_denied`: the caller lacks the required permission.")
             .error(503, STALE_TOKENS)
     }
 
@@ -110,7 +111,7 @@ impl Operation {
         if let Some(allowed) = self.responses.get_mut("200") {
             *allowed = with_headers(json_response("Allowed.", &reply), false);
         }
-        let denied = with_headers(json_response("Denied: a limit says no.", &reply), true);
+        let denied = with_headers(json_response("Denied by a limit.", &reply), true);
         self.responses.insert("429".to_owned(), denied);
         self.with_subject()
     }
@@ -122,8 +123,8 @@ impl Operation {
             let refused = json!({ "$ref": "#/components/schemas/Error" });
             denied["content"]["application/json"]["schema"] =
                 json!({ "anyOf": [decision, refused] });
-            let description = "Denied: a limit says no; or `address_full`: callers without \
-                               credentials at this address have as many reservations as they may.";
+            let description = "Denied by a limit, or `address_full`: callers without credentials \
+                               at this address have too many open reservations.";
             denied["description"] = description.into();
         }
         self
@@ -131,7 +132,11 @@ impl Operation {
 
     /// Adds the errors of operations on a reservation.
     fn settles(self) -> Self {
-        self.error(404, "`unknown_reservation`: it ended, or was committed or cancelled.")
+        self.error(
+            404,
+            "`unknown_reservation`: it never existed, expired, or was committed, cancelled or \
+             released.",
+        )
     }
 
     /// The reservation that it makes is settled by one of these operations.
@@ -146,20 +151,24 @@ impl Operation {
 
     /// Adds the idempotency conflict error.
     fn idempotent(self) -> Self {
-        let conflict = "`idempotency_conflict`: the key was used for another request in the last \
-                        10 seconds.";
+        let conflict = "`idempotency_conflict`: the key was used for a different request in the \
+                        last 10 seconds.";
         self.error(409, conflict)
     }
 }
 
 /// The headers of a decision, where a limit was counted.
 fn with_headers(mut response: Value, denied: bool) -> Value {
+    let policy = "The first 16 counted limits (draft-ietf-httpapi-ratelimit-headers-11).";
     response["headers"] = json!({
-        "RateLimit-Policy": header("The limits that were counted.", "string"),
-        "RateLimit": header("What is left of them.", "string"),
+        "RateLimit-Policy": header(policy, "string"),
+        "RateLimit": header("The remaining hits and reset time of those limits.", "string"),
     });
     if denied {
-        let wait = header("Seconds until the same request would pass.", "integer");
+        let wait = header(
+            "Seconds until the same request would be allowed. Absent with `exceeds_limit`.",
+            "integer",
+        );
         response["headers"]["Retry-After"] = wait;
     }
     response

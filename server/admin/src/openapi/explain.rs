@@ -9,7 +9,7 @@ pub(super) fn request() -> Value {
     let entry = object([("key", text()), ("value", text())]);
     let unit = json!({ "anyOf": [
         { "type": "string", "enum": ["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "YEAR"] },
-        { "type": "integer", "description": "Its number in the proto." },
+        { "type": "integer", "description": "The protobuf enum number." },
         { "type": "null" },
     ] });
     let limit = object([
@@ -32,7 +32,8 @@ pub(super) fn request() -> Value {
         ("hits_addend", number(u64::from(u32::MAX))),
         ("hitsAddend", number(u64::from(u32::MAX))),
     ]);
-    let about = "A `RateLimitRequest` in protobuf's JSON form: each name in one of its spellings.";
+    let about =
+        "A `RateLimitRequest` in protobuf JSON, as for `/json`. Use one spelling per field.";
     request["description"] = about.into();
     request
 }

@@ -1,12 +1,13 @@
 //! Generates the OpenAPI document from the routing tables and the request and response types.
-//! Only tests compile this: the binary embeds the result, `docs/openapi.yaml`.
+//! Only tests compile this: the binary embeds the result, `docs/reference/openapi.yaml`.
 //!
-//! `decisions`, `admin` and `plain` say what no type says: what an operation is called, which
-//! errors it has and who may call it. `/json` is envoyproxy/ratelimit's and stays out.
+//! `decisions`, `admin` and `plain` define each operation's name, errors and access rules, and
+//! `descriptions` has the longer texts. `/json` belongs to envoyproxy/ratelimit and is omitted.
 
 mod activity;
 mod admin;
 mod decisions;
+mod descriptions;
 mod explain;
 mod operation;
 mod plain;
@@ -18,11 +19,9 @@ use serde_json::{Map, Value, json};
 use self::operation::Operation;
 use self::schemas::Schemas;
 
-const DESCRIPTION: &str = "What a Tollgate node serves over HTTP. The operations tagged `decisions` \
-    are on the `http` listener, those tagged `admin` on the `admin` listener and its socket, where \
-    whatever stands below `/v1/` needs a role. Errors have a word that programs may match on and a \
-    sentence for people. Below HTTP itself a request may also be refused with 400, 408, 414 or 431 \
-    and no body. The same decisions over gRPC: proto/tollgate/v1.";
+const DESCRIPTION: &str = "The HTTP APIs of a Tollgate node. Errors have a stable code in `error` \
+    and a human-readable `message`. A request that is not valid HTTP, too large or too slow may \
+    receive 400, 408, 414 or 431 without a body. The gRPC equivalents are in `proto/tollgate/v1`.";
 
 /// The document; its paths and schemas are in the order of their names.
 #[derive(Debug, Serialize)]
@@ -64,8 +63,8 @@ fn document() -> Document {
             "license": { "name": env!("CARGO_PKG_LICENSE"), "identifier": env!("CARGO_PKG_LICENSE") },
         }),
         tags: json!([
-            { "name": "decisions", "description": "On the http listener, for services." },
-            { "name": "admin", "description": "On the admin listener, for operators." },
+            { "name": "decisions", "description": descriptions::DECISIONS },
+            { "name": "admin", "description": descriptions::ADMIN },
         ]),
         paths,
         components: json!({
@@ -73,7 +72,7 @@ fn document() -> Document {
             "securitySchemes": { "bearer": {
                 "type": "http",
                 "scheme": "bearer",
-                "description": "A token of `tollgate admin token create`.",
+                "description": "An admin token from `tollgate admin token create`.",
             } },
         }),
     }

@@ -4,18 +4,20 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use super::descriptions::OPERATIONS;
+
 /// A 503 of every operation that can have a 401.
 pub(super) const STALE_TOKENS: &str =
-    "`stale_tokens`: this member cannot know whether the token was revoked.";
+    "`stale_tokens`: this node is out of sync and cannot check whether the token was revoked.";
 
-/// The body of every error.
+/// The body of every error response.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Error {
-    /// A word that programs may match on.
+    /// A stable, machine-readable error code.
     error: String,
-    /// A sentence for people.
+    /// A human-readable message.
     message: String,
-    /// The field that is wrong, where one is.
+    /// The invalid field, if the error concerns one.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
 }
@@ -79,6 +81,9 @@ impl Operation {
                 Security::Token => json!([{ "bearer": [] }]),
             },
         });
+        if let Some((_, description)) = OPERATIONS.iter().find(|(id, _)| *id == self.id) {
+            value["description"] = (*description).into();
+        }
         if !self.parameters.is_empty() {
             value["parameters"] = self.parameters.into();
         }

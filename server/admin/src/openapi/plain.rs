@@ -14,13 +14,13 @@ type Row = (&'static str, &'static str, &'static [&'static str], &'static str, O
 
 /// Every path of the two listeners that is in no other table.
 pub(super) const PLAIN: [Row; 7] = [
-    ("/healthcheck", "healthcheck", DECISIONS, "Whether traffic may come.", Some(500)),
-    ("/livez", "livez", ADMIN, "Whether the process lives.", None),
-    ("/readyz", "readyz", ADMIN, "Whether the node takes traffic.", Some(503)),
-    ("/metrics", "metrics", ADMIN, "The metrics, as Prometheus reads them.", None),
-    ("/stats", "stats", ADMIN, "The statistics, as envoyproxy/ratelimit shows them.", None),
-    ("/rlconfig", "rlconfig", ADMIN, "The limits that decide, as lines.", None),
-    (PATH, "openapi", BOTH, "This document.", None),
+    ("/healthcheck", "healthcheck", DECISIONS, "Checks the node's health.", Some(500)),
+    ("/livez", "livez", ADMIN, "Checks that the process is alive.", None),
+    ("/readyz", "readyz", ADMIN, "Checks that the node accepts traffic.", Some(503)),
+    ("/metrics", "metrics", ADMIN, "Returns metrics in the Prometheus text format.", None),
+    ("/stats", "stats", ADMIN, "Returns statistics as text.", None),
+    ("/rlconfig", "rlconfig", ADMIN, "Lists the active limits as text.", None),
+    (PATH, "openapi", BOTH, "Returns this document.", None),
 ];
 
 /// Its operations.
@@ -46,9 +46,12 @@ fn build(
         let content = json!({ kind: { "schema": { "type": schema } } });
         json!({ "description": description, "content": content })
     };
-    let mut responses = Map::from_iter([("200".to_owned(), text("The text."))]);
+    let mut responses = Map::from_iter([("200".to_owned(), text("Success."))]);
     if let Some(status) = error_status {
-        responses.insert(status.to_string(), text("Not now, and why."));
+        responses.insert(
+            status.to_string(),
+            text("The node is unavailable. The body contains the reason."),
+        );
     }
     Operation {
         path: path.to_owned(),

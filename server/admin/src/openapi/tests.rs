@@ -26,7 +26,7 @@ fn operations(document: &Value) -> Vec<(String, &Value)> {
 
 #[test]
 fn generated_file_is_current() {
-    assert_current("docs/openapi.yaml", &yaml().unwrap());
+    assert_current("docs/reference/openapi.yaml", &yaml().unwrap());
 }
 
 #[test]
@@ -56,6 +56,9 @@ fn ids_are_unique_and_errors_uniform() {
             let schema = &response["content"]["application/json"]["schema"]["$ref"];
             assert_eq!(schema == "#/components/schemas/Error", is_error, "{at} {status}");
         }
+    }
+    for (id, _) in descriptions::OPERATIONS {
+        assert!(names.contains(id), "{id} is described, but is not an operation");
     }
 }
 

@@ -5,44 +5,49 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterView, EntryView, RolloutRow, Status};
 
-/// The answer of `GET /v1/activity`: what all nodes and their edges are doing. It has the lists that
-/// `show` names, and leaves out empty ones.
+/// The response of `GET /v1/activity`: recent activity of all nodes and their edges. It contains
+/// the lists selected by `show` and omits empty ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Activity {
-    /// Every member, by name, also those that did not answer.
+    /// All members, sorted by name, including those that did not respond.
     pub nodes: Vec<NodeRow>,
     /// Standalone edges that are attached to a node, or were in the last minute.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeRow>,
-    /// Each API that had traffic in the last two minutes.
+    /// Each API that had traffic in the last two minutes. These counts are exact.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<TrafficRow>,
-    /// Each limit that had hits in the last minute, the most hits over the limit first.
+    /// Each limit that had hits in the last minute, sorted by hits over the limit, highest first. A
+    /// node tracks 1,024 limits with 64 keys each. Committed reservations are not included.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<LimitTraffic>,
-    /// Counters that are spent or near their limit now, the fullest first.
+    /// Counters at or near their limit, fullest first. A node tracks the last 256 counters that
+    /// were denied or passed `ratelimit.near_limit_ratio`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub counters: Vec<NearCounter>,
-    /// Samples of decisions, the newest first.
+    /// Sampled decisions, newest first. Per API and second, a node samples 16 allowed decisions and
+    /// 128 others, or 1,024 of each while a reader filters by `contains` or `limit`. It keeps the
+    /// last 2,048 of each kind.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub decisions: Vec<DecisionRow>,
-    /// About how many further decisions since `after` fit the filter.
+    /// The approximate number of further decisions since `after` that match the filters.
     pub decisions_not_shown: u64,
-    /// Lines of the nodes' logs, the newest first.
+    /// Log lines of the nodes, newest first. A node keeps its last 1,024 lines of level `info` and
+    /// above that pass `telemetry.log_level`, except the decision log. Standalone edges send none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<EventRow>,
-    /// The servers of upstream services.
+    /// The endpoints of upstreams.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointRow>,
     /// The circuit breakers of routes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub breakers: Vec<BreakerRow>,
-    /// Rollouts, by name.
+    /// Rollouts, sorted by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rollouts: Vec<RolloutRow>,
-    /// The routes of the node that answers.
+    /// The routes of the responding node, at most 1,000.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RouteRow>,
     /// Pass it as `after` to get only newer decisions and events.
@@ -54,24 +59,25 @@ pub struct Activity {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct NodeRow {
-    /// Its name as a member; on a single node, its host's.
+    /// The member name, or the host name on a single node.
     pub name: String,
-    /// Why it did not answer. Its traffic is then missing, and its other fields are empty.
+    /// The reason the node did not respond. Its traffic is then missing, and its other fields are
+    /// empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The hash of its active configuration.
     pub config_hash: String,
-    /// What is wrong with it, in sentences.
+    /// The node's current problems, as messages.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
-    /// Grows with each event and each newly denied counter.
+    /// Increases with each event and each newly denied counter.
     pub changes: u64,
-    /// Samples and events that it has lost since its start.
+    /// Samples and events dropped since the node started.
     pub dropped: u64,
-    /// With `show=status`: its `GET /v1/status`.
+    /// The node's `GET /v1/status`. Only with `show=status`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Box<Status>>,
-    /// With `show=status`: its `GET /v1/cluster`.
+    /// The node's `GET /v1/cluster`. Only with `show=status`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Box<ClusterView>>,
 }
@@ -81,20 +87,20 @@ pub struct NodeRow {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct EdgeRow {
-    /// This start of the edge, as 16 hexadecimal digits.
+    /// The ID of this edge process, as 16 hexadecimal digits.
     pub id: String,
-    /// Its host's name.
+    /// The edge's host name.
     pub name: String,
-    /// Its version.
+    /// The edge's Tollgate version.
     pub version: String,
     /// The node that it is attached to.
     pub node: String,
-    /// When it attached.
+    /// The time it attached.
     pub since: String,
-    /// When its stream closed; absent while that is open.
+    /// The time its stream closed. Absent while the stream is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<String>,
-    /// Why its upstreams are missing.
+    /// The reason its upstreams are missing from the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -106,41 +112,46 @@ pub struct EdgeRow {
 pub struct TrafficRow {
     /// `rls`, `json`, `native`, `ext_authz`, `forward_auth` or `edge`.
     pub api: String,
-    /// Allowed requests in each second, the newest last.
+    /// Allowed requests per second, newest last.
     pub allowed: Vec<u64>,
-    /// Denied requests in each second.
+    /// Denied requests per second, newest last.
     pub denied: Vec<u64>,
     /// Requests without a decision in the last minute.
     pub errors: u64,
-    /// Answers after the caller's deadline in the last minute.
+    /// Responses sent after the caller's deadline in the last minute.
     pub late: u64,
-    /// The last minute's answers by latency, in buckets up to 5, 10, 25, 50 µs and so on to 10 s.
+    /// A latency histogram of the last minute, with upper bounds of 5, 10, 25, 50 µs and so on up
+    /// to 10 s.
     pub latency_buckets: Vec<u64>,
-    /// The bound of the bucket that holds their median. For `edge` it includes the upstream's time.
+    /// The upper bound of the histogram bucket that contains the median. For `edge`, latency
+    /// includes the upstream's time.
     pub p50_ms: Option<f64>,
-    /// The same for the 99th percentile.
+    /// The upper bound of the histogram bucket that contains the 99th percentile.
     pub p99_ms: Option<f64>,
 }
 
-/// The last minute of one limit. Above 32 charges a second its figures are estimates.
+/// The last 50 to 60 seconds of one limit. The figures are estimated from samples when a node
+/// exceeds 32 charges per second for this limit, or 256 for all limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct LimitTraffic {
-    /// Its name in metrics: its path, with `[0]`, `[1]`, … where a rule has several.
+    /// The limit's name in metrics: its path, followed by `[0]`, `[1]` and so on if a rule has
+    /// several limits.
     pub limit: String,
     /// All hits.
     pub hits: u64,
     /// Hits over the limit.
     pub over: u64,
-    /// Whether the limit lets those pass.
+    /// Whether the limit is in shadow mode, which allows hits over the limit.
     pub shadow: bool,
-    /// How often a counter reached 80 % of it (`ratelimit.near_limit_ratio`).
+    /// The number of times a counter reached `ratelimit.near_limit_ratio` (default 80%) of the
+    /// limit.
     pub crossings: u64,
-    /// With `show=top`: the counters with the most hits.
+    /// The counters with the most hits. Only with `show=top`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub top_hits: Vec<KeyHits>,
-    /// With `show=top`: the counters with the most hits over the limit.
+    /// The counters with the most hits over the limit. Only with `show=top`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub top_over: Vec<KeyHits>,
 }
@@ -150,83 +161,83 @@ pub struct LimitTraffic {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct KeyHits {
-    /// Its key, as 32 hexadecimal digits.
+    /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
-    /// What it stands for, in words.
+    /// The counter's human-readable label.
     pub label: String,
     /// Its hits in the last minute.
     pub hits: u64,
 }
 
-/// A counter that is spent or near its limit, as the ledger has it now.
+/// A counter at or near its limit, with its current values from the counter store.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct NearCounter {
-    /// Its key, as 32 hexadecimal digits.
+    /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
-    /// What it stands for, in words.
+    /// The counter's human-readable label.
     pub label: String,
     /// Its limit's name in metrics.
     pub limit: String,
-    /// Hits that its limit allows at once.
+    /// The hits that the limit allows at once.
     pub number: u32,
-    /// Hits left now; zero for a client that is limited.
+    /// Hits left now. Zero means that the client is being limited.
     pub remaining: u32,
-    /// Time until nothing is spent any more.
+    /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// Its hits over the limit in the last minute.
     pub over: u64,
-    /// Whether its limit lets those pass.
+    /// Whether the limit is in shadow mode, which allows hits over the limit.
     pub shadow: bool,
 }
 
-/// A sampled decision.
+/// A sampled decision. It never contains credentials or query strings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct DecisionRow {
-    /// When it was made, to the millisecond.
+    /// The time of the decision, to the millisecond.
     pub at: String,
     /// The node that made it.
     pub node: String,
-    /// The API that it was requested over.
+    /// The API that received the request.
     pub api: String,
-    /// `allow`, `deny`, `shadow` (allowed, and a shadow would have denied it) or `error`.
+    /// `allow`, `deny`, `shadow` (allowed, but a shadow rule would have denied it) or `error`.
     pub verdict: String,
-    /// The reason code; empty if it was simply allowed.
+    /// The reason code. Absent for an ordinary allowed request.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// What the caller sent: a domain and a descriptor, or a method, host and path.
+    /// The request: a domain and a descriptor, or a method, host and path.
     pub subject: String,
-    /// The descriptor's domain; absent for an HTTP request, and where `subject` is cut.
+    /// The descriptor's domain. Absent for an HTTP request, or if `subject` is truncated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
-    /// The descriptor's entries; goes with `domain`.
+    /// The descriptor's entries. Only with `domain`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<EntryView>,
-    /// An HTTP request's route.
+    /// The route that an HTTP request matched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route: Option<String>,
-    /// Its authenticated user or client.
+    /// The authenticated user or client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
-    /// Its client's address.
+    /// The client's IP address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The limit that denied it, or that has the least left.
+    /// The limit that denied the request, or else the limit with the fewest hits left.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<String>,
-    /// That limit's counter.
+    /// The key of that limit's counter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Hits left in it.
+    /// Hits left in the counter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining: Option<u32>,
-    /// When the same request would pass, if it was over.
+    /// Time until the same request would be allowed, if it was over the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after_seconds: Option<f64>,
-    /// Its trace, if it has a span.
+    /// The trace ID, if the request has a span.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
 }
@@ -236,59 +247,60 @@ pub struct DecisionRow {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct EventRow {
-    /// When it was written, to the millisecond.
+    /// The time of the line, to the millisecond.
     pub at: String,
     /// The node that wrote it.
     pub node: String,
     /// `info`, `warn` or `error`.
     pub level: String,
-    /// Its field `event`.
+    /// The line's `event` field.
     pub event: String,
-    /// Its message and its other fields.
+    /// The line's message and other fields.
     pub text: String,
 }
 
-/// The upstreams of one edge, which a standalone one sends to its node.
+/// The upstreams of one edge. A standalone edge sends this to its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EdgeStatus {
-    /// The servers of its services.
+    /// The endpoints of its upstreams.
     pub endpoints: Vec<EndpointRow>,
     /// The breakers of its routes.
     pub breakers: Vec<BreakerRow>,
 }
 
-/// A server of an upstream service. One that edges see in different states has a row for each.
+/// An endpoint of an upstream. It has one row for each state that edges report for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct EndpointRow {
-    /// One of `upstreams`.
+    /// The upstream's name in `upstreams`.
     pub service: String,
-    /// Its address.
+    /// The endpoint's address.
     pub endpoint: String,
-    /// `closed`, `half_open` or `open`, as its breaker is; `down`, if health checks say so.
+    /// The circuit breaker's state (`closed`, `half_open` or `open`), or `down` if health checks
+    /// fail.
     pub state: String,
     /// Requests in flight.
     pub in_flight: u64,
-    /// How often its breaker has opened.
+    /// The number of times its circuit breaker has opened.
     pub openings: u64,
-    /// The nodes and edges that see it so.
+    /// The nodes and edges that report this state.
     pub on: Vec<String>,
 }
 
-/// The circuit breaker of a route, with a row for each state that it is in somewhere.
+/// The circuit breaker of a route. It has one row for each state that edges report for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct BreakerRow {
-    /// The route's id.
+    /// The route's ID.
     pub route: String,
-    /// The service behind it.
+    /// The route's upstream.
     pub service: String,
     /// `closed`, `half_open` or `open`.
     pub state: String,
-    /// The nodes and edges on which it is so.
+    /// The nodes and edges that report this state.
     pub on: Vec<String>,
 }
 
@@ -297,27 +309,27 @@ pub struct BreakerRow {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct RouteRow {
-    /// Its id.
+    /// The route's ID.
     pub id: String,
     /// The path that it matches.
     pub path: String,
-    /// The methods that it matches; empty for all.
+    /// The methods that it matches. Empty means all.
     pub methods: Vec<String>,
-    /// What the edge does with its requests; absent where it has nothing to do.
+    /// The edge's action for matching requests. Null if the route has none.
     pub action: Option<String>,
 }
 
-/// The answer of `POST /v1/dashboard/links`.
+/// The response of `POST /v1/dashboard/links`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DashboardLink {
-    /// Opens the dashboard once. Absent in a dry run.
+    /// A URL that opens the dashboard once. Null in a dry run.
     pub url: Option<String>,
-    /// The role of its session.
+    /// The role of the dashboard session.
     pub role: String,
-    /// How long it can be opened.
+    /// Time until the link expires.
     pub expires_seconds: u64,
-    /// Nothing was made: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }

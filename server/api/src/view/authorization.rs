@@ -4,110 +4,111 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::ChosenView;
 
-/// The body of `POST /v1/explain/request`: a request that a proxy would ask about.
+/// The body of `POST /v1/explain/request`: an HTTP request, as a proxy would submit it for
+/// authorization.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "RequestAsked"))]
 #[serde(default, deny_unknown_fields)]
 pub struct ExplainInput {
-    /// To the letter. Default: `GET`.
+    /// The method, case-sensitive. Default: `GET`.
     pub method: String,
-    /// The whole URL: `https://api.example.com/orders/7?x=1`. Required.
+    /// The full URL, such as `https://api.example.com/orders/7?x=1`. Required.
     pub url: String,
-    /// Its headers.
+    /// The request headers.
     pub headers: Vec<HeaderInput>,
-    /// The client's address, as the proxy knows it.
+    /// The client's IP address, as the proxy reports it.
     pub client_ip: Option<String>,
-    /// What the client's certificate is for, as the proxy knows it.
+    /// The principal of the client certificate, as the proxy reports it.
     pub principal: Option<String>,
-    /// The route that the proxy's operator names.
+    /// The ID of a route, if the proxy's configuration names one.
     pub route: Option<String>,
 }
 
-/// A header of a request.
+/// A request header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "HeaderAsked"))]
 #[serde(deny_unknown_fields)]
 pub struct HeaderInput {
-    /// Its name, in any case.
+    /// The name, case-insensitive.
     pub name: String,
-    /// Its value.
+    /// The value.
     pub value: String,
 }
 
-/// A header that an upstream is told.
+/// A header that is sent to the upstream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeaderView {
-    /// Its name, in lower case.
+    /// The name, in lower case.
     pub name: String,
-    /// Its value; nothing, if the header is taken away.
+    /// The value. Empty if the header is removed.
     pub value: String,
 }
 
-/// The answer of `POST /v1/explain/request`. Nothing that the request shows of its sender is in it.
+/// The response of `POST /v1/explain/request`. It does not contain the request's credentials.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedRequest {
-    /// Whether it would go on.
+    /// Whether the request would be allowed.
     pub allowed: bool,
-    /// The status that the client would be told; 200 if it goes on.
+    /// The HTTP status that the client would receive, or 200 if the request is allowed.
     pub status: u16,
-    /// The word for it: `allowed`, or that of the error.
+    /// `allowed`, or the error code.
     pub result: String,
-    /// Why it would be denied, as the log of decisions has it.
+    /// The reason for a denial, as in the decision log.
     pub reason: Option<String>,
-    /// Which claim of a token does not fit which setting, where that is the reason.
+    /// The JWT claim and the setting that it does not match, if that is the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The route that counts.
+    /// The matching route.
     pub route: Option<String>,
-    /// What the edge does with requests of this route that may go on; absent where it has nothing.
+    /// The edge's action for allowed requests on this route. Null if the route has none.
     #[serde(default)]
     pub edge: Option<String>,
-    /// The service that it would get, where the edge forwards it.
+    /// The upstream that the edge would forward the request to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ChosenView>,
-    /// The services whose answers the edge would put together.
+    /// The upstream requests whose responses the edge would combine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub legs: Vec<LegView>,
-    /// What the edge changes about the request and its answer, beside headers.
+    /// The edge's changes to the request and the response, other than headers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<String>,
-    /// What each provider says that the route asks.
+    /// The result of each provider that the route uses.
     pub providers: Vec<ProviderSays>,
-    /// Who it comes from, if that is known.
+    /// The caller's identity, if known.
     pub identity: Option<IdentityView>,
-    /// Whether the policy on trial would deny it; absent where there is none.
+    /// Whether the shadow policy would deny the request. Null without a shadow policy.
     pub shadow_denied: Option<bool>,
-    /// Named limits that it would be charged against.
+    /// The named limits that the request would be charged against.
     pub limits: Vec<String>,
-    /// Their counters, and whether each would let it pass.
+    /// The counters of those limits, and whether each would allow the request.
     #[serde(default)]
     pub counters: Vec<MetCounter>,
-    /// Headers that the upstream would be told.
+    /// The headers that the upstream would receive.
     #[serde(rename = "told")]
     pub upstream_headers: Vec<HeaderView>,
 }
 
-/// A request of the edge for a part of an answer.
+/// One upstream request of a composed response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LegView {
-    /// Its name.
+    /// The leg's name.
     pub name: String,
-    /// Who would get it.
+    /// The upstream that would receive the request.
     pub service: ChosenView,
-    /// How it would ask.
+    /// The HTTP method.
     pub method: String,
-    /// What it would ask for; as the configuration has it, where that needs the answer of another leg.
+    /// The request path. It is the configured template if it depends on another leg's response.
     pub path: String,
-    /// Whether the client gets an error if it fails.
+    /// Whether the client receives an error if this leg fails.
     pub required: bool,
-    /// Where its answer stands in the whole.
+    /// The position of this leg's response in the composed response.
     pub at: String,
-    /// How long it may take.
+    /// The leg's timeout.
     pub timeout_seconds: f64,
-    /// What is changed about its answer.
+    /// The changes made to this leg's response.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<String>,
 }
@@ -118,42 +119,44 @@ pub struct LegView {
 pub struct MetCounter {
     /// The limit's name.
     pub limit: String,
-    /// Hits that it allows this client in each window: by its key, its tier, or all.
+    /// The hits allowed per window for this client: from its API key, else its tier, else the
+    /// limit.
     pub number: u32,
-    /// Hits that count now, before this request.
+    /// Hits counted before this request.
     pub hits: u64,
-    /// Hits that would be left after it.
+    /// Hits that would be left after this request.
     pub remaining: u32,
-    /// Time until nothing is spent any more.
+    /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
-    /// Nothing is left for it.
+    /// Whether the request would exceed the limit.
     pub is_over: bool,
 }
 
-/// What a provider says of a request.
+/// A provider's result for a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProviderSays {
-    /// Its name.
+    /// The provider's name.
     pub provider: String,
-    /// `known`, `missing` (nothing is shown that is for it), `invalid` or `unavailable`.
+    /// `known`, `missing` (the request has no credential for this provider), `invalid` or
+    /// `unavailable`.
     pub says: String,
-    /// Why, where it is not known.
+    /// The reason, if the result is not `known`.
     pub reason: Option<String>,
-    /// Which claim of a token does not fit which setting, where that is the reason.
+    /// The JWT claim and the setting that it does not match, if that is the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }
 
-/// Who a request comes from.
+/// The identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IdentityView {
-    /// Who vouches for it.
+    /// The provider that authenticated the caller.
     pub provider: String,
     /// The user.
     pub user: Option<String>,
-    /// The address to write to.
+    /// The email address.
     pub email: Option<String>,
     /// The application or customer.
     pub client: Option<String>,
@@ -161,8 +164,8 @@ pub struct IdentityView {
     pub tier: Option<String>,
     /// The roles.
     pub roles: Vec<String>,
-    /// What the credential was given for.
+    /// The credential's scopes.
     pub scopes: Vec<String>,
-    /// Nothing was shown, and that is allowed.
+    /// Whether the request has no credential and the route allows that.
     pub anonymous: bool,
 }

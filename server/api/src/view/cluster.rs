@@ -2,110 +2,111 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The answer of `GET /v1/cluster`: the cluster as this node sees it.
+/// The response of `GET /v1/cluster`: this node's view of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterView {
     /// This node's name.
     pub node: String,
-    /// This start of this node, as 16 hexadecimal digits: another start is another member.
+    /// This node's member ID, as 16 hexadecimal digits.
     pub id: String,
-    /// The cluster, as 32 hexadecimal digits; absent until it is born.
+    /// The cluster ID, as 32 hexadecimal digits. Null until the cluster has bootstrapped.
     pub cluster: Option<String>,
-    /// Every group has a leader that this node knows of, so that every key can be charged.
+    /// Whether this node knows a leader for every Raft group, so that every counter can be charged.
     pub is_whole: bool,
-    /// What keeps it from that, or from reaching its members, and what helps, in sentences.
+    /// Messages that describe missing leaders or unreachable members, with remedies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<String>,
-    /// By name.
+    /// The members, sorted by name.
     pub members: Vec<MemberView>,
-    /// The feature level: what members of all its versions agree to; zero until the cluster is born.
+    /// The feature level that all members support. Zero until the cluster has bootstrapped.
     #[serde(default)]
     pub feature_level: u32,
     /// Names that may join as members.
     #[serde(default)]
     pub invited: Vec<String>,
-    /// By number. The first one knows the members, all others count.
+    /// The Raft groups, sorted by number. Group 0 stores the membership, and the others store
+    /// counters.
     pub groups: Vec<GroupView>,
-    /// What this node asks of the groups.
+    /// Statistics of this node's requests to the Raft groups.
     #[serde(rename = "asked")]
     pub gateway: GatewayView,
 }
 
-/// The answer of `POST /v1/cluster`: what is so now, or would be.
+/// The response of `POST /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterChanged {
-    /// The member, or the folder.
+    /// The member's name, or the snapshot directory.
     pub name: String,
-    /// What it is now, in words.
+    /// A description of the resulting state.
     pub now: String,
-    /// Nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
 }
 
-/// A member.
+/// A cluster member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberView {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// The start of it that is a member, as 16 hexadecimal digits; absent until the cluster is born.
+    /// The member ID, as 16 hexadecimal digits. Null until the cluster has bootstrapped.
     pub id: Option<String>,
-    /// Where its peers reach it.
+    /// The address that other members connect to.
     pub address: String,
-    /// The groups that it leads.
+    /// The Raft groups that it leads.
     pub leads: Vec<u32>,
 }
 
-/// A group, as this node has it.
+/// This node's view of a Raft group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupView {
-    /// Its number.
+    /// The group's number.
     pub group: u32,
-    /// Its leader's name; absent while there is none, or this node cannot reach a majority.
+    /// The leader's name. Null if there is no leader or this node cannot reach a majority.
     pub leader: Option<String>,
-    /// What this node is in it: `leader`, `follower`, `candidate` or `learner`.
+    /// This node's Raft state: `leader`, `follower`, `candidate` or `learner`.
     pub state: String,
-    /// The number of elections that led to it.
+    /// The current Raft term.
     pub term: u64,
-    /// The newest entry of this node's log.
+    /// The index of the last entry in this node's log.
     pub last_index: u64,
-    /// The newest entry that a majority has, as far as this node knows.
+    /// The highest index that this node knows to be committed.
     pub committed_index: u64,
-    /// The newest entry that this node has counted.
+    /// The highest index that this node has applied.
     pub applied_index: u64,
-    /// The newest entry of this node's newest snapshot; zero without one.
+    /// The last index in this node's latest snapshot. Zero without a snapshot.
     pub snapshot_index: u64,
-    /// Bytes of entries that this node keeps.
+    /// The size of the log entries that this node keeps.
     pub log_bytes: u64,
-    /// Keys.
+    /// The number of keys.
     pub keys: u64,
-    /// Bytes that the keys account for.
+    /// The memory accounted to the keys.
     pub bytes: u64,
-    /// Nodes whose last answers are remembered.
+    /// The number of nodes whose latest responses the group keeps, to deduplicate retries.
     pub sessions: u64,
-    /// Open reservations.
+    /// The number of open reservations.
     pub reservations: u64,
-    /// A hash of the state at `applied_index`, as 16 hexadecimal digits: every node that has counted
-    /// as many entries has the same. Absent where it was not asked for.
+    /// A hash of the state at `applied_index`, as 16 hexadecimal digits. Nodes with the same
+    /// `applied_index` have the same hash. Only with `hashes=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_hash: Option<String>,
 }
 
-/// What a node asks of the groups, since its start.
+/// A node's requests to the Raft groups since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "AskedView"))]
 pub struct GatewayView {
     /// Requests that were put into batches.
     pub calls: u64,
-    /// Batches: one entry of a log each.
+    /// Batches sent. Each is one log entry.
     pub batches: u64,
-    /// Batches that were sent again, because their leader was lost.
+    /// Batches that were sent again after a leader was lost.
     pub resent: u64,
-    /// Charges that were denied from memory, without an entry.
+    /// Charges that were denied from memory, without a log entry.
     pub denied_from_memory: u64,
-    /// Requests that no group answered in time, or that found the queue full.
+    /// Requests that timed out or found the queue full.
     pub unanswered: u64,
 }

@@ -4,43 +4,45 @@ use serde::{Deserialize, Serialize};
 
 use super::{EntryView, LimitRow, ReservationRow};
 
-/// One live counter.
+/// An active counter.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CounterRow {
-    /// Its key, as 32 hexadecimal digits.
+    /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
-    /// What it stands for, in words.
+    /// The counter's human-readable label. Labels are truncated at 256 bytes.
     pub label: String,
-    /// Its domain; absent where neither the label nor a configured domain tells it.
+    /// The domain. Null if it cannot be derived from the label or the configuration.
     pub domain: Option<String>,
-    /// The entries it counts; absent where the label was too long to keep them whole.
+    /// The descriptor entries. Null if the label is truncated.
     pub entries: Option<Vec<EntryView>>,
-    /// The configured limit that leads to it, with the numbers that decide whom it counts: those of their API
-    /// key, of their tier or of all. Absent where none does any more.
+    /// The configured limit, with the effective numbers: those of the client's newest API key, else
+    /// its tier, else the limit. Null if the limit was removed, its window changed, the caller sent
+    /// its own limit, or the label is truncated.
     pub limit: Option<LimitRow>,
-    /// Hits that count now; absent without a limit.
+    /// Hits counted now. Null without `limit`.
     pub hits: Option<u64>,
-    /// Hits left now, neither spent, held nor leased; absent without a limit.
+    /// Hits that are not spent, reserved or leased. Null without `limit`.
     pub remaining: Option<u32>,
     /// Hits that reservations hold now.
     #[serde(default)]
     pub held: u64,
-    /// The reservations that hold them: the first ten to end.
+    /// The IDs of the reservations that hold hits: the ten that expire first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reservations: Vec<String>,
-    /// Hits that are out in leases now.
+    /// Hits that leases hold now.
     #[serde(default)]
     pub leased: u64,
-    /// The part of them whose holders have stopped renewing.
+    /// Leased hits whose holders have stopped renewing.
     #[serde(default)]
     pub stranded: u64,
     /// The ten largest leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leases: Vec<LeaseRow>,
-    /// Time until nothing is spent any more; absent without a limit.
+    /// Time until the limit is fully available again. Null without `limit`.
     pub reset_after_seconds: Option<f64>,
-    /// The part of the limit that was spent after the last charge; 100 only if nothing was left.
+    /// The share of the limit that was spent as of the last charge. It is 100 only if nothing was
+    /// left.
     pub fill_percent: u8,
 }
 
@@ -48,39 +50,40 @@ pub struct CounterRow {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeaseRow {
-    /// What its holder calls itself.
+    /// The name that the holder reports.
     pub holder: String,
-    /// Hits that it held at its last renewal.
+    /// Hits that the lease held at its last renewal.
     pub hits: u64,
-    /// Hits that it has reported as spent, since it began.
+    /// Hits reported as spent since the lease began.
     pub spent: u64,
-    /// Its holder has stopped renewing: unless it comes back, its hits will count as spent.
+    /// Whether the holder has stopped renewing. Unless it resumes, the leased hits will count as
+    /// spent.
     pub silent: bool,
-    /// Time until its term ends.
+    /// Time until the lease expires.
     pub ends_after_seconds: f64,
 }
 
-/// The answer of `GET /v1/counters` and `GET /v1/counters/top`.
+/// The response of `GET /v1/counters` and `GET /v1/counters/top`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counters {
-    /// By key where they were searched, the greatest first where the top was asked for.
+    /// The counters: sorted by key for a search, highest first for `top`.
     pub counters: Vec<CounterRow>,
-    /// Where the next page starts (`after=`); absent on the last one.
+    /// The value of `after` for the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
 
-/// The answer of `DELETE /v1/counters/KEY`.
+/// The response of `DELETE /v1/counters/KEY`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CounterReset"))]
 pub struct Reset {
-    /// The counter as it was.
+    /// The counter before the reset.
     pub reset: CounterRow,
-    /// Nothing was forgotten: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-    /// Reservations that were released with it, or would be.
+    /// The reservations released by `release=true`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub released: Vec<ReservationRow>,
 }

@@ -8,73 +8,73 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKey"))]
 pub struct KeyRow {
-    /// Its public name: the ten digits before the last `_` of its text.
+    /// The public ID. In a generated key, it is the ten characters before the last `_`.
     pub id: String,
-    /// What operators call it; may be empty.
+    /// A name for operators. May be empty.
     pub name: String,
-    /// The application or customer that it is for.
+    /// The application or customer that owns the key.
     pub client: String,
-    /// The user, if it belongs to one.
+    /// The user, if the key belongs to one.
     pub user: Option<String>,
-    /// What decides how much the client may.
+    /// The tier, which selects the client's limits.
     pub tier: Option<String>,
     /// Roles for policies.
     pub roles: Vec<String>,
-    /// What it was given for.
+    /// The key's scopes.
     pub scopes: Vec<String>,
-    /// Numbers of its own, by the limit's name: `{"plan": "500/m"}`.
+    /// Rates that override named limits for this key, such as `{"plan": "500/m"}`.
     pub limits: BTreeMap<String, String>,
     /// `active`, `suspended` or `revoked`.
     pub status: String,
-    /// When it was made.
+    /// The creation time.
     pub created_at: String,
-    /// When it ends; absent for never.
+    /// The expiry time. Null if the key never expires.
     pub expires_at: Option<String>,
-    /// Whether its time is over.
+    /// Whether the key has expired.
     pub is_expired: bool,
-    /// The newest first. Two count at once while one takes the other's place.
+    /// The key's secrets, newest first. Two are valid during the overlap of a rotation.
     pub secrets: Vec<SecretRow>,
-    /// What is doubtful about it: a tier that the configuration does not have.
+    /// Warnings about the key, such as a tier that is not configured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// A secret of a key, without the secret.
+/// The metadata of an API key's secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeySecret"))]
 pub struct SecretRow {
-    /// When it came.
+    /// The creation time.
     pub created_at: String,
-    /// When it ends; absent for as long as the key counts.
+    /// The expiry time. Null if the secret is valid as long as the key is.
     pub ends_at: Option<String>,
-    /// It was made elsewhere.
+    /// Whether the secret was imported.
     pub is_imported: bool,
 }
 
-/// The answer of `GET /v1/keys`.
+/// The response of `GET /v1/keys`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeys"))]
 pub struct Keys {
-    /// In the order of their IDs.
+    /// The keys, sorted by ID.
     pub keys: Vec<KeyRow>,
-    /// Where the next page starts (`after=`); absent on the last one.
+    /// The value of `after` for the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// Keys end with this node: nothing keeps them.
+    /// Whether keys are kept in memory only, and lost on shutdown.
     pub end_with_node: bool,
 }
 
-/// The answer of `POST /v1/keys` and `POST /v1/keys/ID/rotate`.
+/// The response of `POST /v1/keys` and `POST /v1/keys/ID/rotate`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeyIssued"))]
 pub struct KeyIssued {
-    /// The key.
+    /// The key's metadata.
     pub issued: KeyRow,
-    /// What its owner shows. It is never told again; absent where nothing was made.
+    /// The secret key that the client sends. It is returned only this once. Null in a dry run.
     pub key: Option<String>,
-    /// It ends with this node: nothing keeps it.
+    /// Whether the key is kept in memory only, and lost on shutdown.
     pub end_with_node: bool,
-    /// Nothing was made: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
@@ -86,106 +86,107 @@ impl std::fmt::Debug for KeyIssued {
     }
 }
 
-/// The answer of `PATCH /v1/keys/ID` and `DELETE /v1/keys/ID`.
+/// The response of `PATCH /v1/keys/ID` and `DELETE /v1/keys/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeyChanged"))]
 pub struct KeyChanged {
-    /// The key as it was.
+    /// The key before the change.
     pub before: KeyRow,
-    /// The key as it is; absent where it was forgotten.
+    /// The key after the change. Null if it was deleted.
     pub after: Option<KeyRow>,
-    /// Nothing was changed: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
 
-/// The answer of `POST /v1/keys/import`.
+/// The response of `POST /v1/keys/import`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ApiKeysImported"))]
 pub struct KeysImported {
-    /// Keys that are new here.
+    /// The number of new keys.
     pub imported: usize,
-    /// Keys that were here already, and stay as they were.
+    /// The number of keys that already existed. They are not changed.
     pub known: usize,
-    /// What is doubtful about them: tiers that the configuration does not have.
+    /// Warnings about the keys, such as tiers that are not configured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Nothing was made: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
 
-/// Tokens that do not count any more: one, or all of a user that were issued before a moment.
+/// A revocation of one JWT, or of all JWTs of a user that were issued before a given time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Revocation"))]
 pub struct RevocationRow {
-    /// Its name: 64 hexadecimal digits.
+    /// The revocation's ID, as 64 hexadecimal digits.
     pub id: String,
-    /// Whose tokens (`iss`).
+    /// The issuer (`iss`).
     pub issuer: String,
-    /// One token (`jti`).
+    /// The `jti` of the revoked JWT.
     pub token: Option<String>,
-    /// All tokens of this `sub`.
+    /// The `sub` whose JWTs are revoked.
     pub user: Option<String>,
-    /// The first moment whose tokens count again; goes with `user`.
+    /// JWTs issued before this time are revoked. Only with `user`.
     pub issued_before: Option<String>,
-    /// When it was revoked.
+    /// The time of the revocation.
     pub created_at: String,
-    /// From then on no such token is left; absent for never.
+    /// The time the revocation expires. Null if it never expires.
     pub ends_at: Option<String>,
 }
 
-/// The answer of `GET /v1/revocations`.
+/// The response of `GET /v1/revocations`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Revocations {
-    /// In no particular order.
+    /// The revocations, in no particular order.
     pub revocations: Vec<RevocationRow>,
-    /// There are more than are shown.
+    /// Whether more revocations match than were returned.
     pub is_cut: bool,
 }
 
-/// The answer of `POST /v1/revocations` and `DELETE /v1/revocations/ID`.
+/// The response of `POST /v1/revocations` and `DELETE /v1/revocations/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RevocationChanged {
-    /// What counts no more; or, where it was taken away, counts again.
+    /// The revocation that was created or deleted.
     pub revocation: RevocationRow,
-    /// Nothing was changed: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
 
-/// The answer of `GET /v1/usage`: what somebody has spent, and what is left.
+/// The response of `GET /v1/usage`: the spent and remaining hits of a client or user.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Usage {
-    /// The client, or else the user; neither where all were asked for.
+    /// The client, if the query names one.
     pub client: Option<String>,
-    /// The user.
+    /// The user, if the query names one.
     pub user: Option<String>,
-    /// The tier whose numbers are shown.
+    /// The tier whose numbers are used.
     pub tier: Option<String>,
-    /// One row for each named limit that counts them, and for each of its counters.
+    /// One row for each counter of each named limit that counts by this client or user.
     pub limits: Vec<UsageRow>,
 }
 
-/// What is spent of one limit.
+/// The usage of one limit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UsageRow {
     /// The limit's name.
     pub limit: String,
-    /// What the counter is of beside the client or user: `route=orders`; empty for nothing else.
+    /// The counter's entries other than the queried client or user, such as `route=orders`. May be
+    /// empty.
     pub of: String,
-    /// Hits allowed in each window.
+    /// Hits allowed per window.
     pub number: u32,
     /// The window's length.
     pub window_seconds: f64,
-    /// Hits that count now.
+    /// Hits counted now.
     pub hits: u64,
-    /// Hits that are left now.
+    /// Hits left now.
     pub remaining: u32,
-    /// Time until nothing is spent any more.
+    /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
 }

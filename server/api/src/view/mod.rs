@@ -38,47 +38,49 @@ pub use self::traffic::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LimitRow {
-    /// The domain it stands in.
+    /// The limit's domain.
     pub domain: String,
-    /// Where it stands: `domain.key_value.key`.
+    /// The limit's position in the configuration, such as `domain.key_value.key`.
     pub path: String,
-    /// Its name, by which answers tell it and other limits replace it.
+    /// The name used in responses and in `replaces` of other limits.
     pub name: Option<String>,
-    /// `fixed_window`, `sliding_window` or `token_bucket`; absent where it is unlimited.
+    /// `fixed_window`, `sliding_window` or `token_bucket`. Null if unlimited.
     pub algorithm: Option<String>,
-    /// Hits in each window; absent where it is unlimited.
+    /// Hits allowed per window. Null if unlimited.
     pub limit: Option<u32>,
     /// The window's length.
     pub window_seconds: Option<f64>,
-    /// The protocol's name of the window in lower case, such as `minute`; absent where it has none.
+    /// The window as a unit of Envoy's protocol in lower case, such as `minute`. Null if no unit
+    /// matches.
     pub unit: Option<String>,
-    /// Hits that can pass at once.
+    /// Hits allowed at once.
     pub burst: Option<u32>,
-    /// The longest wait of a client that comes back too early; absent where no wait grows.
+    /// The longest penalty for a client that retries too early. Null without a penalty.
     pub penalty_max_seconds: Option<f64>,
-    /// Computed and shown, not enforced.
+    /// Whether the limit is in shadow mode: counted and reported, but not enforced.
     pub shadow: bool,
-    /// Denies only together with every other quota limit of its request.
+    /// Whether the limit denies a request only if all quota limits of the request are exceeded.
     pub quota_mode: bool,
-    /// Lets everything pass, uncounted.
+    /// Whether the rule allows every request without counting it.
     pub unlimited: bool,
     /// The named limit whose counters it shares.
     pub named: Option<String>,
-    /// While a cluster cannot agree: `error`, `deny`, `allow` or `local`. Absent where unlimited.
+    /// The behavior while the cluster is unavailable: `error`, `deny`, `allow` or `local`. Null if
+    /// unlimited.
     pub on_unavailable: Option<String>,
-    /// Where its hits are decided: `exact`, `leased` or `auto`. Absent where it is unlimited.
+    /// The decision mode: `exact`, `leased` or `auto`. Absent if unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
-    /// What a counter begins with after a start with empty ones: `fresh` or `spent`. Absent where
-    /// unlimited.
+    /// The initial state of counters after a start with an empty counter store: `fresh` or `spent`.
+    /// Null if unlimited.
     pub cold_start: Option<String>,
 }
 
-/// The answer of `GET /v1/limits`.
+/// The response of `GET /v1/limits`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Limits {
-    /// By domain, then in the order of the files.
+    /// The limits, sorted by domain and then in file order.
     pub limits: Vec<LimitRow>,
 }
 
@@ -98,62 +100,62 @@ impl From<tollgate_core::descriptor::Entry<'_>> for EntryView {
     }
 }
 
-/// The answer of `POST /v1/explain`.
+/// The response of `POST /v1/explain`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explained {
-    /// The domain that was asked in.
+    /// The request's domain.
     pub domain: String,
-    /// Whether any rule is configured in it; a request in an unknown domain passes.
+    /// Whether the domain has any rules. A request in an unknown domain is allowed.
     pub domain_known: bool,
-    /// The domain charges all limits of a request or none.
+    /// Whether the domain charges either all limits of a request or none.
     pub atomic: bool,
-    /// What the request would be told: `OK` or `OVER_LIMIT`.
+    /// The overall code that the request would receive: `OK` or `OVER_LIMIT`.
     pub overall: String,
-    /// It passes only because the node enforces nothing.
+    /// Whether the request is allowed only because the node is in shadow mode.
     pub shadowed: bool,
-    /// One for each descriptor, in the request's order.
+    /// One result for each descriptor, in request order.
     pub descriptors: Vec<ExplainedDescriptor>,
 }
 
-/// What one descriptor meets and would be told.
+/// The matching rules and the result for one descriptor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedDescriptor {
-    /// What was asked.
+    /// The descriptor's entries.
     pub entries: Vec<EntryView>,
-    /// What it would spend; negative where it gives hits back.
+    /// The hits that it would spend. Negative for a refund.
     pub hits: i64,
-    /// The rules on the way, outermost first.
+    /// The matching rules, outermost first.
     pub way: Vec<Step>,
-    /// Why no limit was met; absent where one was.
+    /// The reason no limit matched. Null if one matched.
     pub unmatched: Option<String>,
     /// `counted`, `unmatched`, `unlimited` or `replaced`.
     pub outcome: String,
-    /// What it would be told: `OK` or `OVER_LIMIT`.
+    /// The code that it would receive: `OK` or `OVER_LIMIT`.
     pub code: String,
-    /// Hits that would be left; absent where nothing is counted.
+    /// Hits that would be left. Null if nothing is counted.
     pub remaining: Option<u32>,
-    /// Time until its limit is whole again, or until the same request would pass.
+    /// Time until the limit is fully available again, or until a denied request would be allowed.
     pub reset_after_seconds: Option<f64>,
-    /// Denies only together with every other quota descriptor.
+    /// Whether this descriptor denies the request only if all quota descriptors are over their
+    /// limits.
     pub quota_mode: bool,
-    /// The counters behind it, as they are now.
+    /// The current state of its counters.
     pub counters: Vec<ExplainedCounter>,
 }
 
-/// One rule that a descriptor passes.
+/// One rule that a descriptor matches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Step {
-    /// The entry that led to it.
+    /// The entry that matched the rule.
     pub entry: EntryView,
-    /// What the rule is found by: `key`, or `key_value`.
+    /// The rule, written as `key` or `key_value`.
     pub rule: String,
-    /// `value`: key and value are the rule's; `pattern`: they fit its wildcard; `key`: the rule
-    /// takes every value.
+    /// The kind of match: `value` (exact key and value), `pattern` (wildcard) or `key` (any value).
     pub by: String,
-    /// All values that fit share one counter.
+    /// Whether all matching values share one counter.
     pub shared: bool,
 }
 
@@ -161,69 +163,70 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainedCounter {
-    /// Its key, as 32 hexadecimal digits.
+    /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
-    /// The limit; absent where the caller brought its own.
+    /// The configured limit. Null if the caller sent an override.
     pub limit: Option<LimitRow>,
-    /// The limit's number.
+    /// Hits allowed per window.
     pub number: u32,
-    /// Hits that count now.
+    /// Hits counted now.
     pub hits: u64,
     /// Hits left now.
     pub remaining: u32,
-    /// Time until nothing is spent any more.
+    /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
 }
 
-/// The answer of `GET /v1/status`.
+/// The response of `GET /v1/status`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status {
     /// The running version.
     pub version: String,
-    /// The process.
+    /// The process ID.
     pub pid: u32,
-    /// Time since the start.
+    /// Time since the process started.
     pub uptime_seconds: f64,
-    /// Whether it takes traffic.
+    /// Whether the node accepts traffic.
     pub ready: bool,
-    /// Whether it finishes what is in flight and takes nothing new.
+    /// Whether the node is draining before it shuts down.
     pub draining: bool,
-    /// What keeps its cluster from deciding, or from reaching its members, and what helps, in sentences.
+    /// Messages that describe why the cluster cannot decide or members are unreachable, with
+    /// remedies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<String>,
-    /// Where it listens.
+    /// The node's listeners.
     pub listeners: Vec<ListenerView>,
-    /// What it decides by.
+    /// The state of the configuration.
     pub config: ConfigView,
-    /// Routes of which an edge apart has a version that this node does not know, as far as a request came on
-    /// them in the last 10 minutes.
+    /// Routes for which a standalone edge used a version unknown to this node in the last 10
+    /// minutes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub route_mismatches: Vec<RouteMismatchView>,
-    /// Services of this node's edge that fail: of some servers, or on a route.
+    /// Upstreams of this node's edge that have ejected endpoints or a tripped route breaker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failing_services: Vec<ServiceView>,
-    /// Edges that stand apart, and hear of this node how rollouts stand.
+    /// Standalone edges that receive rollout state from this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeView>,
-    /// The nodes that it calls, if it is an agent. Its own ledger is empty then.
+    /// The nodes that this process calls, if it is an agent. An agent's own counter store is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agent_nodes: Vec<String>,
-    /// What it counts.
+    /// The state of the counter store.
     pub ledger: LedgerView,
 }
 
-/// A route of which an edge apart has another version.
+/// A route that a standalone edge has in a different version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RouteMismatchView {
-    /// The edge: its host's name.
+    /// The edge's host name.
     pub edge: String,
-    /// The route's id.
+    /// The route's ID.
     pub route: String,
-    /// Requests on it.
+    /// The number of affected requests.
     pub requests: u64,
-    /// When the last one came.
+    /// The time of the last affected request.
     pub last_at: String,
 }
 
@@ -231,16 +234,17 @@ pub struct RouteMismatchView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ListenerView {
-    /// `decide`, `http`, `edge`, `admin` or `admin_socket`; further addresses of the edge are `edge_2` and so on.
+    /// `decide`, `http`, `edge`, `admin` or `admin_socket`. Further addresses of the edge are
+    /// `edge_2` and so on.
     pub name: String,
     /// Its address, or the socket's path.
     pub address: String,
     /// Open connections, as of the last second.
     pub connections: usize,
-    /// Connections that may be open; more are closed on arrival.
+    /// The maximum number of open connections. Further connections are closed on arrival.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections_max: Option<usize>,
-    /// Its certificate; absent where it speaks in the clear.
+    /// The listener's certificate. Absent for a plaintext listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsView>,
 }
@@ -249,11 +253,11 @@ pub struct ListenerView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TlsView {
-    /// When the served one ends.
+    /// The expiry time of the certificate in use.
     pub not_after: String,
-    /// Whether it has ended.
+    /// Whether that certificate has expired.
     pub is_expired: bool,
-    /// Why what stands in the files is not served; absent where it is.
+    /// The reason the current certificate files were rejected. Absent if they are in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
 }
@@ -262,62 +266,62 @@ pub struct TlsView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigView {
-    /// Where it comes from.
+    /// The source of the configuration.
     pub source: String,
-    /// The hash of what decides, as 16 hexadecimal digits.
+    /// The hash of the active configuration, as 16 hexadecimal digits.
     pub hash: String,
-    /// When that was taken over; absent where no content was right yet.
+    /// The time the active configuration was loaded. Null if no valid one has been loaded yet.
     pub loaded_at: Option<String>,
-    /// Contents taken over, the first one included.
+    /// The number of successful loads, including the first.
     pub loads_ok: u64,
-    /// Contents refused.
+    /// The number of rejected loads.
     pub loads_failed: u64,
-    /// When the newest content was refused; absent where it decides.
+    /// The time the latest configuration was rejected. Null if it is active.
     pub failed_at: Option<String>,
-    /// Why.
+    /// The reason the latest configuration was rejected.
     pub failure: Option<String>,
-    /// Domains.
+    /// The number of domains.
     pub domains: usize,
-    /// Limits.
+    /// The number of limits.
     pub limits: usize,
-    /// The connection to the server that the limits come from; absent without one.
+    /// The connection to the xDS server that supplies the limits. Absent without xDS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<ServerView>,
 }
 
-/// The connection to the server that the limits come from.
+/// The connection to the xDS server that supplies the limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerView {
-    /// Whether there is one.
+    /// Whether the node is connected.
     pub connected: bool,
-    /// Since when it is so; absent before the first try has ended.
+    /// The time `connected` last changed. Absent until the first attempt has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Why the newest try or connection failed; absent while there is a connection.
+    /// The reason the latest attempt or connection failed. Absent while connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
-/// The state of the ledger.
+/// The state of the counter store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LedgerView {
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
-    /// Keys that it may hold.
+    /// The maximum number of keys.
     pub keys_max: usize,
-    /// Bytes that the keys account for.
+    /// The memory accounted to the keys.
     pub bytes: usize,
-    /// Bytes that they may.
+    /// The maximum memory for keys.
     pub bytes_max: usize,
-    /// Counters freed after they had ended.
+    /// Counters freed after they expired.
     pub expired: u64,
-    /// Counters given up while they still counted.
+    /// Active counters that were evicted.
     pub evicted: u64,
-    /// Counters given up although their limit was spent.
+    /// Counters that were evicted while their limit was exhausted.
     pub evicted_over_limit: u64,
-    /// Operations refused because nobody could leave.
+    /// Operations rejected because the store was full and no counter could be evicted.
     pub refused: u64,
 }
 

@@ -6,51 +6,51 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationRow {
-    /// Its name, as its caller was told it: 32 hexadecimal digits.
+    /// The ID that the caller received, as 32 hexadecimal digits.
     pub id: String,
-    /// When it ends by itself, from now.
+    /// Time until the reservation expires.
     pub ends_after_seconds: f64,
-    /// The address of its caller, if that showed no credentials and asked the node that answers; of
-    /// IPv6 its network.
+    /// The caller's IP address (for IPv6, its /64). Present only if the caller had no credentials
+    /// and called the responding node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// What it holds of each counter.
+    /// The hits held on each counter.
     pub holds: Vec<HoldRow>,
 }
 
-/// What a reservation holds of one counter.
+/// The hits that a reservation holds on one counter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HoldRow {
     /// The counter's key, as 32 hexadecimal digits.
     pub key: String,
-    /// What the counter stands for, in words.
+    /// The counter's human-readable label.
     pub label: String,
-    /// Hits that nobody else gets.
+    /// The held hits, which other requests cannot use.
     pub hits: u64,
 }
 
-/// The answer of `GET /v1/reservations`.
+/// The response of `GET /v1/reservations`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reservations {
-    /// By ID.
+    /// The reservations, sorted by ID.
     pub reservations: Vec<ReservationRow>,
-    /// Where the next page starts (`after=`); absent on the last one.
+    /// The value of `after` for the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
 
-/// The answer of `POST /v1/reservations/release`.
+/// The response of `POST /v1/reservations/release`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationsReleased {
-    /// The reservations as they were.
+    /// The reservations before their release.
     pub released: Vec<ReservationRow>,
-    /// Nothing was released: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-    /// More fit than one call releases: ask again.
+    /// Whether more reservations match than one call releases. If so, repeat the call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
 }

@@ -2,59 +2,60 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The answer of `GET /v1/whoami`.
+/// The response of `GET /v1/whoami`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Whoami {
-    /// By what the caller is known: `socket:UID`, `token:ID:NAME` or `certificate:NAME`.
+    /// The caller's identity, such as `socket:UID`, `token:ID:NAME` or `certificate:NAME`.
     pub who: String,
     /// `viewer`, `operator` or `admin`.
     pub role: Option<String>,
-    /// What it may do on the decision API beside asking for decisions.
+    /// The caller's permissions on the decision API.
     pub permissions: Vec<String>,
 }
 
-/// A token without its secret.
+/// An admin token, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenRow {
-    /// Its public part; empty in a dry run that makes none.
+    /// The token's public ID. Empty in a dry run of its creation.
     pub id: String,
-    /// What whoever made it called it.
+    /// The name given at creation.
     pub name: String,
-    /// `viewer`, `operator` or `admin`; absent for a caller of the decision API.
+    /// `viewer`, `operator` or `admin`. Null for a caller of the decision API.
     pub role: Option<String>,
-    /// Permissions beside those of the role.
+    /// Permissions in addition to those of the role.
     pub permissions: Vec<String>,
-    /// When it was made.
+    /// The creation time.
     pub created_at: String,
-    /// From when on it is refused; absent where it never is.
+    /// The expiry time. Null if the token never expires.
     pub expires_at: Option<String>,
-    /// Whether it is refused now.
+    /// Whether the token has expired.
     pub is_expired: bool,
 }
 
-/// The answer of `GET /v1/tokens`.
+/// The response of `GET /v1/tokens`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Tokens {
-    /// The oldest first.
+    /// The tokens, oldest first.
     pub tokens: Vec<TokenRow>,
-    /// They are kept in memory only.
+    /// Whether tokens are kept in memory only, and lost on shutdown.
     pub end_with_node: bool,
 }
 
-/// The answer of `POST /v1/tokens`.
+/// The response of `POST /v1/tokens`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenCreated {
-    /// The token as it is listed from now on.
+    /// The token's metadata.
     pub made: TokenRow,
-    /// The token itself, which is shown here and never again; absent in a dry run.
+    /// The secret token. It is returned only this once. Null in a dry run.
     pub token: Option<String>,
-    /// It is kept in memory only: without `listeners.admin.tokens_file` it ends with the node.
+    /// Whether the token is kept in memory only, and lost on shutdown. Set
+    /// `listeners.admin.tokens_file` to keep tokens.
     pub end_with_node: bool,
-    /// Nothing was made: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
@@ -66,13 +67,13 @@ impl std::fmt::Debug for TokenCreated {
     }
 }
 
-/// The answer of `DELETE /v1/tokens/ID`.
+/// The response of `DELETE /v1/tokens/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Revoked {
-    /// The token as it was.
+    /// The token before it was revoked.
     pub revoked: TokenRow,
-    /// Nothing was revoked: this is what would be.
+    /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }

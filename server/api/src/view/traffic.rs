@@ -6,138 +6,141 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RolloutRow {
-    /// Its name.
+    /// The rollout's name.
     pub name: String,
-    /// The service that answered before.
+    /// The upstream of the old version.
     pub from: String,
-    /// That of the new version.
+    /// The upstream of the new version.
     pub to: String,
-    /// `idle` (nobody has started it), `progressing`, `paused`, `promoted` or `rolled_back`.
+    /// `idle` (not started), `progressing`, `paused`, `promoted` or `rolled_back`.
     pub phase: String,
-    /// What the new version gets.
+    /// The share of requests that the new version receives.
     pub weight_percent: f64,
-    /// What it gets step by step.
+    /// The new version's share at each step, in percent.
     pub steps: Vec<f64>,
-    /// How long a step takes, if nothing is wrong.
+    /// The duration of a step while the new version is healthy.
     pub interval_seconds: f64,
-    /// Requests of the new version without which nothing is said of it.
+    /// The minimum number of requests to the new version before it is evaluated.
     pub requests_min: u64,
-    /// Verdicts are logged, and change nothing.
+    /// Whether the results of the analysis are only logged, not applied.
     pub dry_run: bool,
-    /// Why it stands there.
+    /// The reason for the current state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Whether the configuration of this node still has it so.
+    /// Whether the rollout still matches this node's configuration.
     pub configured: bool,
-    /// Grows with each change.
+    /// Increases with each change.
     pub epoch: u64,
-    /// When it began.
+    /// The time the rollout started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<String>,
-    /// When it changed last, also by the end of an interval.
+    /// The time of the last change, or of the end of the last interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<String>,
-    /// What the old version did since then.
+    /// The old version's statistics since `changed_at`.
     pub stable: VersionView,
-    /// What the new one did.
+    /// The new version's statistics since `changed_at`.
     pub canary: VersionView,
 }
 
-/// What a version did.
+/// The request statistics of one version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VersionView {
-    /// Requests that have ended.
+    /// Completed requests.
     pub requests: u64,
-    /// Those of them that failed, or ended in an error of the service.
+    /// Completed requests that failed or received an error from the upstream.
     pub errors: u64,
-    /// The time until an answer began that half of them stayed below; absent without answers.
+    /// The median time until the response began. Absent without responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_ms: Option<f64>,
-    /// The same of 99 of 100.
+    /// The 99th percentile of the time until the response began. Absent without responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p99_ms: Option<f64>,
 }
 
-/// The answer of `GET /v1/rollouts`.
+/// The response of `GET /v1/rollouts`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rollouts {
-    /// Those of the configuration and those that have begun, by name.
+    /// All configured or started rollouts, sorted by name.
     pub rollouts: Vec<RolloutRow>,
 }
 
-/// The answer of `POST /v1/rollouts/NAME`.
+/// The response of `POST /v1/rollouts/NAME`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RolloutChanged {
-    /// As it is now, or would be.
+    /// The rollout after the change.
     pub rollout: RolloutRow,
-    /// Nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
 }
 
-/// A service of the edge of which some servers get no requests.
+/// An upstream that has ejected endpoints or a tripped route breaker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServiceView {
-    /// One of `upstreams`.
+    /// The upstream's name in `upstreams`.
     pub name: String,
-    /// The route whose breaker is not closed; absent where it is about servers.
+    /// The route whose circuit breaker is not closed. Absent if the row is about endpoints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<String>,
-    /// Its state, `open` or `half_open`.
+    /// The state of that circuit breaker: `open` or `half_open`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breaker: Option<String>,
-    /// How many servers it has.
+    /// The number of endpoints.
     pub servers: usize,
-    /// Those that get none, or one to see whether they are well again.
+    /// The ejected endpoints. They receive no requests except recovery probes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub out: Vec<ServerOutView>,
-    /// Whether these get requests all the same: fewer than half of the servers are left, and no `breaker` is set.
+    /// Whether ejected endpoints receive requests anyway. This happens if fewer than half of the
+    /// endpoints are left and no `breaker` is set.
     pub panic: bool,
 }
 
-/// A server that gets no requests.
+/// An ejected endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerOutView {
-    /// Its address.
+    /// The endpoint's address.
     pub endpoint: String,
-    /// `open` or `half_open`, as its breaker is; `down`, if checks say so.
+    /// The circuit breaker's state (`open` or `half_open`), or `down` if health checks fail.
     pub state: String,
-    /// How often it got none for a while.
+    /// The number of times it was ejected.
     pub openings: u64,
 }
 
-/// An edge that stands apart, and hears of this node how rollouts stand.
+/// A standalone edge that receives rollout state from this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EdgeView {
-    /// Its host's name.
+    /// The edge's host name.
     pub name: String,
-    /// Its version.
+    /// The edge's Tollgate version.
     pub version: String,
-    /// Since when it has this stream.
+    /// The time its stream opened.
     pub since: String,
 }
 
-/// The service that a request would get.
+/// The upstream that would receive a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChosenView {
-    /// One of `upstreams`.
+    /// The upstream's name in `upstreams`.
     pub service: String,
-    /// `only`, `first` (it fits the expression), `weight`, or `drawn`: anew for each request.
+    /// The selection method: `only`, `first` (its expression matches), `weight`, or `drawn` (at
+    /// random for each request).
     pub by: String,
-    /// The rollout that says so.
+    /// The rollout that determines the selection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<String>,
-    /// How many servers it has, and how many of them get requests.
+    /// The number of endpoints.
     pub servers: usize,
-    /// Those of them that get requests.
+    /// The number of endpoints that receive requests.
     pub servers_well: usize,
-    /// The breaker of the route: `closed`, `half_open` or `open`; absent where it has none.
+    /// The state of the route's circuit breaker: `closed`, `half_open` or `open`. Absent without a
+    /// breaker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breaker: Option<String>,
 }

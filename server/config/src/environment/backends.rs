@@ -1,20 +1,24 @@
-//! The storage backend variables of envoyproxy/ratelimit.
+//! The storage and statistics backend variables of envoyproxy/ratelimit.
 
-use super::variables::Effect::{self, Ignored};
+use super::variables::Effect::{self, Honoured, Ignored};
 use super::variables::{Variable, variable};
 
 const NO_REDIS: Effect = Ignored("there is no Redis");
 const NO_MEMCACHED: Effect = Ignored("there is no Memcached");
 
 pub(super) const BACKENDS: &[Variable] = &[
-    variable("BACKEND_TYPE", "redis", Ignored("counters live in the memory of the process")),
-    variable("EXPIRATION_JITTER_MAX_SECONDS", "300", Ignored("counters end with their window")),
-    variable("LOCAL_CACHE_SIZE_IN_BYTES", "0", Ignored("every counter is local")),
-    variable("CACHE_KEY_PREFIX", "", Ignored("nobody else shares the counters")),
+    variable("BACKEND_TYPE", "redis", Ignored("counters are kept in the node's memory")),
+    variable("EXPIRATION_JITTER_MAX_SECONDS", "300", Ignored("counters expire with their window")),
+    variable("LOCAL_CACHE_SIZE_IN_BYTES", "0", Ignored("all counters are already local")),
+    variable(
+        "CACHE_KEY_PREFIX",
+        "",
+        Ignored("the counter store is not shared with other services"),
+    ),
     variable(
         "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
         "false",
-        Ignored("the algorithm says what a refused hit counts"),
+        Ignored("the limit's algorithm determines whether denied hits are counted"),
     ),
     variable("REDIS_SOCKET_TYPE", "unix", NO_REDIS),
     variable("REDIS_TYPE", "SINGLE", NO_REDIS),
@@ -60,4 +64,87 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable("MEMCACHE_TLS_CLIENT_KEY", "", NO_MEMCACHED),
     variable("MEMCACHE_TLS_CACERT", "", NO_MEMCACHED),
     variable("MEMCACHE_TLS_SKIP_HOSTNAME_VERIFICATION", "false", NO_MEMCACHED),
+];
+
+pub(super) const STATISTICS: &[Variable] = &[
+    variable(
+        "USE_STATSD",
+        "true",
+        Honoured(
+            "sends statistics to a statsd server; default here: true unless USE_DOG_STATSD or \
+             USE_PROMETHEUS is true",
+        ),
+    ),
+    variable(
+        "STATSD_HOST",
+        "localhost",
+        Honoured("host name or address of the statsd or dogstatsd server"),
+    ),
+    variable("STATSD_PORT", "8125", Honoured("port of the statsd or dogstatsd server")),
+    variable("STATSD_PROTOCOL", "tcp", Honoured("tcp or udp; dogstatsd always uses udp")),
+    variable(
+        "STATS_FLUSH_INTERVAL",
+        "10s",
+        Honoured("time between statsd flushes, from 100ms to 1h"),
+    ),
+    variable(
+        "EXTRA_TAGS",
+        "",
+        Honoured("tags added to every statsd metric, as comma-separated `key:value` pairs"),
+    ),
+    variable(
+        "USE_DOG_STATSD",
+        "false",
+        Honoured("sends statistics to a dogstatsd server; an error if USE_STATSD is set to true"),
+    ),
+    variable(
+        "USE_DOG_STATSD_MOGRIFIERS",
+        "",
+        Honoured(
+            "names of rewrite rules, each defined by `DOG_STATSD_MOGRIFIER_<name>_PATTERN`, \
+             `_NAME` and `_TAGS`",
+        ),
+    ),
+    variable(
+        "DISABLE_STATS",
+        "false",
+        Honoured(
+            "disables statsd and the Prometheus listener; /metrics on the admin listener stays \
+             available",
+        ),
+    ),
+    variable(
+        "USE_PROMETHEUS",
+        "false",
+        Honoured(
+            "enables a Prometheus listener with the metrics of envoyproxy/ratelimit and \
+             Tollgate; can be combined with statsd",
+        ),
+    ),
+    variable(
+        "PROMETHEUS_ADDR",
+        ":9090",
+        Honoured("address of the Prometheus listener, as HOST:PORT or :PORT"),
+    ),
+    variable(
+        "PROMETHEUS_PATH",
+        "/metrics",
+        Honoured("path of the metrics on the Prometheus listener"),
+    ),
+    variable(
+        "PROMETHEUS_MAPPER_YAML",
+        "",
+        Honoured(
+            "mapper file; only its response-time `scale` is read: 0.001 for seconds, none for \
+             milliseconds",
+        ),
+    ),
+    variable(
+        "PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS",
+        "false",
+        Honoured(
+            "reports ratelimit_service_response_time_seconds in milliseconds; \
+             PROMETHEUS_MAPPER_YAML takes precedence",
+        ),
+    ),
 ];

@@ -63,25 +63,45 @@ fn set_variables(
 
 #[cfg(test)]
 mod tests {
+    use tollgate_testing::generated::assert_current;
+    use tollgate_testing::markdown::Page;
+
     use super::*;
 
+    const INTRODUCTION: &str = "\
+A node reads these when it [starts without a file](../migrate-from-ratelimit.md). With `--config` \
+the file wins. `tollgate check --env` prints each variable's value and effect, and every error.
+
+Booleans and durations use Go's syntax, such as `true`, `1` and `1h30m`. An empty boolean or number \
+is an error. A listener's host is an IP address or `localhost`.";
+
     #[test]
-    fn variables_are_unique_and_documented() {
-        let document = include_str!("../../../../docs/environment.md");
+    fn variable_names_are_unique() {
         let names: Vec<_> = variables().map(|variable| variable.name).collect();
-        for (index, variable) in variables().enumerate() {
-            let Variable { name, default, effect } = variable;
+        for (index, name) in names.iter().enumerate() {
             assert!(!names[..index].contains(name), "{name} twice");
-            let (word, text) = match effect {
-                Effect::Honoured(text) => ("honoured", text),
-                Effect::Ignored(text) => ("ignored", text),
-            };
-            let default = if default.is_empty() { String::new() } else { format!("`{default}` ") };
-            let line = format!("| `{name}` | {default}| {word} | {text} |");
-            assert!(document.lines().any(|found| found == line), "no line {line}");
         }
-        let documented = document.lines().filter(|line| line.starts_with("| `")).count();
-        assert_eq!(documented, names.len());
+    }
+
+    #[test]
+    fn generated_file_is_current() {
+        let title = "Environment variables of envoyproxy/ratelimit";
+        let mut page = Page::new(title, "`server/config/src/environment/`");
+        page.block(INTRODUCTION);
+        for (topic, variables) in variables::TOPICS {
+            page.block(&format!("## {topic}"));
+            let rows = variables.iter().map(|Variable { name, default, effect }| {
+                let default =
+                    if default.is_empty() { String::new() } else { format!("`{default}`") };
+                let effect = match effect {
+                    Effect::Honoured(text) => (*text).to_owned(),
+                    Effect::Ignored(text) => format!("ignored: {text}"),
+                };
+                [format!("`{name}`"), default, effect]
+            });
+            page.table(["variable", "default of envoyproxy/ratelimit", "effect in Tollgate"], rows);
+        }
+        assert_current("docs/reference/environment.md", page.text());
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Every variable of envoyproxy/ratelimit, its default there, and what it does here.
 //!
-//! `docs/environment.md` shows the same to users; a test keeps the two in sync.
+//! `docs/reference/environment.md` shows the same to users; a test keeps the two in sync.
 
 use self::Effect::{Honoured, Ignored};
-use super::backends::BACKENDS;
+use super::backends::{BACKENDS, STATISTICS};
 
 /// A variable that the reference service reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +37,20 @@ impl Variable {
     }
 }
 
+/// The variables by topic.
+pub(super) const TOPICS: [(&str, &[Variable]); 7] = [
+    ("Listeners", LISTENERS),
+    ("Logs and configuration", CONFIGURATION),
+    ("Responses", RESPONSES),
+    ("xDS", XDS),
+    ("Statistics", STATISTICS),
+    ("Tracing", TRACING),
+    ("Backends", BACKENDS),
+];
+
 /// Every variable, in the order of the documentation.
 pub fn variables() -> impl Iterator<Item = &'static Variable> {
-    [LISTENERS, CONFIGURATION, RESPONSES, XDS, STATISTICS, TRACING, BACKENDS].into_iter().flatten()
+    TOPICS.into_iter().flat_map(|(_, variables)| variables)
 }
 
 /// The one with this name, if there is one.
@@ -59,76 +70,101 @@ const LISTENERS: &[Variable] = &[
     variable(
         "HOST",
         "0.0.0.0",
-        Honoured("address of the HTTP listener; every address, IPv6 too, unless set"),
+        Honoured("address of the HTTP listener; default here: all IPv4 and IPv6 addresses"),
     ),
     variable("PORT", "8080", Honoured("port of the HTTP listener")),
     variable(
         "GRPC_HOST",
         "0.0.0.0",
-        Honoured("address of the gRPC listener; every address, IPv6 too, unless set"),
+        Honoured("address of the gRPC listener; default here: all IPv4 and IPv6 addresses"),
     ),
     variable("GRPC_PORT", "8081", Honoured("port of the gRPC listener")),
     variable(
         "DEBUG_HOST",
         "0.0.0.0",
         Honoured(
-            "address of the admin listener; 127.0.0.1 unless set, as its figures take no credentials",
+            "address of the admin listener, whose metrics need no credentials; default here: \
+             127.0.0.1",
         ),
     ),
     variable("DEBUG_PORT", "6070", Honoured("port of the admin listener")),
     variable(
         "GRPC_UDS",
         "",
-        Honoured("a Unix socket, mode 0660, served instead of the gRPC listener's port"),
+        Honoured("path of a Unix socket (mode 0660) that replaces the gRPC port"),
     ),
     variable(
         "TOLLGATE_ALLOW_FROM",
         "",
         Honoured(
-            "not known there; networks whose connections the gRPC and HTTP listeners take; all unless set",
+            "only in Tollgate: networks that may connect to the gRPC and HTTP listeners; \
+             default here: all",
         ),
     ),
     variable(
         "GRPC_MAX_CONNECTION_AGE",
         "24h",
-        Honoured("a tenth more or less, by chance; then calls in flight are answered; 0: never"),
+        Honoured(
+            "age at which a gRPC connection is drained, with 10% jitter; 0 disables the limit",
+        ),
     ),
     variable(
         "GRPC_MAX_CONNECTION_AGE_GRACE",
         "1h",
-        Honoured("how long those calls may take before the connection is closed; 0: for ever"),
+        Honoured(
+            "time that calls in flight get before a draining connection is closed; 0 disables \
+             the limit",
+        ),
     ),
-    variable("GRPC_SERVER_USE_TLS", "false", Honoured("TLS on the gRPC listener")),
+    variable("GRPC_SERVER_USE_TLS", "false", Honoured("enables TLS on the gRPC listener")),
     variable(
         "GRPC_SERVER_TLS_CERT",
         "",
-        Honoured("its certificate, with GRPC_SERVER_USE_TLS; a renewed one is taken over"),
+        Honoured(
+            "certificate file of the gRPC listener, reloaded when it changes; needs \
+             GRPC_SERVER_USE_TLS",
+        ),
     ),
-    variable("GRPC_SERVER_TLS_KEY", "", Honoured("the certificate's key")),
+    variable("GRPC_SERVER_TLS_KEY", "", Honoured("private key file of the gRPC listener")),
     variable(
         "GRPC_CLIENT_TLS_CACERT",
         "",
-        Honoured("callers must show a certificate of it; an error without GRPC_SERVER_USE_TLS"),
+        Honoured(
+            "file with CAs that verify callers, who must present a certificate; an error \
+             without GRPC_SERVER_USE_TLS",
+        ),
     ),
     variable(
         "GRPC_CLIENT_TLS_SAN",
         "",
-        Honoured("a DNS name or URI that the certificate must have; not an IP address"),
+        Honoured(
+            "subject alternative name that client certificates must have: a DNS name or URI, \
+             not an IP address",
+        ),
     ),
     variable(
         "GRPC_SERVER_TLS_CA_CERT",
         "",
-        Honoured("not read there; callers' certificates must be of it, and none is let in, too"),
+        Honoured(
+            "only in Tollgate: file with CAs that verify client certificates; callers without \
+             a certificate are accepted",
+        ),
     ),
     variable(
         "TOLLGATE_RLS_CLIENT_AUTH",
         "",
-        Honoured("not known there; require or request a certificate, whichever CA is set"),
+        Honoured(
+            "only in Tollgate: `require` rejects callers without a certificate, `request` \
+             accepts them; applies to either CA variable",
+        ),
     ),
     variable(
         "TOLLGATE_DRAIN_NOTICE",
         "",
-        Honoured("not known there; how long health checks are told of the end; 5s unless set"),
+        Honoured(
+            "only in Tollgate: time for which health checks fail before shutdown; default \
+             here: 5s",
+        ),
     ),
 ];
 
@@ -136,235 +172,207 @@ const CONFIGURATION: &[Variable] = &[
     variable(
         "LOG_LEVEL",
         "WARN",
-        Honoured("panic, fatal, error, warn, info, debug or trace; info unless set"),
+        Honoured("panic, fatal, error, warn, info, debug or trace; default here: info"),
     ),
     variable("LOG_FORMAT", "text", Honoured("text or json")),
     variable(
         "CONFIG_TYPE",
         "FILE",
-        Honoured("FILE, or GRPC_XDS_SOTW: the limits come from a server, see xds.md"),
+        Honoured("source of limits: FILE for rate-limit files, or GRPC_XDS_SOTW for an xDS server"),
     ),
     variable(
         "FORCE_START_WITHOUT_INITIAL_CONFIG",
         "false",
-        Honoured("files: either way a start waits for none; xDS: unless true, health checks wait"),
+        Honoured(
+            "with xDS, true lets health checks pass before the first configuration arrives; no \
+             effect with files",
+        ),
     ),
     variable(
         "HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED",
         "false",
-        Honoured("health checks fail until the limits were right once"),
+        Honoured("health checks fail until a valid configuration has been loaded"),
     ),
     variable(
         "RUNTIME_ROOT",
         "/srv/runtime_data/current",
-        Honoured("where the folder of rate-limit files begins; may be a link that is swapped"),
+        Honoured("base directory of the rate-limit files; may be a symlink that is swapped"),
     ),
-    variable("RUNTIME_SUBDIRECTORY", "", Honoured("the folder below RUNTIME_ROOT")),
+    variable("RUNTIME_SUBDIRECTORY", "", Honoured("directory below RUNTIME_ROOT")),
     variable(
         "RUNTIME_APPDIRECTORY",
         "config",
         Honoured(
-            "the folder below that, with folders in it, and what is named so beside it: config.yaml",
+            "directory below RUNTIME_SUBDIRECTORY, read recursively; siblings that start with \
+             its name, such as config.yaml, are read too",
         ),
     ),
     variable(
         "RUNTIME_IGNOREDOTFILES",
         "false",
-        Honoured("either way files whose name begins with a dot do not count"),
+        Honoured("files whose names start with a dot are skipped with either value"),
     ),
     variable(
         "RUNTIME_WATCH_ROOT",
         "true",
         Honoured(
-            "false: what lies beside that folder does not count; either way changes are seen at once",
+            "false skips the siblings of RUNTIME_APPDIRECTORY; changes are detected with \
+             either value",
         ),
     ),
-    variable("MERGE_DOMAIN_CONFIG", "false", Honoured("files of one domain make one tree")),
+    variable(
+        "MERGE_DOMAIN_CONFIG",
+        "false",
+        Honoured("merges rate-limit files of the same domain"),
+    ),
 ];
 
 const RESPONSES: &[Variable] = &[
     variable(
         "NEAR_LIMIT_RATIO",
         "0.8",
-        Honoured("the part of a limit from which hits count as near it; above 0, at most 1"),
+        Honoured(
+            "fraction of a limit above which hits count as near the limit; above 0, at most 1",
+        ),
     ),
-    variable("SHADOW_MODE", "false", Honoured("every request passes, whatever its limits say")),
+    variable(
+        "SHADOW_MODE",
+        "false",
+        Honoured("allows every request; limits are still counted and reported"),
+    ),
     variable(
         "QUOTA_MODE",
         "false",
-        Honoured("a limit denies only together with all others that its request meets"),
+        Honoured("denies a request only if all of its limits are exceeded"),
     ),
-    variable("RESPONSE_DYNAMIC_METADATA", "false", Honoured("answers carry dynamic metadata")),
+    variable("RESPONSE_DYNAMIC_METADATA", "false", Honoured("adds dynamic metadata to responses")),
     variable(
         "LIMIT_RESPONSE_HEADERS_ENABLED",
         "false",
-        Honoured("answers carry RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset"),
+        Honoured("adds RateLimit-Limit, RateLimit-Remaining and RateLimit-Reset to responses"),
     ),
-    variable("LIMIT_LIMIT_HEADER", "RateLimit-Limit", Honoured("name of the first of them")),
+    variable(
+        "LIMIT_LIMIT_HEADER",
+        "RateLimit-Limit",
+        Honoured("name of the header that carries the limit"),
+    ),
     variable(
         "LIMIT_REMAINING_HEADER",
         "RateLimit-Remaining",
-        Honoured("name of the second of them"),
+        Honoured("name of the header that carries the remaining hits"),
     ),
-    variable("LIMIT_RESET_HEADER", "RateLimit-Reset", Honoured("name of the third of them")),
+    variable(
+        "LIMIT_RESET_HEADER",
+        "RateLimit-Reset",
+        Honoured("name of the header that carries the seconds until the reset"),
+    ),
 ];
 
 const XDS: &[Variable] = &[
     variable(
         "CONFIG_GRPC_XDS_NODE_ID",
         "default",
-        Honoured("what this node calls itself; the server chooses its limits by it"),
+        Honoured("node ID by which the xDS server selects this node's limits"),
     ),
     variable(
         "CONFIG_GRPC_XDS_NODE_METADATA",
         "",
-        Honoured("what else it says about itself: `name=value`, joined by commas"),
+        Honoured("node metadata sent to the xDS server, as comma-separated `name=value` pairs"),
     ),
     variable(
         "CONFIG_GRPC_XDS_SERVER_URL",
         "localhost:18000",
-        Honoured("`host:port` of the server; also `dns:///host:port`"),
+        Honoured("address of the xDS server, as `host:port` or `dns:///host:port`"),
     ),
     variable(
         "CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL",
         "3s",
-        Ignored("XDS_CLIENT_BACKOFF_INITIAL_INTERVAL says it"),
+        Ignored("use XDS_CLIENT_BACKOFF_INITIAL_INTERVAL instead"),
     ),
     variable(
         "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS",
         "",
-        Honoured("sent with the call, never shown: `name:value`, joined by commas"),
+        Honoured(
+            "headers sent to the xDS server, as comma-separated `name:value` pairs; never printed",
+        ),
     ),
-    variable("CONFIG_GRPC_XDS_SERVER_USE_TLS", "false", Honoured("the server is spoken to in TLS")),
+    variable("CONFIG_GRPC_XDS_SERVER_USE_TLS", "false", Honoured("enables TLS to the xDS server")),
     variable(
         "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
         "",
-        Honoured("the certificate that this node shows; read anew for each connection"),
+        Honoured("client certificate file for the xDS server, reread for each connection"),
     ),
-    variable("CONFIG_GRPC_XDS_CLIENT_TLS_KEY", "", Honoured("its key")),
+    variable(
+        "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
+        "",
+        Honoured("private key file of the xDS client certificate"),
+    ),
     variable(
         "CONFIG_GRPC_XDS_SERVER_TLS_CACERT",
         "",
-        Honoured("the authorities that may vouch for the server; the system's unless set"),
+        Honoured("file with CAs that verify the xDS server; the system's CAs if unset"),
     ),
     variable(
         "CONFIG_GRPC_XDS_SERVER_TLS_SAN",
         "",
-        Honoured(
-            "the name that the server's certificate must have; the host of its URL unless set",
-        ),
+        Honoured("name that the xDS server's certificate must have; the host of its URL if unset"),
     ),
     variable(
         "XDS_CLIENT_BACKOFF_INITIAL_INTERVAL",
         "10s",
-        Honoured("the first wait before a new connection; it doubles; 100ms unless set"),
+        Honoured(
+            "first delay before reconnecting, doubled after each failure; default here: 100ms",
+        ),
     ),
     variable(
         "XDS_CLIENT_BACKOFF_MAX_INTERVAL",
         "60s",
-        Honoured("the longest such wait; 10s unless set"),
+        Honoured("longest delay before reconnecting; default here: 10s"),
     ),
-    variable(
-        "XDS_CLIENT_BACKOFF_RANDOM_FACTOR",
-        "0.5",
-        Ignored("waits double, which this factor keeps them from"),
-    ),
+    variable("XDS_CLIENT_BACKOFF_RANDOM_FACTOR", "0.5", Ignored("the delay always doubles")),
     variable(
         "XDS_CLIENT_BACKOFF_JITTER",
         "true",
-        Honoured("a wait is anything from nothing to that"),
+        Honoured("randomizes each delay between zero and its full length"),
     ),
     variable(
         "XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES",
         "",
-        Honoured("bytes of a response; 64 MiB unless set, where the reference has 4"),
-    ),
-];
-
-const STATISTICS: &[Variable] = &[
-    variable(
-        "USE_STATSD",
-        "true",
-        Honoured(
-            "figures go to a statsd peer; unless set, only where neither USE_DOG_STATSD nor USE_PROMETHEUS is true",
-        ),
-    ),
-    variable(
-        "STATSD_HOST",
-        "localhost",
-        Honoured("the peer of statsd and dogstatsd, by name or address"),
-    ),
-    variable("STATSD_PORT", "8125", Honoured("its port")),
-    variable("STATSD_PROTOCOL", "tcp", Honoured("tcp or udp; dogstatsd is always udp")),
-    variable(
-        "STATS_FLUSH_INTERVAL",
-        "10s",
-        Honoured("the time between two flushes to that peer, from 100ms to 1h"),
-    ),
-    variable(
-        "EXTRA_TAGS",
-        "",
-        Honoured("tags of everything that goes to that peer, as key:value,key:value"),
-    ),
-    variable(
-        "USE_DOG_STATSD",
-        "false",
-        Honoured("figures go to a dogstatsd peer; an error with USE_STATSD true"),
-    ),
-    variable(
-        "USE_DOG_STATSD_MOGRIFIERS",
-        "",
-        Honoured("names of rules, each in DOG_STATSD_MOGRIFIER_NAME_PATTERN, _NAME and _TAGS"),
-    ),
-    variable(
-        "DISABLE_STATS",
-        "false",
-        Honoured("no statsd and no listener for Prometheus; /metrics stays"),
-    ),
-    variable(
-        "USE_PROMETHEUS",
-        "false",
-        Honoured(
-            "a listener with the reference's names, and those of /metrics; goes with statsd, too",
-        ),
-    ),
-    variable("PROMETHEUS_ADDR", ":9090", Honoured("its address, as HOST:PORT or :PORT")),
-    variable("PROMETHEUS_PATH", "/metrics", Honoured("the path of its page")),
-    variable(
-        "PROMETHEUS_MAPPER_YAML",
-        "",
-        Honoured("its `scale` is the unit of response times; names and labels do not change"),
-    ),
-    variable(
-        "PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS",
-        "false",
-        Honoured("ratelimit_service_response_time_seconds is in milliseconds"),
+        Honoured("maximum size of an xDS response; default here: 64 MiB instead of 4 MiB"),
     ),
 ];
 
 /// These apply with a configuration file, too.
 pub(super) const TRACING: &[Variable] = &[
-    variable("TRACING_ENABLED", "false", Honoured("true exports spans; false exports none")),
+    variable("TRACING_ENABLED", "false", Honoured("true enables span export; false disables it")),
     variable(
         "TRACING_SERVICE_NAME",
         "RateLimit",
-        Honoured("service.name; tollgate if it is not set"),
+        Honoured("resource attribute `service.name`; default here: tollgate"),
     ),
-    variable("TRACING_SERVICE_NAMESPACE", "", Honoured("service.namespace")),
-    variable("TRACING_SERVICE_INSTANCE_ID", "", Honoured("service.instance.id")),
+    variable("TRACING_SERVICE_NAMESPACE", "", Honoured("resource attribute `service.namespace`")),
+    variable(
+        "TRACING_SERVICE_INSTANCE_ID",
+        "",
+        Honoured("resource attribute `service.instance.id`"),
+    ),
     variable("TRACING_EXPORTER_PROTOCOL", "http", Honoured("http or grpc")),
     variable(
         "TRACING_SAMPLING_RATE",
         "1",
-        Honoured("the part of calls without a parent that gets a span"),
+        Honoured("fraction of calls without a parent span that are traced"),
     ),
     variable(
         "OTEL_EXPORTER_OTLP_ENDPOINT",
         "",
-        Honoured("the collector; it also turns the export on"),
+        Honoured("collector URL; setting it enables the export"),
     ),
-    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", Honoured("the same for spans alone")),
-    variable("OTEL_EXPORTER_OTLP_CERTIFICATE", "", Honoured("CAs that verify the collector")),
-    variable("OTEL_EXPORTER_OTLP_HEADERS", "", Honoured("headers of each export")),
-    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", Honoured("milliseconds that an export may take")),
+    variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "", Honoured("collector URL for spans only")),
+    variable(
+        "OTEL_EXPORTER_OTLP_CERTIFICATE",
+        "",
+        Honoured("file with CAs that verify the collector"),
+    ),
+    variable("OTEL_EXPORTER_OTLP_HEADERS", "", Honoured("headers sent with each export")),
+    variable("OTEL_EXPORTER_OTLP_TIMEOUT", "", Honoured("timeout for one export, in milliseconds")),
 ];

@@ -14,46 +14,66 @@ pub(crate) const REDIRECTS: [u64; 5] = [301, 302, 303, 307, 308];
 pub(crate) const STATUSES: Range = range(200, 599);
 pub(crate) const CORS_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Where the edge sends a route's requests.
+/// Forwarding to an upstream.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawForward {
-    /// One of `upstreams`. Required, if there is no `split`.
+    /// Name of an entry in `upstreams`. Set either this key or `split`. Default: none.
     #[serde(default)]
     pub(crate) service: String,
-    /// Several of `upstreams`, in place of `service`: `[{service: shop, weight: 95}, {service: shop-next, weight:
-    /// 5}]`. At most 16. Default: none.
+    /// Upstreams that share the route's requests by weight:
+    /// `[{service: shop, weight: 95}, {service: shop-next, weight: 5}]`. Default: none. Range: at
+    /// most 16 entries.
     #[serde(default)]
     pub(crate) split: Vec<RawVersion>,
-    /// What keeps a client with its service, where a split or a rollout has several: `user` (or the client that acts
-    /// for itself), `client` (or the user), `header:NAME`, `cookie:NAME`, `address`, or `none`, which draws for each
-    /// request. Who lacks it is known by the address. Default: `user`.
+    /// Value that keeps a client on one version in a split or rollout: `user`, `client`,
+    /// `header:NAME`, `cookie:NAME`, `address` or `none`. Default: `user`.
+    ///
+    /// `user` falls back to the client ID, and `client` to the user. Requests without the value use
+    /// the client address (IPv6 by /64). `none` picks a version at random for each request.
+    ///
+    /// The version follows from a hash of the value, so all edges agree and no cookie is set. A
+    /// client keeps its version while that version's share grows.
     #[serde(default = "sticky")]
     pub(crate) sticky: String,
-    /// A circuit breaker for this route alone, beside those of the upstream's servers. Default: none.
+    /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
+    /// defaults. Default: none.
+    ///
+    /// Responses that break off count only towards `error_percent` here.
     #[serde(default)]
     pub(crate) breaker: Option<RawBreaker>,
-    /// Who answers where the upstream gets no request. Default: none, the client gets 502 or 503.
+    /// Replaces the 502 or 503 when no endpoint can take the request. Set either `service` or
+    /// `answer`. Default: none.
+    ///
+    /// It applies if the breakers are open, `requests_max` is reached, or no endpoint accepts a
+    /// connection. It never applies to WebSocket requests, or to a request that an endpoint may
+    /// have processed.
     #[serde(default)]
     pub(crate) fallback: Option<RawFallback>,
-    /// What is asked for there: `/orders?user_id=:id` has what stood in the place of `:id`, and `*` at the
-    /// end what stood in the place of `*`. Other parameters of the query go on. Default: empty, the path
-    /// goes on as it was judged.
+    /// Path and query sent to the upstream, such as `/orders?user_id=:id`. `:NAME` and a trailing
+    /// `*` insert the parts captured by `match.path`. Default: the normalized request path.
+    ///
+    /// For example, with `match.path: /foo/*`, the value `/xyz/*` rewrites `/foo/bar` to
+    /// `/xyz/bar`. A removed prefix is sent in `X-Forwarded-Prefix`.
+    ///
+    /// A parameter must fill a whole segment or query value. The client's query parameters are
+    /// kept, except those that this key sets. A request whose new path would be ambiguous gets 400
+    /// (`target`).
     #[serde(default)]
     pub(crate) path: String,
-    /// How it is asked for there, in upper case. Default: empty, with the method of the client.
+    /// Method sent to the upstream, in upper case. Default: the client's method.
     #[serde(default)]
     pub(crate) method: String,
-    /// The host that is asked for there. Default: empty, the one that the client asked for.
+    /// `Host` header sent to the upstream. Default: the client's host.
     #[serde(default)]
     pub(crate) host: String,
-    /// Bytes of a request's body, at most; more is refused (413). Default: 10MiB. Range: 0 to 1TiB.
+    /// Maximum size of a request body. Larger requests get 413. Default: 10MiB. Range: 0 to 1TiB.
     #[serde(default = "body_bytes_max")]
     #[cfg_attr(test, schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max)))]
     pub(crate) body_bytes_max: ByteSize,
-    /// In place of the upstream's `answer_timeout`. 0s: that one. `off`: an answer may take as long as it likes,
-    /// for events and long polls. Default: 0s. Range: 0s to 10m, or `off`.
+    /// Overrides the upstream's `answer_timeout`. 0s keeps the upstream's value. `off` disables the
+    /// timeout, for long polling and event streams. Default: 0s. Range: 0s to 10m, or `off`.
     #[serde(default = "of_upstream")]
     pub(crate) answer_timeout: Timeout,
 }
@@ -70,20 +90,21 @@ const fn of_upstream() -> Timeout {
     Timeout::After(HumanDuration(Duration::ZERO))
 }
 
-/// Where clients are sent instead. What is not set stays as they asked for it.
+/// A redirect.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRedirect {
-    /// `http` or `https`. Default: empty.
+    /// Target scheme: `http` or `https`. Default: the request's scheme.
     pub(crate) scheme: String,
-    /// A host without a port. Default: empty.
+    /// Target host, without a port. Default: the request's host.
     pub(crate) host: String,
-    /// A port. Default: 0, the scheme's own if `scheme` is set. Range: 0 to 65535.
+    /// Target port. 0 keeps the request's port, or selects the standard port if `scheme` is set.
+    /// Default: 0. Range: 0 to 65535.
     pub(crate) port: u16,
-    /// A path as in `upstream.path`. Default: empty.
+    /// Target path, with the syntax of `upstream.path`. Default: the request's path.
     pub(crate) path: String,
-    /// 301, 302, 303, 307 or 308. Default: 302.
+    /// Status code: 301, 302, 303, 307 or 308. Default: 302.
     pub(crate) status: u64,
 }
 
@@ -94,15 +115,16 @@ impl Default for RawRedirect {
     }
 }
 
-/// An answer that needs no upstream.
+/// A fixed response.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawReply {
-    /// Default: 200. Range: 200 to 599.
+    /// Status code. Default: 200. Range: 200 to 599.
     #[cfg_attr(test, schemars(range(min = STATUSES.min, max = STATUSES.max)))]
     pub(crate) status: u64,
-    /// Text, or JSON if it begins so. Default: empty.
+    /// Response body. It is sent as JSON if it starts with `{` or `[`, and as text otherwise.
+    /// Default: none.
     pub(crate) body: String,
 }
 
@@ -112,38 +134,48 @@ impl Default for RawReply {
     }
 }
 
-/// Changes to headers, in this order. Values may have `{client_ip}`, `{host}`, `{method}`, `{path}`,
-/// `{request_id}`, `{route}`, `{scheme}`, and `{:NAME}` for what stood in the path.
+/// Header edits, applied in the order of the fields.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHeaderEdits {
-    /// Headers that go. Default: none.
+    /// Headers to remove. Default: none.
+    ///
+    /// No edit can name `Host`, `Content-Length`, `Trailer`, a hop-by-hop header, or a header with
+    /// `_` in its name.
     pub(crate) remove: Vec<String>,
-    /// Headers that get another name. Default: none.
+    /// Headers to rename, as `{old: new}`. Default: none.
     pub(crate) rename: BTreeMap<String, String>,
-    /// Headers that have this value and no other. Default: none.
+    /// Headers to set, replacing existing values. Default: none.
+    ///
+    /// Values can contain `{client_ip}`, `{host}`, `{method}`, `{path}` (without the query),
+    /// `{scheme}`, `{request_id}` and `{route}`. `{:NAME}` inserts a parameter of `match.path`, and
+    /// `{{` inserts `{`.
     pub(crate) set: BTreeMap<String, String>,
-    /// Headers that have this value, too. Default: none.
+    /// Headers to add, keeping existing values. Values take the same placeholders as `set`.
+    /// Default: none.
     pub(crate) add: BTreeMap<String, String>,
 }
 
-/// Who may use a route from a browser (CORS). Preflights are answered before anybody is asked who it is.
+/// A CORS policy.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCors {
-    /// Sites, as `https://shop.example`, `https://*.shop.example` or `*`. Required.
+    /// Allowed origins, such as `https://shop.example`, `https://*.shop.example` or `*`. Required.
     pub(crate) origins: Vec<String>,
-    /// Methods beside `GET`, `HEAD` and `POST`; `*` is every one. Default: none.
+    /// Allowed methods besides `GET`, `HEAD` and `POST`. `*` allows all. Default: none.
     pub(crate) methods: Vec<String>,
-    /// Headers that scripts may set; `*` is every one. Default: none.
+    /// Request headers that scripts may set. `*` allows all. Default: none.
     pub(crate) headers: Vec<String>,
-    /// Headers of answers that they may read, beside those that tell of limits. Default: none.
+    /// Response headers that scripts may read, besides `Retry-After`, `X-Request-Id` and the
+    /// rate-limit headers. Default: none.
     pub(crate) expose: Vec<String>,
-    /// Whether browsers send cookies and the like. Default: false.
+    /// Allows requests with cookies or other browser credentials. Default: false.
+    ///
+    /// Use it only with named origins: with `*`, any site could act for a signed-in user.
     pub(crate) credentials: bool,
-    /// How long they may remember the answer. Default: 10m. Range: 0s to 1d.
+    /// Time for which browsers may cache a preflight response. Default: 10m. Range: 0s to 1d.
     pub(crate) max_age: HumanDuration,
 }
 
@@ -160,15 +192,16 @@ impl Default for RawCors {
     }
 }
 
-/// Tells clients that a route goes (RFC 9745, RFC 8594).
+/// Deprecation headers of a route.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawDeprecated {
-    /// Since when it should not be used, as `2026-01-31`. Required.
+    /// Date of deprecation, such as `2026-01-31`, sent in `Deprecation` (RFC 9745). Required.
     pub(crate) since: String,
-    /// When it ends. Default: empty, nobody knows.
+    /// Date of planned removal, sent in `Sunset` (RFC 8594). The route keeps working after that
+    /// date. Default: none.
     pub(crate) sunset: String,
-    /// Where to read what to do. Default: empty.
+    /// URL with more information, sent in `Link`. Default: none.
     pub(crate) link: String,
 }

@@ -7,42 +7,52 @@ use serde::{Deserialize, Serialize};
 use super::RawUpstreamTls;
 use crate::quantity::HumanDuration;
 
-/// Settings of `tollgate agent`, a sidecar. It ignores `listeners` and `cluster`, and nodes ignore
-/// this section, so both can read one file.
+/// Settings of the sidecar, `tollgate agent`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAgent {
-    /// The nodes' decide listeners, as `HOST:PORT`. The agent uses one at a time. Default: none.
+    /// Decide listeners of the nodes, as `HOST:PORT`. An agent needs at least one. Default: none.
+    /// Range: at most 1000 entries.
+    ///
+    /// The agent uses one node at a time. It switches if that node does not respond within 500ms or
+    /// has lost its cluster.
     pub(crate) nodes: Vec<String>,
-    /// TLS towards the nodes. Default: none.
+    /// TLS to the nodes. `{}` verifies them with the system's CAs. Without this section, the agent
+    /// uses plaintext. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawUpstreamTls"))]
     pub(crate) tls: Option<RawUpstreamTls>,
-    /// A token with the permission `agent`, as `${file:PATH}` or `${env:NAME}`. Only an agent reads
-    /// it. Default: empty, the nodes' `listeners.decide.permissions` must include `agent`.
+    /// Admin token with the permission `agent`, as `${file:PATH}` or `${env:NAME}`. Default: none.
+    ///
+    /// Without it, `listeners.decide.permissions` on the nodes must include `agent`.
     pub(crate) token: String,
-    /// The loopback address on which it serves RLS, ext_authz and the native API, over gRPC.
-    /// Default: `127.0.0.1:8081`.
+    /// Loopback address and port on which the agent serves the rate-limit service, `ext_authz` and
+    /// the decision API over gRPC. Default: `127.0.0.1:8081`.
     pub(crate) address: String,
-    /// A Unix socket that is served instead of the address, as `listeners.decide.socket`. Default:
-    /// empty.
+    /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file. Default:
+    /// none. Range: at most 107 bytes.
     pub(crate) socket: String,
-    /// Its admin listener, for probes and metrics.
+    /// The agent's admin listener, for probes, metrics and status.
+    ///
+    /// It rejects commands about counters, API keys and the cluster. Run those against a node.
     pub(crate) admin: RawAgentAdmin,
-    /// Whether its callers may lease parts of its leases. Default: false.
+    /// Lets the agent's callers lease parts of its leases. Default: false.
     pub(crate) grant_leases: bool,
-    /// How long it accepts cached API keys without contact to a node; it takes the place of
-    /// `authorization.max_staleness`. 0s: for ever. Default: 2s. Range: 0s to 1d.
+    /// Time for which the agent accepts cached API keys without contact to a node. 0s disables the
+    /// limit. Default: 2s. Range: 0s to 1d.
+    ///
+    /// After that time, requests with API keys get 503. On an agent, this key replaces
+    /// `authorization.max_staleness`.
     pub(crate) max_staleness: HumanDuration,
 }
 
-/// An agent's admin listener.
+/// The agent's admin listener.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAgentAdmin {
-    /// An IP address and a port. Default: `127.0.0.1:6070`.
+    /// IP address and port. Default: `127.0.0.1:6070`.
     pub(crate) address: String,
 }
 

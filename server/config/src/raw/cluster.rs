@@ -20,51 +20,62 @@ pub(crate) const HEARTBEAT: RangeInclusive<Duration> =
 pub(crate) const ELECTION: RangeInclusive<Duration> =
     Duration::from_millis(50)..=Duration::from_secs(60);
 
-/// The nodes that count as one. All of them read the same file; each is told its own name by
-/// `--node`. Default: none, the node counts alone.
+/// Nodes that share counters, API keys and revocations.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCluster {
-    /// This node's name among `members`, where `--node` and TOLLGATE_NODE do not say it. Default:
-    /// empty.
+    /// This node's name in `members`. `--node` and `TOLLGATE_NODE` override it. Default: none.
     pub(crate) node: String,
-    /// The members by name: three, or five. Names are 1 to 64 of `a`-`z`, `0`-`9`, `.`, `_` and
-    /// `-`. Default: none, no cluster.
+    /// Cluster members, by name. Default: none. Range: 3 or 5 entries.
+    ///
+    /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`.
     pub(crate) members: BTreeMap<String, RawMember>,
-    /// What members show each other, 16 to 1024 bytes: `${file:PATH}`, relative to the folder of
-    /// this file and without the line's end, or `${env:NAME}`. A secret itself does not belong here.
-    /// It is needed where there are members.
+    /// Shared secret that authenticates members, as `${file:PATH}` or `${env:NAME}`. Needed with
+    /// `members`. Default: none. Range: 16 to 1024 bytes.
+    ///
+    /// The path is relative to this file, and trailing newlines are ignored. A literal secret is
+    /// rejected.
     pub(crate) secret: String,
-    /// TLS between members. Default: none, they speak in the clear.
+    /// Mutual TLS 1.3 between members. Without it, the secret and all counters are sent in
+    /// plaintext.
+    ///
+    /// Set all three files on every member, or none on any.
+    ///
+    /// Paths are relative to this file. Changed files are reloaded within seconds and apply to new
+    /// connections.
     pub(crate) tls: RawClusterTls,
-    /// Where this node listens for its peers: an IP address and a port. Default: empty, the port of
-    /// its own member on its address, or on `[::]` where that is a name.
+    /// IP address and port on which this node listens for peers. Default: the member's `address`.
+    ///
+    /// If the member's `address` has a host name, the default is `[::]` with that port.
     pub(crate) listen: String,
-    /// Groups that the counters are divided into, each with a leader of its own. The first start of
-    /// the cluster decides. Default: 3. Range: 1 to 8.
+    /// Number of Raft groups that share the counters, each with its own leader. Fixed when the
+    /// cluster bootstraps. Default: 3. Range: 1 to 8.
     #[cfg_attr(test, schemars(range(min = GROUPS.min, max = GROUPS.max)))]
     pub(crate) groups: u64,
-    /// What the counters outlast. `memory`: a minority of the members; a member that starts again gets
-    /// them from the others. `os`: also the end of all processes, but not a loss of power at a
-    /// majority. `disk`: that too; a decision waits until a majority has it on the disk. Default:
-    /// memory.
+    /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
+    /// `memory`.
+    ///
+    /// See `docs/cluster.md#durability`.
     pub(crate) durability: RawDurability,
-    /// The folder for what outlasts a member's process, relative to the folder of this file. Each member
-    /// has a folder of its own name there. `os` and `disk` need it. With `memory` it has who belongs to
-    /// the cluster and what that keeps beside counters, and no counters. Default: empty, nothing is on
-    /// the disk.
+    /// Directory for persistent state, relative to this file. Each member uses a subdirectory with
+    /// its own name. Default: none.
+    ///
+    /// See `docs/cluster.md#durability`.
     pub(crate) data_dir: String,
-    /// The newest feature level that this node agrees to: what all members agree to is used, and never
-    /// taken back. Hold it at the old one while a new version is tried that may have to go; for a node
-    /// alone with node.data_dir, too. Default: 0, all that it knows. Range: 0 to 6.
+    /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
+    /// Default: 0. Range: 0 to 6.
+    ///
+    /// See `docs/operations.md#upgrade`.
     #[cfg_attr(test, schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max)))]
     pub(crate) feature_level_max: u64,
-    /// How often a leader tells its followers that it is there. Default: 30ms. Range: 10ms to 5s.
+    /// Interval between a leader's heartbeats. Default: 30ms. Range: 10ms to 5s.
     pub(crate) heartbeat: HumanDuration,
-    /// How long followers wait for a leader before they elect another: so long at least, and at most
-    /// twice as long. At least three heartbeats, and ten times the time of a message between
-    /// members. Default: 100ms. Range: 50ms to 60s.
+    /// Time without a heartbeat before followers start a leader election. The actual wait is up to
+    /// twice as long. Default: 100ms. Range: 50ms to 60s.
+    ///
+    /// It must be at least three times `heartbeat`. It should be at least ten times the latency
+    /// between members.
     pub(crate) election: HumanDuration,
 }
 
@@ -86,7 +97,7 @@ impl Default for RawCluster {
     }
 }
 
-/// What counters outlast.
+/// Where counters are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
@@ -96,47 +107,49 @@ pub(crate) enum RawDurability {
     Disk,
 }
 
-/// TLS between members: all three files on every member, or none on any. Paths are relative to the
-/// folder of this file; what stands in the files may change while the node serves, and is taken over
-/// within seconds.
+/// Mutual TLS between members.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawClusterTls {
-    /// A file with this member's certificate, and behind it those that vouch for it, in PEM. It names
-    /// the host of the member's `address` as a subject alternative name. Default: empty, no TLS.
+    /// PEM file with this member's certificate chain, leaf first. Default: none.
+    ///
+    /// The certificate needs the host of the member's `address` as a subject alternative name; a
+    /// wildcard works. If it lists extended key usages, it needs both server and client
+    /// authentication.
     pub(crate) cert: String,
-    /// A file with the certificate's key in PEM: PKCS#8, PKCS#1 or SEC1. Default: empty.
+    /// PEM file with the private key (PKCS#8, PKCS#1 or SEC1). Default: none.
     pub(crate) key: String,
-    /// A file with the certificate of the authority that vouches for members, and for nobody else, in
-    /// PEM; both certificates while one authority takes another's place. Default: empty.
+    /// PEM file with the CA that issues member certificates. Use this CA for nothing else. Default:
+    /// none.
+    ///
+    /// See `docs/cluster.md#tls-between-nodes`.
     pub(crate) ca: String,
 }
 
-/// A member.
+/// A cluster member.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawMember {
-    /// Where its peers reach it: a name or an IP address, and a port.
+    /// Address at which peers reach this member, as `HOST:PORT`. Required.
     pub(crate) address: String,
-    /// Addresses of its listeners, instead of those in `listeners`: for members that share a
-    /// machine.
+    /// Listener addresses of this member, for members that share a machine.
     #[serde(default)]
     pub(crate) listeners: RawMemberListeners,
 }
 
-/// Addresses of a member's listeners; empty ones are those of `listeners`.
+/// Listener addresses of one member.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawMemberListeners {
-    /// gRPC.
+    /// IP address and port of this member's gRPC listener. Default: `listeners.decide.address`.
     pub(crate) decide: String,
-    /// HTTP.
+    /// IP address and port of this member's HTTP listener. Default: `listeners.http.address`.
     pub(crate) http: String,
-    /// For operators.
+    /// IP address and port of this member's admin listener. Default: `listeners.admin.address`.
     pub(crate) admin: String,
-    /// The edge proxy.
+    /// IP address and port of this member's edge. Default: `listeners.edge.address`.
     pub(crate) edge: String,
 }

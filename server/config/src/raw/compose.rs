@@ -15,23 +15,33 @@ pub(crate) const TRANSFORM_BYTES: Range = range(1, 16 << 20);
 pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_millis(1)..=Duration::from_secs(10 * 60);
 
-/// One answer that is put together from those of several services. The client's request is decided and charged once.
+/// A response combined from several upstreams.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCompose {
-    /// Requests for services. Each begins as soon as the legs are answered that its `path` names; all others run at the
-    /// same time. Their answers are put together in the order in which the legs stand here. Required. At most 16.
+    /// Upstream requests. They run concurrently, except that a leg waits for the earlier legs that
+    /// its `path` refers to. Required. Range: 1 to 16 entries.
+    ///
+    /// Results are merged in file order. At the same location, objects are merged; otherwise the
+    /// later leg wins. A 2xx response without a body becomes `null`.
+    ///
+    /// Each leg uses its upstream's retries, health checks and breakers. It gets the headers of a
+    /// forwarded request, except conditional and range headers. All legs are cancelled if the
+    /// client disconnects.
     pub(crate) legs: Vec<RawLeg>,
-    /// How long all legs may take together. Default: 10s. Range: 1ms to 10m.
+    /// Timeout for all legs together. Default: 10s. Range: 1ms to 10m.
     #[serde(default = "compose_timeout")]
     pub(crate) timeout: HumanDuration,
-    /// Where the answer lists legs that are missing, as `[{"leg": "feed", "status": 503, "error": "breaker_open"}]`.
-    /// `off`: nowhere, only the header `X-Partial` names them. Default: `/errors`.
+    /// JSON pointer at which the response lists failed optional legs. `off` omits the list.
+    /// Default: `/errors`.
+    ///
+    /// An entry looks like `{"leg": "feed", "status": 503, "error": "breaker_open"}`. Entries are
+    /// appended to an existing array; any other existing value stays unchanged.
     #[serde(default = "errors")]
     pub(crate) errors: String,
-    /// Bytes of the request's body, at most, where a leg sends it on; more is refused (413). Default: 1MiB. Range: 1 to
-    /// 16MiB.
+    /// Maximum size of a request body that a leg forwards. Larger requests get 413. Default: 1MiB.
+    /// Range: 1 to 16MiB.
     #[serde(default = "body_bytes_max")]
     #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
     pub(crate) body_bytes_max: ByteSize,
@@ -49,50 +59,66 @@ fn errors() -> String {
     "/errors".to_owned()
 }
 
-/// A request for one service.
+/// One upstream request of a composed route.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawLeg {
-    /// Its name, in the answer, logs and metrics: 1 to 64 letters, digits, `_` and `-`. Required.
+    /// Unique name of the leg in responses, logs and metrics: 1 to 64 letters, digits, `_` and `-`.
+    /// Required.
     pub(crate) name: String,
-    /// One of `upstreams`. Required.
+    /// Name of an entry in `upstreams`. Required.
     pub(crate) service: String,
-    /// What is asked for there: `/users/{identity.user}?page={query.page}`. `:id` is what stood in the path of the
-    /// route, `{claims.NAME}` of the token, and `{legs.user.id}` what an earlier leg has answered; of a list, all
-    /// elements with commas between, and `{legs.feed.items.*.id}` a member of each. Required.
+    /// Path and query to request, such as `/users/{identity.user}?page={query.page}`. No other part
+    /// of the client's path or query is sent. Required.
+    ///
+    /// The placeholders are `:NAME` or `{:NAME}` from `match.path`, `{identity.NAME}`,
+    /// `{claims.NAME}`, `{query.NAME}`, and those of header edits. `{legs.user.id}` reads the
+    /// unedited response of the earlier leg `user`. `{legs.feed.items.*.id}` reads a member of each
+    /// array element; arrays are joined with commas.
+    ///
+    /// A missing `{query.NAME}` omits that parameter. Any other missing value fails the leg with
+    /// `missing_value`. A value with `/`, `;`, `%` or `\` in a path segment fails it with `target`,
+    /// so put such values in the query.
     pub(crate) path: String,
-    /// Default: `GET`. With `POST`, `PUT` and `PATCH`, the service gets the body of the client's request.
+    /// Request method. `POST`, `PUT` and `PATCH` send the client's body. Default: `GET`.
+    ///
+    /// If no leg sends the body, the route accepts only `GET` and `HEAD`, unless `match.methods`
+    /// lists others.
     #[serde(default = "get")]
     pub(crate) method: String,
-    /// The host that is asked for there. Default: empty, the one that the client asked for.
+    /// `Host` header sent to the upstream. Default: the client's host.
     #[serde(default)]
     pub(crate) host: String,
-    /// Whether the client gets an error if this leg fails: that of the service, or 502, 503 or 504 without an answer.
-    /// Default: true.
+    /// Fails the whole request and cancels the other legs if this leg fails. Default: true.
+    ///
+    /// See `docs/compose.md#compose-a-response`.
     #[serde(default = "yes")]
     pub(crate) required: bool,
-    /// What stands for it if it fails and is not required, or if there is nothing to ask for: a list in its `path` is
-    /// empty. Default: `null`.
+    /// JSON value used if an optional leg fails, or if a leg is skipped because an array in its
+    /// `path` is empty. Default: `null`.
     #[serde(default)]
     pub(crate) default: Value,
-    /// Where its answer stands in the whole, as a JSON pointer. `/` is the whole: objects become one, in which later
-    /// legs win. Default: empty, under its name.
+    /// JSON pointer at which the leg's result is placed. `/` merges it into the root. Default: the
+    /// leg's name.
     #[serde(default)]
     pub(crate) at: String,
-    /// How long it may take. 0s: as long as all. Default: 0s. Range: 0s to 10m.
+    /// Timeout for this leg, capped by `compose.timeout`. 0s uses that value. Default: 0s. Range:
+    /// 0s to 10m.
     #[serde(default)]
     pub(crate) timeout: HumanDuration,
-    /// A circuit breaker for this leg alone, beside those of the upstream's servers. Default: none.
+    /// Circuit breaker for this leg, in addition to the endpoints' breakers. `{}` uses the
+    /// defaults. Default: none.
     #[serde(default)]
     pub(crate) breaker: Option<RawBreaker>,
-    /// Changes to the headers of its request, beside those of the route. Default: nothing.
+    /// Edits to this leg's request headers, in addition to the route's.
     #[serde(default)]
     pub(crate) request_headers: RawHeaderEdits,
-    /// What is changed about its answer. Default: nothing.
+    /// Edits to this leg's JSON response, as in the route's `response_body`.
     #[serde(default)]
     pub(crate) response_body: RawBodyEdits,
-    /// Other statuses for those of the service, as `{404: 204}`: without a body, the answer is `null`. Default: none.
+    /// Replaces upstream statuses before failure is determined. With `{404: 204}`, a missing
+    /// resource becomes `null`. Default: none. Range: 200 to 599.
     #[serde(default)]
     pub(crate) response_status: BTreeMap<String, u64>,
 }
@@ -105,29 +131,40 @@ const fn yes() -> bool {
     true
 }
 
-/// Changes to a body of JSON, in this order. Places are JSON pointers, as `/user/name`; `*` stands for all elements of a
-/// list and all members of an object, `/` for the whole. What is not named stays as it came.
+/// Edits to a JSON body, applied in the order of the fields.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawBodyEdits {
-    /// The part that takes the place of the whole. Default: empty.
+    /// JSON pointer to the value that replaces the whole body. A missing value becomes `null`.
+    /// Default: none.
     pub(crate) unwrap: String,
-    /// All that stays. Default: none, everything does.
+    /// JSON pointers to keep; all other values are dropped. An empty list keeps everything.
+    /// Default: none.
     pub(crate) keep: Vec<String>,
-    /// What goes. Default: none.
+    /// JSON pointers to remove. Array indexes refer to positions before any removal. Default: none.
     pub(crate) remove: Vec<String>,
-    /// Members that get another name: `{/user/full_name: name}`. Default: none.
+    /// Members to rename in place, as `{/user/full_name: name}`. Default: none.
     pub(crate) rename: BTreeMap<String, String>,
-    /// What gets another value, or is added. Strings may have `{identity.user}`, `{claims.NAME}`, `{query.NAME}`,
-    /// `{:NAME}` and what `request_headers` may have. Default: none.
+    /// JSON values to set or add, by JSON pointer. Default: none.
+    ///
+    /// Strings can contain `{identity.NAME}`, `{claims.NAME}`, `{query.NAME}` and the placeholders
+    /// of header edits, and remain strings. An array or string in the way of a new member stays
+    /// unchanged.
     pub(crate) set: BTreeMap<String, Value>,
-    /// The place of the whole in a new object. Default: empty.
+    /// JSON pointer at which the body is placed in a new object. Default: none.
     pub(crate) wrap: String,
-    /// Bytes of the body, at most, unpacked. Default: 1MiB. Range: 1 to 16MiB.
+    /// Maximum uncompressed size of the body, before and after editing. Default: 1MiB. Range: 1 to
+    /// 16MiB.
+    ///
+    /// The edge decompresses gzip and deflate. A body can nest 64 levels deep and must arrive
+    /// within a minute. Each core buffers at most 128 MiB of bodies; further requests get 503
+    /// (`overflow`).
     #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
     pub(crate) bytes_max: ByteSize,
-    /// What becomes of bodies that are no JSON. Default: `refuse`.
+    /// Handling of bodies that are not JSON. Empty bodies always pass. Default: `refuse`.
+    ///
+    /// Do not use `pass` if security depends on an edit: the sender chooses the body's format.
     pub(crate) others: RawNonJson,
 }
 
@@ -146,44 +183,54 @@ impl Default for RawBodyEdits {
     }
 }
 
-/// What becomes of bodies that are no JSON.
+/// Handling of bodies that are not JSON.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawNonJson {
-    /// The client gets an error: 415 for its own body, 502 for that of the upstream.
+    /// The client gets 415 for a request body, or 502 for a response body.
     #[default]
     Refuse,
-    /// They pass as they are.
+    /// The body is forwarded unchanged.
     Pass,
 }
 
-/// Changes to the parameters of the query that the upstream gets, in this order. Values may have `{identity.user}`,
-/// `{claims.NAME}`, `{query.NAME}`, `{:NAME}` and what `request_headers` may have; without that, the parameter is left
-/// out.
+/// Query edits, applied in the order of the fields.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawQueryEdits {
-    /// Parameters that go. Default: none.
+    /// Parameters to remove. Default: none.
     pub(crate) remove: Vec<String>,
-    /// Parameters that get another name. Default: none.
+    /// Parameters to rename, as `{old: new}`. Default: none.
     pub(crate) rename: BTreeMap<String, String>,
-    /// Parameters that have this value and no other. Default: none.
+    /// Parameters to set, replacing existing values. Default: none.
+    ///
+    /// Values can contain `{identity.NAME}`, `{claims.NAME}`, `{query.NAME}` and the placeholders
+    /// of header edits. A parameter is omitted if its placeholder has no value.
     pub(crate) set: BTreeMap<String, String>,
-    /// Parameters that have this value, too. Default: none.
+    /// Parameters to add, keeping existing values. Values take the same placeholders as `set`.
+    /// Default: none.
     pub(crate) add: BTreeMap<String, String>,
 }
 
-/// One form for all answers of a route whose status is 400 or more, from whomever they come.
+/// One format for all error responses of a route.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawErrorFormat {
-    /// The body. Strings may have `{status}`, `{reason}` (its text), `{error}` (a word for programs), `{message}`, `{body}` (what whoever
-    /// refuses has said, if that is JSON) and what `request_headers` may have. Default: problem details (RFC 9457).
+    /// JSON template for error bodies. Default: problem details (RFC 9457).
+    ///
+    /// Strings can contain `{status}`, `{reason}` (the status text), `{error}`, `{message}`,
+    /// `{body}` and the placeholders of header edits. `{error}` and `{message}` come from the
+    /// edge's error or from upstream JSON members with those names; otherwise they follow from the
+    /// status.
+    ///
+    /// As a whole string, `{status}` becomes a number, and `{body}` becomes the upstream's JSON or
+    /// `null`. The default template has `type`, `title`, `status`, `detail` and `code`.
     pub(crate) body: Value,
-    /// Default: empty, `application/problem+json` with the default body and `application/json` with another one.
+    /// `Content-Type` of error responses. Default: `application/problem+json`, or
+    /// `application/json` with a custom `body`.
     pub(crate) content_type: String,
 }
 

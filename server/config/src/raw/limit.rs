@@ -5,7 +5,7 @@ use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
 use crate::quantity::{HumanDuration, Rate};
 
-/// A named limit: either `rate`, or `limit` and `window`.
+/// A named limit. It has either `rate`, or `limit` and `window`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -14,72 +14,88 @@ use crate::quantity::{HumanDuration, Rate};
     { "required": ["limit", "window"], "properties": { "rate": false } },
 ])))]
 pub(crate) struct RawLimit {
-    /// Keys of the entries that tell buckets apart: every combination of their values has its own.
-    /// An empty list is one bucket for all. No key may stand twice or contain `*`. Default: none.
+    /// Descriptor keys to count by. Each combination of values has its own counter; an empty list
+    /// means one shared counter. Default: none. Range: fewer entries than `bounds.entries_max`.
+    ///
+    /// Keys must be unique and cannot contain `*`.
     #[serde(default)]
     pub(crate) by: Vec<String>,
-    /// Hits allowed in a length of time: a number, `/`, and `s`, `m`, `h`, `d`, `w` or a duration,
-    /// such as `600/m` or `100/15s`. Zero refuses every hit. Excludes `limit` and `window`. Range:
-    /// 0 to 4294967295 hits in 1ms to 365d; a token bucket refills at 1000000000 a second at most.
+    /// Hits per period, such as `600/m` or `100/15s`. Replaces `limit` and `window`. A rate of 0
+    /// denies every hit. Default: none. Range: 0 to 4294967295 hits per 1ms to 365d.
+    ///
+    /// The period is `s`, `m`, `h`, `d`, `w` or a duration. A token bucket refills at most
+    /// 1000000000 hits per second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Rate"))]
     pub(crate) rate: Option<Rate>,
-    /// Hits allowed in one window. Zero refuses every hit. Goes with `window`. Range: 0 to
-    /// 4294967295.
+    /// Hits allowed per window. 0 denies every hit. Needs `window`. Default: none. Range: 0
+    /// to 4294967295.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
     pub(crate) limit: Option<u32>,
-    /// The window's length, such as `15s`, `500ms`, `1m30s`, `1h` or `7d`. Goes with `limit`.
-    /// Range: 1ms to 365d.
+    /// Length of the window. Needs `limit`. Default: none. Range: 1ms to 365d.
+    ///
+    /// See `docs/limits.md#change-a-limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "HumanDuration"))]
     pub(crate) window: Option<HumanDuration>,
-    /// How hits are counted. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
+    /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawAlgorithm"))]
     pub(crate) algorithm: Option<RawAlgorithm>,
-    /// Hits that may pass at once, of a token bucket only. Default: the number of the rate. Range:
-    /// 1 to 4294967295, and no more than 100 years of the rate.
+    /// Capacity of a token bucket: the number of hits allowed at once. Default: the hits in `rate`
+    /// or `limit`. Range: 1 to 4294967295.
+    ///
+    /// Refilling an empty bucket may take at most 100 years.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u32", range(min = 1, max = u32::MAX)))]
     pub(crate) burst: Option<u32>,
-    /// Lets whoever comes back before the time it was told wait longer each time. Default: no wait
-    /// grows.
+    /// Makes clients that retry before `Retry-After` wait longer each time. Default: none.
+    ///
+    /// Each early hit is denied and doubles the wait. Each window without a hit undoes one
+    /// doubling. Peeks, refunds and hits decided from leases cause no penalty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawPenalty"))]
     pub(crate) penalty: Option<RawPenalty>,
-    /// Counts and reports, but refuses nothing. Default: false.
+    /// Counts and reports hits, but never denies them. Default: false.
     #[serde(default)]
     pub(crate) shadow: bool,
-    /// What is answered while the nodes of a cluster cannot agree. It applies to checks; what else
-    /// there is fails then. Without a cluster it means nothing: a full ledger is always an error.
-    /// Default: `error`.
+    /// Result of a check while the cluster cannot decide. Default: `error`.
+    ///
+    /// Operations other than checks fail during that time. The key has no effect on a single node.
+    /// A full counter store is always an error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawOnUnavailable"))]
     pub(crate) on_unavailable: Option<RawOnUnavailable>,
-    /// What a client begins with after a start at which the counters were empty: of a node that counts
-    /// alone, or of all nodes of a cluster. It ends a full window, or a full refill, after the start.
-    /// Default: `fresh`.
+    /// Initial state of counters after a single node or a whole cluster starts without its
+    /// counters. Default: `fresh`.
+    ///
+    /// It applies to counters that do not exist yet, including evicted ones, for one window or one
+    /// full refill after the start. Counters of `on_unavailable: local` always start fresh.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawColdStart"))]
     pub(crate) cold_start: Option<RawColdStart>,
-    /// Whether nodes, agents and clients may decide its hits from leases, without a call. No mode
-    /// exceeds the limit. Default: `exact`.
+    /// Whether nodes, agents and clients may decide hits locally from leases. No mode exceeds the
+    /// limit. Default: `exact`.
+    ///
+    /// Leases need a window of at least 100ms. With `cold_start: spent`, only a fixed window can be
+    /// leased. A cluster grants leases from feature level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawMode"))]
     pub(crate) mode: Option<RawMode>,
 }
 
-/// Where a limit's hits are decided.
+/// Where hits are decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawMode {
-    /// The counters decide each hit.
+    /// The counter store decides every hit.
     Exact,
-    /// Every key is leased from its first hit. For few, busy keys.
+    /// Every counter is leased from its first hit. Use it for a few busy counters.
     Leased,
-    /// A key is leased from five requests a second, until the last 5 % of its budget.
+    /// A counter is leased from five requests per second. The last 5% of its quota is decided
+    /// exactly.
     Auto,
 }
 
@@ -93,15 +109,15 @@ impl From<RawMode> for Mode {
     }
 }
 
-/// What a client begins with after a start at which the counters were empty.
+/// Initial state of counters after a start without counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawColdStart {
-    /// Nothing spent: it may get the limit twice in one window, before the start and after it.
+    /// Counters start unused. A client can get the limit twice in a window that spans the restart.
     Fresh,
-    /// The whole limit, as if spent at the start: it never gets more than the limit, and nothing at
-    /// first, also after the very first start.
+    /// Counters start exhausted, even on the very first start. A client never gets more than the
+    /// limit.
     Spent,
 }
 
@@ -114,19 +130,19 @@ impl From<RawColdStart> for ColdStartMode {
     }
 }
 
-/// What is answered while the nodes of a cluster cannot agree.
+/// Result of a check while the cluster cannot decide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawOnUnavailable {
-    /// An error for the whole request, so that its caller's own failure mode decides.
+    /// The whole request fails, so the caller's own failure mode applies.
     Error,
-    /// Every hit is refused.
+    /// Every hit is denied.
     Deny,
-    /// Every hit passes, uncounted.
+    /// Every hit is allowed and not counted.
     Allow,
-    /// Each node counts alone, by its share: the limit divided by the number of nodes, rounded down,
-    /// but at least 1 (and 0 of a limit of 0). It begins with an empty count.
+    /// Each node counts from zero against the limit divided by the number of nodes, rounded down. A
+    /// nonzero limit allows at least 1.
     Local,
 }
 
@@ -141,26 +157,25 @@ impl From<RawOnUnavailable> for OnUnavailable {
     }
 }
 
-/// How hits are counted.
+/// Counting algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawAlgorithm {
-    /// A count that starts again with every window. Windows start at multiples of their length
-    /// since the UNIX epoch.
+    /// The count resets with each window. Windows start at multiples of their length since the Unix
+    /// epoch.
     FixedWindow,
-    /// At most the limit in any window, wherever it starts.
+    /// Allows at most the limit in any period of the window's length.
     SlidingWindow,
-    /// A bucket of `burst` hits that refills at the rate.
+    /// A bucket of `burst` tokens that refills at the rate.
     TokenBucket,
 }
 
-/// Lets whoever comes back before the time it was told wait longer each time.
+/// A growing wait for clients that retry too early.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawPenalty {
-    /// The longest wait. Each hit before the time that was told doubles the wait up to this; a
-    /// window without any hit takes one doubling back. Required. Range: 1s to 365d.
+    /// Longest wait that a penalty can impose. Required. Range: 1s to 365d.
     pub(crate) max: HumanDuration,
 }

@@ -1,12 +1,17 @@
 //! Unvalidated `tollgate.yaml`: serde counterparts of the validated types in [`super`].
 //!
-//! The doc comments here are the reference that users read, through the JSON Schema: each says the
-//! unit, the default, the range and what zero means. Nothing here is valid yet beyond its type.
+//! The doc comments become the JSON Schema and the configuration reference. A field's first
+//! paragraph has a description of at most 25 words, then `Default: X.` or `Required.`, then
+//! `Range: Y.` if it is bounded. Further paragraphs are notes. A field's comment replaces that of
+//! its type, so notes about a section belong on the field.
 
 mod action;
 mod agent;
+mod authorization;
 mod cluster;
 mod compose;
+mod edge;
+mod jwks;
 mod limit;
 mod listeners;
 mod provider;
@@ -28,6 +33,10 @@ pub(super) use self::action::{
     RawRedirect, RawReply, STATUSES,
 };
 pub(super) use self::agent::RawAgent;
+pub(super) use self::authorization::{
+    RawAuthorization, RawDecisionLog, RawForwardAuth, RawPathTolerance, RawReservedHeaders,
+    RawRevocation, RawRevokedKey, RawRouteMismatch, STALENESS_MAX, WRONG_KEYS_WINDOW,
+};
 pub(super) use self::cluster::{
     ELECTION, FEATURE_LEVEL, GROUPS, HEARTBEAT, RawCluster, RawClusterTls, RawDurability,
     RawMember, SECRET_BYTES,
@@ -36,25 +45,23 @@ pub(super) use self::compose::{
     COMPOSE_TIMEOUT, RawBodyEdits, RawCompose, RawErrorFormat, RawLeg, RawNonJson, RawQueryEdits,
     TRANSFORM_BYTES,
 };
+pub(super) use self::edge::{
+    EXTRA_ADDRESSES_MAX, HEAD_BYTES, HTTPS_PORT, RawClientIpSource, RawEdgeAddress, RawEdgeListener,
+};
+pub(super) use self::jwks::{REFRESH, RawKeys, STALE_MAX, TIMEOUT};
 pub(super) use self::limit::{
     RawAlgorithm, RawColdStart, RawLimit, RawMode, RawOnUnavailable, RawPenalty,
 };
 pub(super) use self::listeners::{
-    ALLOW_FROM_MAX, EXTRA_ADDRESSES_MAX, HEAD_BYTES, HTTPS_PORT, OFF, RawAdminListener,
-    RawClientAuth, RawClientIpSource, RawEdgeAddress, RawEdgeListener, RawListeners, RawTls,
+    ALLOW_FROM_MAX, OFF, RawAdminListener, RawClientAuth, RawListeners, RawTls,
 };
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
-    LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, REFRESH, RawCertificate, RawCertificateSource,
-    RawCredentialSource, RawJwt, RawKeys, RawNamePart, RawProvider, RawRequirement, STALE_MAX,
-    TIMEOUT,
+    LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, RawCertificate, RawCertificateSource,
+    RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
-pub(super) use self::route::{
-    ROUTES_MAX, RawAuthorization, RawDecisionLog, RawForwardAuth, RawMatch, RawPathTolerance,
-    RawReservedHeaders, RawRevocation, RawRevokedKey, RawRoute, RawRouteMismatch,
-    RawRouteUnavailable, RawTiers, STALENESS_MAX, WRONG_KEYS_WINDOW,
-};
+pub(super) use self::route::{ROUTES_MAX, RawMatch, RawRoute, RawRouteUnavailable, RawTiers};
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,
@@ -100,74 +107,122 @@ pub(super) const RESERVATIONS: Range = range(0, 10_000_000);
 pub(super) const ANONYMOUS_PERCENT: Range = range(1, 100);
 pub(super) const ANONYMOUS_HOLD: RangeInclusive<Duration> = HOLD_MIN..=HOLD_MAX;
 
-/// Configuration of a Tollgate node. Every key is optional: an empty file is a working node without
-/// limits. Unknown keys are errors.
+/// Configuration of a Tollgate node. Every top-level key is optional: an empty file starts a node
+/// without limits. Unknown keys are errors.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(title = "tollgate.yaml"))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawConfig {
-    /// What the process takes of the machine.
+    /// Process settings.
+    ///
+    /// Changes in this section need a restart.
     pub(super) node: RawNode,
-    /// Where the node listens. No two listeners may share an address.
+    /// Addresses on which the node listens.
+    ///
+    /// No two listeners may share an address. Port 0 lets the system choose a port. `[::]` also
+    /// accepts IPv4.
+    ///
+    /// Changes in this section need a restart, except for `admin.roles`, `edge.trusted_proxies`,
+    /// `edge.client_address_from` and `edge.decided_by`.
     pub(super) listeners: RawListeners,
-    /// What one request may bring. A request beyond a bound is refused, never cut.
+    /// Size limits for decision requests. A request that exceeds one is rejected, never truncated.
+    ///
+    /// Changes in this section need a restart.
     pub(super) bounds: RawBounds,
-    /// The nodes that count as one. Default: none.
+    /// Nodes that share counters, API keys and revocations. Without `members`, the node runs as a
+    /// single node.
+    ///
+    /// All members can read the same file. Changes in this section need a restart.
     pub(super) cluster: RawCluster,
-    /// Settings of `tollgate agent`, a sidecar; nodes ignore them.
+    /// Settings of the sidecar, `tollgate agent`.
+    ///
+    /// An agent ignores `listeners` and `cluster`, and nodes ignore this section, so they can share
+    /// a file. An agent needs the same limits, providers, routes and peppers as the nodes. Changes
+    /// in this section need a restart.
     pub(super) agent: RawAgent,
-    /// How many buckets are kept. Where the ledger is full, ended buckets go first, then the
-    /// emptiest ones of the limit that holds the most. In a cluster, its first start decides.
+    /// Capacity of the counter store.
+    ///
+    /// See `docs/limits.md#a-full-counter-store`.
+    ///
+    /// Changes in this section need a restart. A cluster keeps the capacity that it was
+    /// bootstrapped with.
     pub(super) ledger: RawLedger,
-    /// Files of the reference rate-limit service (`domain`, `descriptors`), or folders of them,
-    /// relative to the folder of this file. Of a folder every file counts but those whose name
-    /// begins with a dot; folders inside it do not. Default: none.
+    /// Rate-limit files in the format of envoyproxy/ratelimit, or directories of them, relative to
+    /// this file. Default: none. Range: at most 10000 entries.
+    ///
+    /// Tollgate reads every file in a directory, except those whose names start with a dot. It does
+    /// not read subdirectories.
     pub(super) ratelimit_files: Vec<String>,
-    /// How rate-limit requests are answered.
+    /// Behaviour of the rate-limit service.
     pub(super) ratelimit: RawRatelimit,
-    /// Named limits, in domain `tollgate`. A request meets one with a descriptor of the entry
-    /// `limit=NAME` and one entry for each key of `by`, in order. Names are 1 to 64 of `a`-`z`,
-    /// `0`-`9`, `_` and `-`. Default: none.
+    /// Named limits, by name. Each has either `rate`, or `limit` and `window`. Default: none.
+    /// Range: at most 10000 entries.
+    ///
+    /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_` and `-`.
     pub(super) limits: BTreeMap<String, RawLimit>,
-    /// Who vouches for clients, by names of 1 to 64 of `a`-`z`, `0`-`9`, `_`, `-` and `.`. At most 64.
-    /// Default: none.
+    /// Authentication providers, by name. Each has exactly one of `jwt`, `api_key` and
+    /// `certificate`. Default: none. Range: at most 64 entries.
+    ///
+    /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`. The names `none` and
+    /// `deny` are reserved.
     pub(super) providers: BTreeMap<String, RawProvider>,
-    /// Providers, put together, by names like theirs. Default: none.
+    /// Combinations of providers, by name. Each has either `any` or `all`. Default: none. Range: at
+    /// most 1000 entries.
+    ///
+    /// Names follow the rules for providers and must differ from every provider's name.
+    /// Requirements can nest up to 8 levels deep. One requirement can expand to at most 16
+    /// providers and 64 names.
     pub(super) requirements: BTreeMap<String, RawRequirement>,
-    /// What named limits allow those of each tier, by the limit's name: `{pro: {plan: 10000/m}}`. The
-    /// length of time is the limit's own. Whoever has another tier, or none, has the limit's own number.
-    /// Default: none.
+    /// Rates that replace those of named limits for clients in a tier, by tier and limit name:
+    /// `{pro: {plan: 10000/m}}`. Default: none.
+    ///
+    /// A rate must use the window of its limit. Clients without a listed tier get the limit's own
+    /// rate. A client that changes tier keeps its counter.
     pub(super) tiers: RawTiers,
-    /// Which requests may go on, where a proxy asks (ext_authz, forward-auth). What no route is for is
-    /// denied. At most 10000. Default: none.
+    /// Routes for the edge and for external proxies (`ext_authz`, forward auth). A request that
+    /// matches no route is denied. Default: none. Range: at most 10000 entries.
+    ///
+    /// A route has at most one action: `upstream`, `compose`, `redirect` or `answer`. Without an
+    /// action, the edge returns 404, or 403 with `require: deny`. Actions, edits, `error_format`,
+    /// `cors` and `deprecated` apply only at the edge.
     pub(super) routes: Vec<RawRoute>,
-    /// Where the edge forwards to, by names of 1 to 64 of `a`-`z`, `0`-`9`, `_`, `-` and `.`. At most 1000.
-    /// Default: none.
+    /// Services to which the edge forwards requests, by name. Default: none. Range: at most 1000
+    /// entries.
+    ///
+    /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`.
     pub(super) upstreams: BTreeMap<String, RawUpstream>,
-    /// New versions of services that take over step by step, by names of 1 to 64 of `a`-`z`, `0`-`9`, `_`, `-` and
-    /// `.`. At most 100. Default: none.
+    /// Canary rollouts, by name. Each shifts traffic to a new version step by step, after
+    /// `tollgate canary start NAME`. Default: none. Range: at most 100 entries.
+    ///
+    /// Names follow the rules for upstreams and cannot start with `-`. Every node and standalone
+    /// edge needs the rollout in its file. Otherwise it sends all requests to the old version.
     pub(super) rollouts: BTreeMap<String, RawRollout>,
-    /// What holds for all routes.
+    /// Settings that apply to all routes.
     pub(super) authorization: RawAuthorization,
-    /// What the node says about itself.
+    /// Logging and metrics export.
+    ///
+    /// Changes in this section need a restart.
     pub(super) telemetry: RawTelemetry,
 }
 
-/// What the process takes of the machine.
+/// Process settings.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawNode {
-    /// Threads that answer requests, each with a runtime of its own. Default: 0, one per core.
-    /// Range: 0 to 1024.
+    /// Number of threads that serve requests. 0 starts one per core. Default: 0. Range: 0 to 1024.
     #[cfg_attr(test, schemars(range(min = WORKERS.min, max = WORKERS.max)))]
     pub(super) workers: u64,
-    /// How long a node that is told to end goes on as before, while health checks are told that it
-    /// goes: whoever looks after the traffic sends it elsewhere meanwhile. Default: 5s. Range: 0s to
-    /// 10m.
+    /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
+    /// load balancers can remove it. Default: 5s. Range: 0s to 10m.
+    ///
+    /// See `docs/operations.md#shutdown`.
     pub(super) drain_notice: HumanDuration,
-    /// The folder for API keys and revocations of a node that counts alone, relative to the folder of this
-    /// file; the members of a cluster have `cluster.data_dir`. Default: empty, they end with the node.
+    /// Directory in which a single node stores API keys and revocations, relative to this file.
+    /// Default: none.
+    ///
+    /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
+    /// instead.
     pub(super) data_dir: String,
 }
 
@@ -181,37 +236,38 @@ impl Default for RawNode {
     }
 }
 
-/// What one request may bring.
+/// Size limits for decision requests.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawBounds {
-    /// Descriptors in a request. Each is a bucket to charge, so this bounds what one call costs;
-    /// proxies send a few. Default: 100. Range: 1 to 10000.
+    /// Maximum number of descriptors in a request. Default: 100. Range: 1 to 10000.
     #[cfg_attr(test, schemars(range(min = DESCRIPTORS.min, max = DESCRIPTORS.max)))]
     pub(super) descriptors_max: u64,
-    /// Entries in a descriptor: as deep as a file's descriptors can stand inside each other.
-    /// Default: 32. Range: 1 to 256.
+    /// Maximum number of entries in a descriptor. Default: 32. Range: 1 to 256.
     #[cfg_attr(test, schemars(range(min = ENTRIES.min, max = ENTRIES.max)))]
     pub(super) entries_max: u64,
-    /// Bytes of an entry's key. Default: 256. Range: 1 to 64KiB.
+    /// Maximum size of an entry's key, in bytes. Default: 256. Range: 1 to 64KiB.
     #[cfg_attr(test, schemars(range(min = KEY_BYTES.min, max = KEY_BYTES.max)))]
     pub(super) key_bytes_max: ByteSize,
-    /// Bytes of an entry's value: enough for a header or a path. Default: 8KiB. Range: 1 to 1MiB.
+    /// Maximum size of an entry's value. Default: 8KiB. Range: 1 to 1MiB.
     #[cfg_attr(test, schemars(range(min = VALUE_BYTES.min, max = VALUE_BYTES.max)))]
     pub(super) value_bytes_max: ByteSize,
-    /// Bytes of a domain's name. Default: 256. Range: 1 to 64KiB.
+    /// Maximum size of a domain name, in bytes. Default: 256. Range: 1 to 64KiB.
     #[cfg_attr(test, schemars(range(min = DOMAIN_BYTES.min, max = DOMAIN_BYTES.max)))]
     pub(super) domain_bytes_max: ByteSize,
-    /// Bytes of a request as it comes in, before it is decoded. Default: 256KiB. Range: 1KiB to
-    /// 64MiB.
+    /// Maximum size of a request before decoding. Default: 256KiB. Range: 1KiB to 64MiB.
     #[cfg_attr(test, schemars(range(min = MESSAGE_BYTES.min, max = MESSAGE_BYTES.max)))]
     pub(super) message_bytes_max: ByteSize,
-    /// Bytes that calls in flight may hold over all connections: 16 KiB for each gRPC call that has
-    /// to wait, and of each body that is still arriving what is there (over gRPC the length that it
-    /// declares), beyond 4 KiB. A call beyond that is refused at once with RESOURCE_EXHAUSTED or 503;
-    /// one that arrives whole and the first two of a connection are not counted. At least
+    /// Memory budget for calls in flight, across all connections. Must be at least
     /// `message_bytes_max`. Default: 128MiB. Range: 1MiB to 1TiB.
+    ///
+    /// A call that exceeds the budget is rejected at once with `RESOURCE_EXHAUSTED` or 503. Short
+    /// calls that arrive whole are not counted and are always served.
+    ///
+    /// A waiting gRPC call counts 16 KiB, except for the first two on each connection. An
+    /// incomplete body counts its size beyond 4 KiB; over gRPC, the declared length counts. Memory
+    /// for the connections themselves is not included.
     #[cfg_attr(test, schemars(range(min = IN_FLIGHT_BYTES.min, max = IN_FLIGHT_BYTES.max)))]
     pub(super) in_flight_bytes_max: ByteSize,
 }
@@ -230,28 +286,32 @@ impl Default for RawBounds {
     }
 }
 
-/// How many buckets are kept.
+/// Capacity of the counter store.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawLedger {
-    /// Buckets. Default: 1000000. Range: 1000 to 1000000000.
+    /// Maximum number of counters. Default: 1000000. Range: 1000 to 1000000000.
     #[cfg_attr(test, schemars(range(min = LEDGER_KEYS.min, max = LEDGER_KEYS.max)))]
     pub(super) keys_max: u64,
-    /// Bytes that buckets and their printable names take. Default: 512MiB. Range: 1MiB to 1TiB.
+    /// Maximum memory for counters and their labels. Default: 512MiB. Range: 1MiB to 1TiB.
     #[cfg_attr(test, schemars(range(min = LEDGER_BYTES.min, max = LEDGER_BYTES.max)))]
     pub(super) bytes_max: ByteSize,
-    /// Reservations that are open at once, with four limits each on average; more are refused. 0:
-    /// none can be made. Default: 100000. Range: 0 to 10000000.
+    /// Maximum number of open reservations, at an average of four limits each. Further ones are
+    /// rejected. 0 disables reservations. Default: 100000. Range: 0 to 10000000.
     #[cfg_attr(test, schemars(range(min = RESERVATIONS.min, max = RESERVATIONS.max)))]
     pub(super) reservations_max: u64,
-    /// Percent of `reservations_max` that callers without credentials at one address (of IPv6, one
-    /// /64) may have open on a node; more are refused. A reservation counts once for every four
-    /// descriptors and every ten minutes that it may last. 100: no bound. Default: 80. Range: 1 to 100.
+    /// Percentage of `reservations_max` that unauthenticated callers at one address may hold on a
+    /// node. 100 removes the bound. Default: 80. Range: 1 to 100.
+    ///
+    /// An IPv6 /64 counts as one address. A reservation counts once for every four descriptors and
+    /// every ten minutes of its duration.
     #[cfg_attr(test, schemars(range(min = ANONYMOUS_PERCENT.min, max = ANONYMOUS_PERCENT.max)))]
     pub(super) anonymous_reservations_percent: u64,
-    /// The longest time that a reservation of a caller without credentials lasts; one that asks for
-    /// more gets so much, and is told. Default: 1h. Range: 1s to 1h.
+    /// Maximum duration of an unauthenticated caller's reservation. Default: 1h. Range: 1s to 1h.
+    ///
+    /// A longer reservation is shortened, and `ends_after` in the response reports the granted
+    /// duration.
     pub(super) anonymous_hold_max: HumanDuration,
 }
 

@@ -1,25 +1,19 @@
 //! The raw `providers` and `requirements` sections.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Range, range};
+use super::{Range, RawKeys, range};
 use crate::quantity::HumanDuration;
 
 /// The most clock skew that a JWT provider may tolerate.
 pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
 pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
-pub(crate) const STALE_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-pub(crate) const REFRESH: RangeInclusive<Duration> =
-    Duration::from_secs(10)..=Duration::from_secs(24 * 60 * 60);
-pub(crate) const TIMEOUT: RangeInclusive<Duration> =
-    Duration::from_millis(100)..=Duration::from_secs(30);
 pub(crate) const PROVIDERS_MAX: usize = 64;
 pub(crate) const LIST_LEN: Range = range(0, 64);
 
-/// Somebody who vouches for clients: one of `jwt`, `api_key` and `certificate`.
+/// An authentication provider. It has exactly one of `jwt`, `api_key` and `certificate`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -27,95 +21,135 @@ pub(crate) const LIST_LEN: Range = range(0, 64);
     { "required": ["jwt"] }, { "required": ["api_key"] }, { "required": ["certificate"] },
 ])))]
 pub(crate) struct RawProvider {
-    /// An issuer of signed tokens (JWT).
+    /// Accepts JWTs from one issuer. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawJwt"))]
     pub(crate) jwt: Option<RawJwt>,
-    /// API keys, which `tollgate keys` makes.
+    /// Accepts API keys created or imported with `tollgate keys`. `{}` uses the defaults. Default:
+    /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawApiKey"))]
     pub(crate) api_key: Option<RawApiKey>,
-    /// The client's certificate, which a proxy has verified.
+    /// Accepts client certificates that the edge or another proxy has verified. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawCertificate"))]
     pub(crate) certificate: Option<RawCertificate>,
 }
 
-/// An issuer of signed tokens.
+/// A JWT issuer.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawJwt {
-    /// What stands in a token's `iss`, to the letter. `{tenantid}` in its path stands for any tenant:
-    /// `https://login.microsoftonline.com/{tenantid}/v2.0`. Required.
+    /// Exact value of the `iss` claim. Required.
+    ///
+    /// `{tenantid}` in the path matches one segment, as in
+    /// `https://login.microsoftonline.com/{tenantid}/v2.0`. Signing keys that the issuer publishes
+    /// for one tenant apply only to that tenant.
+    ///
+    /// Each Amazon Cognito user pool is a separate issuer. Define one provider per pool, and
+    /// combine them in a requirement with `any`.
     pub(crate) issuer: String,
-    /// Tenants whose tokens count, by `tenant_claim`. Default: empty, all.
+    /// Accepted values of `tenant_claim`. An empty list accepts all tenants. Default: none. Range:
+    /// at most 1000 entries.
+    ///
+    /// With `{tenantid}` and no list, any tenant of the issuer can get JWTs for your API and choose
+    /// their roles. In that case, check `claims.tid` in every policy that checks a role.
     #[serde(default)]
     pub(crate) tenants: Vec<String>,
-    /// The claim that names a token's tenant. It must be there if `issuer` has `{tenantid}`, and say the
-    /// same, or if there are `tenants`. Default: `tid`.
+    /// Claim that names the tenant, such as `org_id` for Auth0. Default: `tid`.
+    ///
+    /// A JWT must have this claim if `tenants` is set or `issuer` has `{tenantid}`. Its value must
+    /// equal the `{tenantid}` segment of `iss`.
     #[serde(default = "tenant_claim")]
     pub(crate) tenant_claim: String,
-    /// Names of your API: a token's `aud` must have one of them. Required, unless there are `clients` or
-    /// `require` lacks `aud`.
+    /// Accepted audiences. The `aud` claim must contain one of them. Default: none. Range: at most
+    /// 64 entries.
+    ///
+    /// This key is needed unless `clients` is set or `require` omits `aud`.
     #[serde(default)]
     pub(crate) audiences: Vec<String>,
-    /// Applications whose tokens count: a token must name one of them in `client_id`, `azp`, `cid` or
-    /// `appid`, and nobody else in any of these. Without `audiences`, such a token counts whatever service
-    /// it is for. Default: empty, all.
+    /// Accepted applications, matched against `client_id`, `azp`, `cid` and `appid`. An empty list
+    /// accepts all. Default: none. Range: at most 64 entries.
+    ///
+    /// A JWT needs at least one of these claims, and each one present must name a listed
+    /// application. Use this key for JWTs without `aud`, such as Amazon Cognito's.
+    ///
+    /// Without `audiences`, a listed application's JWTs for other services are accepted too, so set
+    /// both if the issuer sends `aud`. An ID token whose `aud` is the application is rejected
+    /// unless `audiences` lists it.
     #[serde(default)]
     pub(crate) clients: Vec<String>,
-    /// Where the keys come from that tokens are signed with. Default: what the issuer's
-    /// `/.well-known/openid-configuration` names.
+    /// Source of the signing keys: at most one of `url`, `file`, `inline` and `secret`. Without
+    /// one, Tollgate uses the issuer's `/.well-known/openid-configuration`.
+    ///
+    /// If `kid` is missing or ambiguous, Tollgate tries up to 8 keys that fit the algorithm. It
+    /// skips encryption keys, unknown key types and RSA keys under 2048 bits, and logs
+    /// `auth_key_left_out`. A fetched JWKS without a usable key does not replace the previous one.
+    ///
+    /// Fetches use `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`; the lower-case variables take
+    /// precedence. The proxy URL may contain credentials. Loopback addresses also use the proxy
+    /// unless `NO_PROXY` lists them.
     #[serde(default)]
     pub(crate) keys: RawKeys,
-    /// How tokens may be signed: `RS256`, `RS384`, `RS512`, `PS256`, `PS384`, `PS512`, `ES256`, `ES384`,
-    /// `EdDSA`; with keys that are configured here also `HS256`, `HS384` and `HS512`, alone. Default:
-    /// `RS256` and `ES256`.
+    /// Accepted signature algorithms: `RS256`, `RS384`, `RS512`, `PS256`, `PS384`, `PS512`,
+    /// `ES256`, `ES384`, `EdDSA`, `HS256`, `HS384` or `HS512`. Default: `[RS256, ES256]`.
+    ///
+    /// The `HS` algorithms cannot be mixed with others or used with fetched keys.
     #[serde(default = "algorithms")]
     pub(crate) algorithms: Vec<String>,
-    /// Where clients show the token. Default: the header `authorization` with the scheme `Bearer`.
+    /// Locations of the JWT in a request. Each entry has one of `header`, `cookie` and `query`.
+    /// Default: `[{header: authorization, scheme: Bearer}]`.
     #[serde(default = "bearer")]
     pub(crate) from: Vec<RawCredentialSource>,
-    /// Whether the upstream gets what carried the token: the header, the cookie or the parameter. Default: false.
+    /// Forwards the header, cookie or query parameter that carries the JWT. Otherwise it is removed
+    /// from the request. Default: false.
     #[serde(default)]
     pub(crate) forward: bool,
-    /// What may stand in a token's `typ`: name only those that are made for access, so that no other
-    /// token of the issuer passes for one. Default: `at+jwt` and `JWT`.
+    /// Accepted values of the `typ` header. List only access-token types. Default: `[at+jwt, JWT]`.
+    /// Range: at most 64 entries.
     #[serde(default = "types")]
     pub(crate) types: Vec<String>,
-    /// Whether a token must have a `typ`. Default: false.
+    /// Rejects JWTs without a `typ` header. Default: false.
     #[serde(default)]
     pub(crate) require_type: bool,
-    /// Claims that a token must have. Default: `exp`, `iss`, `aud` and `sub`; without `aud` if there are
-    /// `clients` and no `audiences`.
+    /// Claims that a JWT must have. Default: `[exp, iss, aud, sub]`.
+    ///
+    /// The default omits `aud` if `clients` is set and `audiences` is not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) require: Option<Vec<String>>,
-    /// Whether tokens are refused (503) while this node may not know which of them were taken back: see
-    /// `authorization.max_staleness`. Default: false, they count by what it knows.
+    /// Rejects JWTs with 503 while this node's revocations are older than
+    /// `authorization.max_staleness`. Otherwise the node uses the revocations that it has. Default:
+    /// false.
     #[serde(default)]
     pub(crate) strict_revocation: bool,
-    /// How far the issuer's clock may be from this node's. Default: 30s. Range: 0s to 10m.
+    /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s. Range: 0s to 10m.
     #[serde(default = "leeway")]
     pub(crate) leeway: HumanDuration,
-    /// The longest life of a token, from `iat` to `exp`. Because issuers date tokens back, a twelfth more is
-    /// tolerated, 5 minutes at most, and the `leeway`. 0s: any. Default: 36h. Range: 0s to 3650d.
+    /// Maximum time from `iat` to `exp`. 0s disables the check. Default: 36h. Range: 0s to 3650d.
+    ///
+    /// Issuers backdate JWTs, so Tollgate tolerates one twelfth more (at most 5m), plus `leeway`.
     #[serde(default = "lifetime")]
     pub(crate) max_lifetime: HumanDuration,
-    /// Which claims say who somebody is.
+    /// Claims from which the identity is read.
+    ///
+    /// Each key lists claim names or dotted paths, such as `realm_access.roles` for Keycloak. The
+    /// first one present in the JWT is used.
     #[serde(default)]
     pub(crate) claims: RawClaims,
 }
 
-/// API keys: texts that clients were given.
+/// An API key provider.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawApiKey {
-    /// Where clients show the key. Default: the header `x-api-key`.
+    /// Locations of the API key in a request. Each entry has one of `header`, `cookie` and `query`.
+    /// Default: `[{header: x-api-key}]`.
     pub(crate) from: Vec<RawCredentialSource>,
-    /// Whether the upstream gets what carried the key. Default: false.
+    /// Forwards the header, cookie or query parameter that carries the API key. Otherwise it is
+    /// removed from the request. Default: false.
     pub(crate) forward: bool,
 }
 
@@ -154,94 +188,47 @@ fn bearer() -> Vec<RawCredentialSource> {
     vec![RawCredentialSource { header, scheme, ..RawCredentialSource::default() }]
 }
 
-/// A place of a request: one of `header`, `cookie` and `query`.
+/// Location of a credential: one of `header`, `cookie` and `query`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCredentialSource {
-    /// A header's name.
+    /// Name of a header. Default: none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) header: String,
-    /// The word before the credential in that header, as `Bearer`; empty, if there is none.
+    /// Authentication scheme that precedes the credential in `header`, such as `Bearer`. Default:
+    /// none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) scheme: String,
-    /// A cookie's name.
+    /// Name of a cookie. Default: none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) cookie: String,
-    /// The name of a parameter in the query. Others see it: in logs and in histories of browsers.
+    /// Name of a query parameter. Credentials in URLs can leak through logs and browser history.
+    /// Default: none.
+    ///
+    /// Forward-auth proxies cannot remove a query parameter. Such requests get 400 unless the
+    /// provider has `forward: true`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) query: String,
 }
 
-/// Where keys come from: nothing, or one of `url`, `file`, `inline` and `secret`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawKeys {
-    /// A key set (JWKS) that is fetched, and again in time; or an issuer's
-    /// `/.well-known/openid-configuration`, which names one. Default: empty.
-    pub(crate) url: String,
-    /// A file with a key set, a public key or a certificate in PEM, relative to the folder of this
-    /// file. A change of it is noticed. Default: empty.
-    pub(crate) file: String,
-    /// A key set as text. Default: empty.
-    pub(crate) inline: String,
-    /// A secret that the issuer shares with you, for `HS256` and its like: `${file:PATH}` or
-    /// `${env:NAME}`. Default: empty.
-    pub(crate) secret: String,
-    /// How often a fetched set is fetched again, unless its server says sooner. Default: 5m. Range: 10s
-    /// to 1d.
-    pub(crate) refresh: HumanDuration,
-    /// For how long a fetched set is used while its server does not answer. Default: 1d. Range: 0s to
-    /// 30d.
-    pub(crate) stale: HumanDuration,
-    /// How long the server may take to answer, all in all. Default: 5s. Range: 100ms to 30s.
-    pub(crate) timeout: HumanDuration,
-    /// A file with the authorities that vouch for the server of the set, in PEM. Default: empty, those of
-    /// this system.
-    pub(crate) ca: String,
-    /// Whether the server may have a private address: one of your own network, or of this machine.
-    /// Default: false.
-    pub(crate) private_networks: bool,
-    /// Whether the set may be fetched without TLS: whoever is on the way can then make any token.
-    /// Default: false.
-    pub(crate) insecure_http: bool,
-}
-
-impl Default for RawKeys {
-    fn default() -> Self {
-        Self {
-            url: String::new(),
-            file: String::new(),
-            inline: String::new(),
-            secret: String::new(),
-            refresh: HumanDuration(Duration::from_secs(5 * 60)),
-            stale: HumanDuration(Duration::from_secs(24 * 60 * 60)),
-            timeout: HumanDuration(Duration::from_secs(5)),
-            ca: String::new(),
-            private_networks: false,
-            insecure_http: false,
-        }
-    }
-}
-
-/// Which claims say who somebody is: names, or paths with dots as `realm_access.roles`. Of several the
-/// first counts that a token has.
+/// Claims from which the identity is read.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawClaims {
-    /// The user. Default: `sub`.
+    /// Claims for the user ID. Default: `[sub]`.
     pub(crate) user: Vec<String>,
-    /// The address to write to. Default: `email`.
+    /// Claims for the email address. An address that the issuer marks as unverified is ignored.
+    /// Default: `[email]`.
     pub(crate) email: Vec<String>,
-    /// The application or customer. Default: `azp`, `client_id`.
+    /// Claims for the client ID: the application or customer. Default: `[azp, client_id]`.
     pub(crate) client: Vec<String>,
-    /// The tier, which decides how much the client may. Default: `tier`.
+    /// Claims for the tier, which selects rates in `tiers`. Default: `[tier]`.
     pub(crate) tier: Vec<String>,
-    /// The roles. Default: `roles`.
+    /// Claims for the roles. Default: `[roles]`.
     pub(crate) roles: Vec<String>,
-    /// What the token was given for. Default: `scope`, `scp`.
+    /// Claims for the scopes. Default: `[scope, scp]`.
     pub(crate) scopes: Vec<String>,
 }
 
@@ -259,31 +246,35 @@ impl Default for RawClaims {
     }
 }
 
-/// The client's certificate, which a proxy has verified.
+/// A client certificate provider.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCertificate {
-    /// Names that count: a URI, a DNS name or a subject, to the letter. A URI that ends in `/` stands for
-    /// all below it: `spiffe://prod/`. Required.
+    /// Accepted URIs, DNS names or subjects, matched exactly. A URI that ends in `/`, such as
+    /// `spiffe://prod/`, is a prefix. Required. Range: 1 to 64 entries.
     pub(crate) trust: Vec<String>,
-    /// Where the proxy tells of the certificate. Default: `connection`.
+    /// Source of the client certificate. Default: `connection`.
     #[serde(default)]
     pub(crate) from: RawCertificateSource,
-    /// Proxies that may tell of it in a header, by the name of their own certificate, their address or
-    /// their network (`10.0.0.0/8`). Goes with `from: xfcc` and `from: client_cert`. Default: none.
+    /// Proxies that may send the certificate header, by address, network or the name in their own
+    /// certificate. Default: none.
+    ///
+    /// This key is needed with `from: xfcc` and `from: client_cert`, and is an error otherwise. The
+    /// proxy must write the header itself. In Envoy, set `forward_client_cert_details` to
+    /// `SANITIZE_SET`, or to `APPEND_FORWARD` behind another trusted proxy.
     #[serde(default)]
     pub(crate) proxies: Vec<String>,
-    /// What of the name is the user. Default: `whole`.
+    /// Part of the certificate's name that becomes the user ID. Default: `whole`.
     #[serde(default = "whole")]
     pub(crate) user: RawNamePart,
-    /// What of the name is the client. Default: `nothing`.
+    /// Part of the certificate's name that becomes the client ID. Default: `nothing`.
     #[serde(default)]
     pub(crate) client: RawNamePart,
-    /// The tier of all who come so. Default: empty, none.
+    /// Tier of all clients that this provider authenticates. Default: none.
     #[serde(default)]
     pub(crate) tier: String,
-    /// Whether the upstream gets the header that tells of the certificate. Goes with `from: xfcc` and
+    /// Forwards the certificate header to the upstream. Only for `from: xfcc` and
     /// `from: client_cert`. Default: false.
     #[serde(default)]
     pub(crate) forward: bool,
@@ -293,46 +284,50 @@ const fn whole() -> RawNamePart {
     RawNamePart::Whole
 }
 
-/// Where a proxy tells of the client's certificate.
+/// Source of the client certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawCertificateSource {
-    /// In the message that asks for the decision: the certificate of the client's own connection.
+    /// The client's own TLS connection, as the edge or the proxy's check request reports it.
     #[default]
     Connection,
-    /// In the header `x-forwarded-client-cert`, whose last element counts.
+    /// The last element of the `x-forwarded-client-cert` header.
     Xfcc,
-    /// In the header `client-cert` (RFC 9440).
+    /// The `client-cert` header (RFC 9440).
     ClientCert,
 }
 
-/// What of a certificate's name is meant.
+/// Part of a certificate's name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawNamePart {
-    /// Nothing.
+    /// The value is not set.
     #[default]
     Nothing,
-    /// All of it.
+    /// The whole name.
     Whole,
-    /// What stands behind the trusted beginning.
+    /// The part after the trusted prefix.
     Rest,
 }
 
-/// Providers, put together: either `any` or `all`. Both name providers and other requirements.
+/// A combination of providers. It has either `any` or `all`.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRequirement {
-    /// One of these must be shown; two at once are refused. Default: none.
+    /// Providers or requirements, one of which must authenticate the request. Default: none.
+    ///
+    /// A request with two credentials is rejected. A client certificate is used only if the request
+    /// has no other credential.
     pub(crate) any: Vec<String>,
-    /// All of these must be shown. The first one says who it is. Default: none.
+    /// Providers or requirements that must all authenticate the request. The first one supplies the
+    /// identity. Default: none.
     pub(crate) all: Vec<String>,
-    /// Whether a client may show nothing at all; it is anonymous then. What is shown must always be
-    /// right. Default: false.
+    /// Allows requests without a credential, as anonymous. Invalid credentials are still rejected.
+    /// Default: false.
     pub(crate) allow_missing: bool,
-    /// The tier of the anonymous. Goes with `allow_missing`. Default: empty, none.
+    /// Tier of anonymous clients. Needs `allow_missing`. Default: none.
     pub(crate) anonymous_tier: String,
 }

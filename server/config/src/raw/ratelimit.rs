@@ -4,29 +4,29 @@ use serde::{Deserialize, Serialize};
 use tollgate_core::limit::HeaderStyle;
 use tollgate_proto::ratelimit::HeaderNames;
 
-/// How rate-limit requests are answered.
+/// Behaviour of the rate-limit service.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRatelimit {
-    /// Every request passes, whatever its limits say; they count and are reported. Default: false.
+    /// Allows every request. Limits are still counted and reported. Default: false.
     pub(crate) shadow_mode: bool,
-    /// Every limit denies only together with all others that its request meets, and a descriptor
-    /// without a limit counts as passing. Default: false.
+    /// Denies a request only if all of its limits are exceeded. A descriptor without a limit counts
+    /// as allowed. Default: false.
     pub(crate) quota_mode: bool,
-    /// Files of one domain make one tree, in the order of the files. Otherwise a domain may stand
-    /// in one file only. Default: false.
+    /// Merges rate-limit files of the same domain, in file order. Otherwise a domain may appear in
+    /// only one file. Default: false.
     pub(crate) merge_domains: bool,
-    /// Which headers tell a client of its limits, for domains whose files do not say. Default:
+    /// Rate-limit headers in responses, for domains whose files do not set their own. Default:
     /// `off`.
     pub(crate) response_headers: RawHeaderStyle,
-    /// What the headers of `ratelimit` above are called.
+    /// Header names for `response_headers: ratelimit`.
     pub(crate) header_names: RawHeaderNames,
-    /// Answers carry the domain, the descriptors and the metadata of the limits that they met.
-    /// Default: false.
+    /// Adds the domain, the descriptors and the metadata of matched limits to responses, as dynamic
+    /// metadata. Default: false.
     pub(crate) dynamic_metadata: bool,
-    /// The part of a limit from which hits count as near it, in statistics. Default: 0.8. Range:
-    /// above 0, to 1.
+    /// Fraction of a limit above which statistics count hits as near the limit. Default: 0.8.
+    /// Range: above 0, up to 1.
     #[cfg_attr(test, schemars(extend("exclusiveMinimum" = 0, "maximum" = 1)))]
     pub(crate) near_limit_ratio: f64,
 }
@@ -45,16 +45,18 @@ impl Default for RawRatelimit {
     }
 }
 
-/// What the headers of style `ratelimit` are called: names of HTTP headers, of at most 128 bytes.
+/// Header names for the style `ratelimit`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHeaderNames {
-    /// The limit's number. Default: `RateLimit-Limit`.
+    /// Header that carries the limit. Default: `RateLimit-Limit`. Range: at most 128 bytes.
     pub(crate) limit: String,
-    /// What remains of it. Default: `RateLimit-Remaining`.
+    /// Header that carries the remaining hits. Default: `RateLimit-Remaining`. Range: at most 128
+    /// bytes.
     pub(crate) remaining: String,
-    /// Seconds until it is whole again. Default: `RateLimit-Reset`.
+    /// Header that carries the seconds until the limit resets. Default: `RateLimit-Reset`. Range:
+    /// at most 128 bytes.
     pub(crate) reset: String,
 }
 
@@ -69,24 +71,24 @@ impl Default for RawHeaderNames {
     }
 }
 
-/// Which headers tell a client of its limits.
+/// Style of rate-limit response headers.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) enum RawHeaderStyle {
-    /// None.
+    /// No headers.
     #[serde(rename = "off")]
     Off,
-    /// `RateLimit-Limit`, `RateLimit-Remaining` and `RateLimit-Reset` in seconds, as the reference
-    /// service has them.
+    /// `RateLimit-Limit`, `RateLimit-Remaining` and `RateLimit-Reset` in seconds, as in
+    /// envoyproxy/ratelimit.
     #[serde(rename = "ratelimit")]
     RateLimit,
-    /// `X-RateLimit-…` with the reset in seconds from now.
+    /// `X-RateLimit-*`, with the reset in seconds from now.
     #[serde(rename = "x-ratelimit")]
     XRateLimit,
-    /// `X-RateLimit-…` with the reset in seconds since the UNIX epoch.
+    /// `X-RateLimit-*`, with the reset in seconds since the Unix epoch.
     #[serde(rename = "x-ratelimit-epoch")]
     XRateLimitEpoch,
-    /// `RateLimit-Policy` and `RateLimit` of draft-ietf-httpapi-ratelimit-headers-11.
+    /// `RateLimit-Policy` and `RateLimit`, as in draft-ietf-httpapi-ratelimit-headers-11.
     #[serde(rename = "draft-11")]
     Draft11,
 }

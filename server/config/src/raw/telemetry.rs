@@ -12,43 +12,62 @@ pub(crate) const STATSD_PORT: Range = range(1, 65_535);
 /// In milliseconds.
 pub(crate) const FLUSH_INTERVAL: Range = range(100, 3_600_000);
 
-/// What the node says about itself.
+/// Logging and metrics export.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawTelemetry {
-    /// The form of log lines. Default: `text`.
+    /// Format of log lines. Default: `text`.
     pub(crate) log_format: LogFormat,
-    /// The least severe events that are logged. Default: `info`.
+    /// Lowest severity that is logged. Audit events are always logged. Default: `info`.
     pub(crate) log_level: LogLevel,
-    /// The figures under the names of the reference rate-limit service, pushed to a statsd peer.
+    /// Pushes statistics to a statsd server, under the names that envoyproxy/ratelimit uses.
+    ///
+    /// Each limit reports `ratelimit.service.rate_limit.DOMAIN.KEY_VALUE.` followed by
+    /// `total_hits`, `within_limit`, `near_limit`, `over_limit`, `shadow_mode` or
+    /// `total_negative_hits`. Unknown domains report
+    /// `ratelimit.service.rate_limit.DOMAIN.domain_not_found`.
+    ///
+    /// The node reports
+    /// `ratelimit.service.{config_load_success,config_load_error,global_shadow_mode}`,
+    /// `ratelimit.service.call.should_rate_limit.{service_error,redis_error}` and
+    /// `ratelimit_server.ShouldRateLimit.{total_requests,response_time}`. `/stats` on the admin
+    /// listener shows the same counters.
+    ///
+    /// `response_time` is a timer in milliseconds. It has one sample per histogram bucket, at the
+    /// bucket's upper bound, with a sample rate that carries the count.
     pub(crate) statsd: RawStatsd,
-    /// The same figures for Prometheus, on a listener of their own, with all of `/metrics` behind
-    /// them.
+    /// A separate Prometheus listener. It serves the metric names of envoyproxy/ratelimit, followed
+    /// by everything in `/metrics`.
     pub(crate) ratelimit_prometheus: RawRatelimitPrometheus,
 }
 
-/// Where figures are pushed.
+/// Export to a statsd server.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawStatsd {
-    /// What is spoken. Default: `off`, nothing is pushed.
+    /// Wire protocol. Default: `off`.
     pub(crate) protocol: RawStatsdProtocol,
-    /// The peer's name or address. A name is looked up again for every connection, and for every
-    /// flush of datagrams. Default: `localhost`.
+    /// Host name or IP address of the server. A name is resolved again for each TCP connection or
+    /// UDP flush. Default: `localhost`.
     pub(crate) host: String,
-    /// The peer's port. Default: 8125. Range: 1 to 65535.
+    /// Port of the server. Default: 8125. Range: 1 to 65535.
     #[cfg_attr(test, schemars(range(min = STATSD_PORT.min, max = STATSD_PORT.max)))]
     pub(crate) port: u64,
-    /// The time between two flushes. A flush that cannot be sent is added to the next. Default:
-    /// 10s. Range: 100ms to 1h.
+    /// Time between flushes. Default: 10s. Range: 100ms to 1h.
+    ///
+    /// A flush sends only changes, up to 1 MiB; the rest follows in later flushes. Lines over 4 KiB
+    /// are dropped. The node flushes once more when it shuts down.
+    ///
+    /// Counts that cannot be sent are added to the next flush, and decisions never wait. An outage
+    /// is logged once as `statsd_unreachable`, and retries back off to 30s.
     pub(crate) flush_interval: HumanDuration,
-    /// Tags of everything that is sent: tags of dogstatsd, `.__KEY=VALUE` behind the names of
-    /// statsd. Default: none.
+    /// Tags added to every metric. Plain statsd appends them to the name as `.__KEY=VALUE`.
+    /// Default: none. Range: at most 100 entries.
     pub(crate) tags: BTreeMap<String, String>,
-    /// Rules that make another name and tags of a name, for dogstatsd only. The first whose pattern
-    /// fits counts. Default: none.
+    /// Rules that rewrite a metric name into a new name and tags. The first matching rule applies.
+    /// Only for `dogstatsd`. Default: none. Range: at most 100 entries.
     pub(crate) mogrifiers: Vec<RawMogrifier>,
 }
 
@@ -65,48 +84,47 @@ impl Default for RawStatsd {
     }
 }
 
-/// What is spoken with a statsd peer.
+/// Wire protocol for statsd.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawStatsdProtocol {
-    /// Nothing.
+    /// Nothing is sent.
     #[default]
     Off,
-    /// statsd over a TCP connection.
+    /// Plain statsd over TCP.
     StatsdTcp,
-    /// statsd in datagrams.
+    /// Plain statsd over UDP.
     StatsdUdp,
-    /// dogstatsd in datagrams.
+    /// Datadog's dogstatsd over UDP.
     Dogstatsd,
 }
 
-/// A rule that makes another name and tags of a name.
+/// A rule that rewrites a metric name.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawMogrifier {
-    /// A regular expression that takes the name apart.
+    /// Regular expression that matches the metric name. Required.
     pub(crate) pattern: String,
-    /// The new name; `$1`, `$2`, … are what the pattern's groups matched.
+    /// New name. `$1`, `$2` and so on insert the pattern's groups. Required.
     pub(crate) name: String,
-    /// The tags, in whose values the groups may stand, too. Default: none.
+    /// Tags to add. Their values can also use the pattern's groups. Default: none.
     #[serde(default)]
     pub(crate) tags: BTreeMap<String, String>,
 }
 
-/// The reference's names for Prometheus.
+/// A Prometheus listener with the metric names of envoyproxy/ratelimit.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRatelimitPrometheus {
-    /// An IP address and a port, such as `[::]:9090`. Port 0 lets the system choose one. Default:
-    /// empty, no such listener.
+    /// IP address and port, such as `[::]:9090`. Without it, the listener is disabled. Default:
+    /// none.
     pub(crate) address: String,
-    /// The path of the page. Default: `/metrics`.
+    /// URL path of the metrics. Default: `/metrics`.
     pub(crate) path: String,
-    /// The unit of `ratelimit_service_response_time_seconds`, whatever its name says. Default:
-    /// `seconds`.
+    /// Unit of `ratelimit_service_response_time_seconds`, despite its name. Default: `seconds`.
     pub(crate) response_time: RawTimeUnit,
 }
 
@@ -120,7 +138,7 @@ impl Default for RawRatelimitPrometheus {
     }
 }
 
-/// The unit of a time.
+/// Unit of a duration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
@@ -128,36 +146,36 @@ pub(crate) enum RawTimeUnit {
     /// Seconds.
     #[default]
     Seconds,
-    /// Milliseconds: what older versions of the reference sent.
+    /// Milliseconds, as in older versions of envoyproxy/ratelimit.
     Milliseconds,
 }
 
-/// The form of log lines.
+/// Format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// How severe an event must be to be logged.
+/// Lowest severity that is logged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub enum LogLevel {
-    /// What went wrong for good.
+    /// Failures.
     Error,
-    /// What may go wrong.
+    /// Possible problems.
     Warn,
-    /// What an operator wants to know.
+    /// Normal operational events.
     #[default]
     Info,
-    /// What a developer wants to know.
+    /// Details for debugging.
     Debug,
-    /// Everything.
+    /// All events.
     Trace,
 }

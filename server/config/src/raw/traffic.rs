@@ -23,28 +23,39 @@ pub(crate) const VERSIONS_MAX: usize = 16;
 pub(crate) const ROLLOUTS_MAX: usize = 100;
 pub(crate) const STEPS_MAX: usize = 50;
 
-/// A circuit breaker. While it is open, requests go to other servers; if none is left, they are answered 503 at once,
-/// with `Retry-After`. Then one request is let through: its answer closes the breaker, its failure opens it for twice
-/// as long.
+/// A circuit breaker.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawBreaker {
-    /// Failures in a row that open it: connections that fail or break off, answers that come too late, 502, 503 and
-    /// 504. 0: any number. Default: 5. Range: 0 to 10000.
+    /// Number of consecutive failures that opens the breaker. 0 disables this trigger. Default: 5.
+    /// Range: 0 to 10000.
+    ///
+    /// Failures are failed or broken connections, timeouts, 502, 503 and 504. Errors caused by the
+    /// client never count.
     #[cfg_attr(test, schemars(range(min = FAILURES.min, max = FAILURES.max)))]
     pub(crate) failures: u64,
-    /// Failures and errors of a hundred requests that open it. Here, other 5xx count, too, and the errors of gRPC
-    /// (codes 2, 4, 13, 14 and 15). 0: any rate. Default: 50. Range: 0 to 100.
+    /// Percentage of failed requests in `window` that opens the breaker. 0 disables this trigger.
+    /// Default: 50. Range: 0 to 100.
+    ///
+    /// This rate also counts other 5xx statuses except 501 and 505, and the gRPC codes 2, 4, 13, 14
+    /// and 15. At least one of the two triggers must be enabled.
     pub(crate) error_percent: f64,
-    /// With fewer requests in `window`, no rate opens it. Default: 20. Range: 1 to 1000000000.
+    /// Minimum number of requests in `window` for `error_percent` to apply. Default: 20. Range: 1
+    /// to 1000000000.
     #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
-    /// How long a request counts for the rate. Default: 10s. Range: 100ms to 10m.
+    /// Period over which `error_percent` is measured. Default: 10s. Range: 100ms to 10m.
     pub(crate) window: HumanDuration,
-    /// How long it is open the first time, and up to a tenth longer. Default: 30s. Range: 10ms to 1d.
+    /// Time for which the breaker first stays open, plus up to 10% jitter. Default: 30s. Range:
+    /// 10ms to 1d.
+    ///
+    /// After this time, one probe request passes. Success closes the breaker, and failure opens it
+    /// for twice as long. The time also doubles if the breaker reopens after being closed for less
+    /// time than it was open. An upstream's `Retry-After` can extend the time.
     pub(crate) open: HumanDuration,
-    /// The longest that it is open. At least `open`. Default: 5m. Range: 10ms to 1d.
+    /// Longest time for which the breaker stays open. Must be at least `open`. Default: 5m. Range:
+    /// 10ms to 1d.
     pub(crate) open_max: HumanDuration,
 }
 
@@ -62,19 +73,19 @@ impl Default for RawBreaker {
     }
 }
 
-/// Compares the servers of an upstream, and ejects those that do worse than the others: by errors, or by the time of
-/// their answers. One is out as long as its breaker would be open.
+/// Outlier detection among an upstream's endpoints.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawOutliers {
-    /// How often. Default: 10s. Range: 100ms to 10m.
+    /// Time between comparisons. Default: 10s. Range: 100ms to 10m.
     pub(crate) interval: HumanDuration,
-    /// A server with fewer requests in an interval is not compared. Default: 100. Range: 1 to 1000000000.
+    /// Minimum number of requests that an endpoint needs in an interval to be compared.
+    /// Default: 100. Range: 1 to 1000000000.
     #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
-    /// Servers of a hundred that may be out at the same time; one of two or more always. Default: 10. Range: 0 to
-    /// 100.
+    /// Maximum percentage of endpoints ejected at once. With two or more endpoints, one can always
+    /// be ejected. Default: 10. Range: 0 to 100.
     pub(crate) ejected_percent_max: f64,
 }
 
@@ -85,65 +96,72 @@ impl Default for RawOutliers {
     }
 }
 
-/// A service that gets a part of a route's requests.
+/// An upstream that gets a share of a route's requests.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawVersion {
-    /// One of `upstreams`. Required.
+    /// Name of an entry in `upstreams`. Required.
     pub(crate) service: String,
-    /// Its part, as a part of the sum of all weights. Whoever gets a service stays with it while its weight grows
-    /// beside the others'. Required. Range: 0 to 1000000.
+    /// Share of requests, relative to the sum of all weights. At least one weight must be above 0.
+    /// Required. Range: 0 to 1000000.
     #[cfg_attr(test, schemars(range(min = WEIGHTS.min, max = WEIGHTS.max)))]
     pub(crate) weight: u64,
-    /// Who gets it whatever the weights are: a policy, as `identity.email.endsWith("@example.com")` or `"tester" in
-    /// identity.roles`. Default: empty, nobody.
+    /// CEL policy that selects requests for this upstream regardless of weights, such as
+    /// `"tester" in identity.roles`. Default: none.
     #[serde(default)]
     pub(crate) first: String,
 }
 
-/// Who answers where an upstream gets no request: its breaker is open, `requests_max` is reached, or it takes no
-/// connection.
+/// The response when no endpoint can take a request.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawFallback {
-    /// One of `upstreams`. Default: empty.
+    /// Name of another entry in `upstreams`. On a route with a rollout, it can be the old version.
+    /// Default: none.
     pub(crate) service: String,
-    /// What the edge answers itself, in place of `service`. Default: none.
+    /// Fixed response to return instead of calling an upstream. Default: none.
     pub(crate) answer: Option<RawReply>,
 }
 
-/// A new version of a service, which gets more and more requests as long as it does as well as the old one.
-/// `tollgate canary start NAME` begins it, on any node: the cluster remembers how far it is.
+/// A canary rollout.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawRollout {
-    /// Routes that take part, by their ids. Each has `from` as its `upstream.service`, and its `sticky` says what
-    /// keeps a client with its version. Required.
+    /// IDs of the participating routes. Each needs `from` as its `upstream.service` or as a leg's
+    /// `service`. Required.
+    ///
+    /// A route can be in only one rollout. Its `upstream.sticky` keeps clients on one version; legs
+    /// always use `user`.
     pub(crate) routes: Vec<String>,
-    /// The service that answers now. Required.
+    /// Upstream of the old version. Required.
     pub(crate) from: String,
-    /// The service of the new version. Required.
+    /// Upstream of the new version. Required.
     pub(crate) to: String,
-    /// What the new version gets, step by step, in percent. The last one is 100. Default: 5, 25, 50, 100.
+    /// Percentage of requests for the new version at each step. Steps must increase and end at 100.
+    /// Default: `[5, 25, 50, 100]`. Range: 1 to 50 entries.
+    ///
+    /// A step can have two decimal places. Changes to `steps` and `interval` apply from the next
+    /// `tollgate canary start`.
     #[serde(default = "steps")]
     pub(crate) steps: Vec<f64>,
-    /// How long a step takes, if nothing is wrong. Errors and times of both versions are compared over this time.
+    /// Duration of a step. Errors and latencies of both versions are compared over this period.
     /// Default: 1m. Range: 1s to 1d.
     #[serde(default = "interval")]
     pub(crate) interval: HumanDuration,
-    /// Requests that the new version must have had before anything is said of it: until then, a step goes on.
-    /// Default: 100. Range: 1 to 1000000000.
+    /// Minimum number of requests to the new version for a verdict. The step continues until it is
+    /// reached. Default: 100. Range: 1 to 1000000000.
     #[serde(default = "requests_min")]
     #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
-    /// Who gets the new version from the start: a policy, as `identity.email.endsWith("@example.com")` or `"tester" in
-    /// identity.roles`. Default: empty, nobody.
+    /// CEL policy that selects requests for the new version at any weight, even 0%, until a
+    /// rollback. Default: none.
     #[serde(default)]
     pub(crate) first: String,
-    /// Verdicts are logged and change nothing: operators set the weight themselves. Default: false.
+    /// Logs verdicts as `rollout_verdict` without acting on them. Set the weight with
+    /// `tollgate canary set-weight`, then run `resume`. Default: false.
     #[serde(default)]
     pub(crate) dry_run: bool,
 }

@@ -16,51 +16,87 @@ pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 60);
 pub(crate) const IDLE_MAX: Duration = Duration::from_secs(60 * 60);
 pub(crate) const RETRIES: Range = range(0, 10);
 
-/// Servers of which each can answer.
+/// A service with interchangeable endpoints.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawUpstream {
-    /// Where they are, each as `HOST:PORT`. Every address of a name is a server; names are looked up every 10
-    /// seconds. One that takes no connection is passed over. Without `breaker`, one that has failed 5 times in a row
-    /// gets no requests for 30 seconds, then for longer, unless most of them have. Required, at most 1000.
+    /// Endpoints, as `HOST:PORT`. Every address that a name resolves to is a separate endpoint.
+    /// Required. Range: 1 to 1000 entries.
+    ///
+    /// Names are resolved every 10s. If DNS fails, the known addresses stay in use and the edge
+    /// logs `upstream_unknown`.
+    ///
+    /// Without `breaker`, an endpoint is ejected for 30s after 5 consecutive failures (no
+    /// connection, timeout, 502, 503 or 504). The time doubles with each repeat, up to 5m. If fewer
+    /// than half of the endpoints remain, all of them get requests again. Errors caused by the
+    /// client never count.
     pub(crate) endpoints: Vec<String>,
-    /// What they speak. gRPC needs `http2`. Default: `http1`.
+    /// HTTP version used with the endpoints. gRPC needs `http2`, and WebSocket needs `http1`.
+    /// Default: `http1`.
     pub(crate) protocol: RawProtocol,
-    /// How they show who they are; `{}` asks them for a certificate that the system trusts. Default: none, in
-    /// the clear.
+    /// TLS to the endpoints. `{}` verifies them with the system's CAs. Without this section, the
+    /// edge uses plaintext. Default: none.
+    ///
+    /// Changed certificate files are reloaded.
     pub(crate) tls: Option<RawUpstreamTls>,
-    /// Which of them is asked next. Default: `fastest`.
+    /// Load-balancing policy. Default: `fastest`.
     pub(crate) balance: RawBalance,
-    /// With `balance: hash`, the header whose value decides, as the upstream is told it: `x-user-id`. Default:
-    /// empty, the client's address.
+    /// Header to hash with `balance: hash`, as the upstream receives it, such as `x-user-id`.
+    /// Default: the client address.
     pub(crate) hash_by: String,
-    /// How they are asked whether they are well. After 3 failures in a row one is asked nothing else, until it
-    /// is well twice. Default: none, they are not.
+    /// Active health checks. `{}` uses the defaults. Default: none.
+    ///
+    /// An endpoint is ejected after 3 consecutive failed checks. It returns after 2 successful
+    /// checks, even if earlier failures would keep it ejected for longer.
     pub(crate) health: Option<RawHealthCheck>,
-    /// How long a connection may take to be made. Default: 1s. Range: 1ms to 10m.
+    /// Timeout for opening a connection, including the TLS handshake. Default: 1s. Range: 1ms to
+    /// 10m.
     pub(crate) connect_timeout: HumanDuration,
-    /// How long an answer may take to begin once the request has been sent, all tries together; then the client
-    /// gets 504. Default: 15s. Range: 1ms to 10m.
+    /// Timeout from the end of the request to the start of the response, across all attempts. The
+    /// client then gets 504. Default: 15s. Range: 1ms to 10m.
+    ///
+    /// It does not limit uploads or a response that has started. A client's `grpc-timeout` also
+    /// applies, from the start of the call.
+    ///
+    /// Fixed timeouts apply to an endpoint that stops reading (30s) or, over HTTP/1.1, stops
+    /// sending (11m; 1h on a WebSocket). A route with `answer_timeout: off` has no 11m limit.
     pub(crate) answer_timeout: HumanDuration,
-    /// How long it may take in one try; 0s: as long as there is. Default: 0s. Range: 0s to 10m.
+    /// Timeout like `answer_timeout`, but for each attempt. 0s disables it. Default: 0s. Range: 0s
+    /// to 10m.
     pub(crate) try_timeout: HumanDuration,
-    /// How long a connection is kept open without a request. Shorter than the servers' own time, or a request may
-    /// meet a connection that is just being closed. 0s: each request over HTTP/1.1 has a new one. Default: 30s.
-    /// Range: 0s to 1h.
+    /// Time for which an idle connection stays open. With 0s, each HTTP/1.1 request uses a new
+    /// connection. Default: 30s. Range: 0s to 1h.
+    ///
+    /// Set it below the endpoints' own idle timeout. Otherwise a `POST` can hit a closing
+    /// connection and get 502.
     pub(crate) idle_timeout: HumanDuration,
-    /// How often a request is tried again, each time at another server, if it got no answer or 502, 503 or 504:
-    /// one that may be sent twice (`GET`, `HEAD`, `OPTIONS`, `PUT`, `DELETE`), with at most 64 KiB of body. A
-    /// fifth of all requests at most. Default: 2. Range: 0 to 10.
+    /// Maximum number of retries per request, each on another endpoint. Default: 2. Range: 0 to 10.
+    ///
+    /// The edge retries after a timeout, a closed connection, or a 502, 503 or 504 without
+    /// `Retry-After`. It retries only `GET`, `HEAD`, `OPTIONS`, `PUT` and `DELETE`, with at most 64
+    /// KiB of body. Retries do not charge limits again.
+    ///
+    /// Each upstream has a retry budget of 20% of its requests plus 10 per second. Up to 100 unused
+    /// retries accumulate.
+    ///
+    /// A request that no endpoint has processed is resent with any method and uses no retry. This
+    /// covers failed connection attempts, `REFUSED_STREAM` and GOAWAY.
     #[cfg_attr(test, schemars(range(min = RETRIES.min, max = RETRIES.max)))]
     pub(crate) retries: u64,
-    /// When a server gets no requests for a while; `{}` is a circuit breaker with its defaults. Default: none, see
-    /// `endpoints`.
+    /// Circuit breaker for each endpoint, replacing the ejection described under `endpoints`. `{}`
+    /// uses the defaults. Default: none.
+    ///
+    /// Requests skip endpoints whose breaker is open. If all are open, clients get 503
+    /// (`breaker_open`) with `Retry-After`.
     pub(crate) breaker: Option<RawBreaker>,
-    /// How servers are compared with each other; `{}` has the defaults. Default: none, they are not.
+    /// Ejects endpoints that have clearly more errors than the others, or at least three times
+    /// their latency. `{}` uses the defaults. Default: none.
+    ///
+    /// An outlier stays ejected for as long as its breaker would stay open.
     pub(crate) outliers: Option<RawOutliers>,
-    /// Requests that may be under way at once; further ones are answered 503. 0: any number. Default: 0. Range: 0 to
-    /// 1000000.
+    /// Maximum number of concurrent requests, excluding WebSocket connections. Further requests get
+    /// 503 (`overflow`). 0 disables the limit. Default: 0. Range: 0 to 1000000.
     #[cfg_attr(test, schemars(range(min = REQUESTS_MAX.min, max = REQUESTS_MAX.max)))]
     pub(crate) requests_max: u64,
 }
@@ -87,60 +123,60 @@ impl Default for RawUpstream {
     }
 }
 
-/// What servers speak.
+/// HTTP version used with endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawProtocol {
     /// HTTP/1.1.
     Http1,
-    /// HTTP/2, many requests on one connection.
+    /// HTTP/2, with many requests per connection.
     Http2,
 }
 
-/// TLS towards servers. Paths are relative to the folder of this file.
+/// TLS for outgoing connections.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawUpstreamTls {
-    /// A file with the certificates of those who vouch for the servers, in PEM. Default: empty, whom the system
-    /// trusts.
+    /// PEM file with the CAs that verify the server, relative to this file. Default: the system's
+    /// CAs.
     pub(crate) ca: String,
-    /// The name that their certificates must have. Default: empty, the endpoint's.
+    /// Name that the server's certificate must have. Default: the host being connected to.
     pub(crate) server_name: String,
-    /// A file with the certificate that they are shown, in PEM. Default: empty, none.
+    /// PEM file with the client certificate for mutual TLS. Needs `key`. Default: none.
     pub(crate) cert: String,
-    /// A file with its key. Goes with `cert`.
+    /// PEM file with the private key of `cert`. Default: none.
     pub(crate) key: String,
 }
 
-/// Which server is asked next.
+/// Load-balancing policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawBalance {
-    /// Of two by chance, the one that is likely to answer first.
+    /// Picks the better of two random endpoints, by recent latency and requests in flight.
     Fastest,
-    /// Of two by chance, the one with fewer requests.
+    /// Picks the one of two random endpoints that has fewer requests in flight.
     LeastRequests,
-    /// Each in turn.
+    /// Picks each endpoint in turn.
     RoundRobin,
-    /// Always the same one for the same `hash_by`.
+    /// Picks by a consistent hash (Maglev) of `hash_by`. Few values move when endpoints change.
     Hash,
 }
 
-/// How servers are asked whether they are well.
+/// Active health checks.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHealthCheck {
-    /// In what way. Default: `http`.
+    /// Type of check. Default: `http`.
     pub(crate) by: RawHealthCheckKind,
-    /// With `http`, the path that is asked for. Default: `/`.
+    /// Path that `http` checks request. Default: `/`.
     pub(crate) path: String,
-    /// How often. Default: 5s. Range: 1ms to 10m.
+    /// Time between checks. Default: 5s. Range: 1ms to 10m.
     pub(crate) interval: HumanDuration,
-    /// How long an answer may take. Default: 1s. Range: 1ms to 10m.
+    /// Timeout for one check. Default: 1s. Range: 1ms to 10m.
     pub(crate) timeout: HumanDuration,
 }
 
@@ -155,15 +191,15 @@ impl Default for RawHealthCheck {
     }
 }
 
-/// A way to ask.
+/// Type of health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawHealthCheckKind {
-    /// `GET`, which is answered with 2xx or 3xx.
+    /// A `GET` request must return 2xx or 3xx.
     Http,
-    /// A connection that is taken.
+    /// The endpoint must accept a TCP connection.
     Tcp,
-    /// `grpc.health.v1.Health/Check`, which says `SERVING`. Goes with `protocol: http2`.
+    /// `grpc.health.v1.Health/Check` must return `SERVING`. Needs `protocol: http2`.
     Grpc,
 }

@@ -191,6 +191,8 @@ impl AcceptorState {
         self.failures.increment(1);
         if let Some(number) = self.failure_log.count() {
             let listener = self.listener;
+            // Event: A client's TLS handshake failed or timed out. Action: If `peer` is legitimate,
+            // check its CA, its certificate and the listener's `tls`.
             tracing::warn!(event = "tls_handshake_failed", listener, number, %peer, error = failed);
         }
         None

@@ -70,6 +70,7 @@ impl CertReloader {
             if self.refused.take().is_some() {
                 metrics::tls_recovered(self.acceptor.listener);
                 self.status.recover();
+                // Event: The certificate files match the served certificate again.
                 tracing::info!(event = "tls_recovered", listener = self.acceptor.listener);
             }
             return;
@@ -86,6 +87,8 @@ impl CertReloader {
             return;
         }
         let listener = self.acceptor.listener;
+        // Event: Changed certificate files are invalid. The previous certificate stays in use.
+        // Action: Fix the files; Tollgate rereads them every second.
         tracing::error!(event = "tls_rejected", listener, %error, "the old certificate stays");
         metrics::tls_rejected(listener);
         self.status.refuse(error.to_string());
@@ -108,9 +111,12 @@ impl CertReloader {
         let now = i64::try_from(self.clock.wall().as_nanos() / NANOS_PER_SECOND);
         let seconds_left = not_after.saturating_sub(now.unwrap_or(i64::MAX));
         let days_left = seconds_left / DAY_SECONDS;
+        // Event: A listener loaded a certificate.
         tracing::info!(event = "tls_loaded", listener, not_after, days_left);
         if seconds_left <= 0 {
             let advice = "the served certificate has expired: peers that verify it refuse it";
+            // Event: The served certificate has expired. Peers that verify it reject it.
+            // Action: Replace the certificate files; no restart is needed.
             tracing::error!(event = "tls_expired", listener, not_after, days_left, "{advice}");
         }
     }

@@ -94,26 +94,28 @@ impl fmt::Display for Actor {
 /// An authentication failure: 401 or UNAUTHENTICATED. Never reveals which token nearly matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthnError {
-    /// No credentials were presented.
+    /// The call has no credential.
     #[error(
         "credentials are needed: `Authorization: Bearer TOKEN` (`tollgate admin token create` on the node's machine makes one), a client certificate with a role, or the admin socket"
     )]
     Missing,
-    /// No credentials were presented, and the call needs a permission that is not public.
+    /// The call has no credential and needs a permission that the listener does not grant to all
+    /// callers.
     #[error(
         "this needs the permission `{0}`, and so `Authorization: Bearer TOKEN` of a token with it"
     )]
     MissingFor(Permission),
-    /// Not a Tollgate bearer token, or a mistyped one.
+    /// `Authorization` is not `Bearer` with a well-formed admin token.
     #[error("`Authorization` must be `Bearer` and a whole token of this node")]
     Malformed,
-    /// No such token; it may have been revoked.
+    /// The admin token is wrong or revoked.
     #[error("the token is wrong or has been revoked")]
     Unknown,
-    /// The token has expired.
+    /// The admin token has expired.
     #[error("the token has expired; an admin makes another with `tollgate admin token create`")]
     Expired,
-    /// The token matches, but may have been revoked on another member of the cluster.
+    /// The node is out of contact with its cluster and cannot check whether the admin token was
+    /// revoked. The status is 503.
     #[error(
         "this node was removed from its cluster, or has had no contact with the others for longer \
          than `authorization.max_staleness`, so it cannot tell whether the token was revoked: ask \
@@ -125,12 +127,12 @@ pub enum AuthnError {
         "the certificate of this connection has expired, or its CA is no longer trusted; reconnect with a valid one"
     )]
     CertificateExpired,
-    /// No such link to the dashboard.
+    /// The dashboard link was already used or has expired.
     #[error(
         "this link has been opened before, or has expired: `tollgate dashboard` prints another"
     )]
     LinkUsed,
-    /// No such session of the dashboard.
+    /// The dashboard session has ended.
     #[error("this session has ended: sign in again")]
     SessionEnded,
 }

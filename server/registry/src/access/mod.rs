@@ -125,6 +125,9 @@ impl AccessControl {
             if let Ok(Err(error)) = synced
                 && let Some(number) = throttle.count()
             {
+                // Event: The node failed to store the cluster's admin tokens in its file. It
+                // retries.
+                // Action: Check the free space and permissions of `listeners.admin.tokens_file`.
                 tracing::error!(event = "tokens_not_stored", number, %error);
             }
             // Without a leader, the next round retries.
@@ -154,6 +157,7 @@ impl AccessControl {
     pub fn replace_roles(&self, roles: &[CertificateRole]) {
         if **self.roles.load() != *roles {
             self.roles.store(Arc::new(roles.to_vec()));
+            // Event: A reload changed `listeners.admin.roles`.
             tracing::info!(event = "certificate_roles_changed", roles = roles.len());
         }
     }
@@ -338,6 +342,9 @@ impl AccessControl {
         let source = call_peer::current();
         let logged = self.denials.count(source, self.clock.monotonic());
         let Some(DenialCounts { number, suppressed }) = logged else { return };
+        // Event: A call to one of Tollgate's own APIs was rejected with 401 or 403. See its section
+        // below.
+        // Action: If `source` is legitimate, check its credential with `tollgate admin token list`.
         tracing::warn!(
             event = "auth_failed",
             listener,

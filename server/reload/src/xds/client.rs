@@ -112,6 +112,7 @@ impl Client {
             let wait = self.machine.on_close(self.clock.monotonic(), random_fraction());
             let server = self.settings.target.to_string();
             let Some(error) = reason else {
+                // Event: The xDS client reconnects after SIGHUP.
                 tracing::info!(event = "xds_reconnecting", server, "asked to");
                 continue;
             };
@@ -135,6 +136,8 @@ impl Client {
             true => "the active limits stay",
             false => "no call is answered until limits have come",
         };
+        // Event: The xDS stream failed or ended. The active limits stay in use, and the client
+        // retries. Action: If it persists, check `error` and the xDS server.
         tracing::warn!(event = "xds_disconnected", server, number, error, retry_in_ms, "{then}");
     }
 
@@ -149,6 +152,7 @@ impl Client {
     async fn run_stream(&mut self) -> Result<(), String> {
         let channel = connect(&self.settings).await?;
         let server = self.settings.target.to_string();
+        // Event: The node connected to its xDS server.
         tracing::info!(event = "xds_connected", server, node_id = self.settings.node_id);
         self.status.connected(self.clock.wall());
         let mut grpc =
@@ -210,6 +214,8 @@ impl Client {
         }
         let (server, node_id) = (self.settings.target.to_string(), &self.settings.node_id);
         let advice = "no content yet: does the server have one for this node id?";
+        // Event: The xDS server has sent nothing for 15 s after the subscription.
+        // Action: Check that it has a snapshot for `node_id`.
         tracing::warn!(event = "xds_silent", server, node_id, "{advice}");
         reply.await
     }
@@ -246,6 +252,8 @@ impl Client {
             metrics::count_xds_response(XdsResponse::UnknownType);
             if let Some(number) = self.foreign_log.count() {
                 let type_url = excerpt(&response.type_url);
+                // Event: The xDS server sent another resource type, which is ignored.
+                // Action: Configure it to send only rate-limit resources.
                 tracing::warn!(event = "xds_foreign_response", number, type_url);
             }
             return Ok(None);
@@ -288,6 +296,8 @@ impl Client {
             Ok((next, built)) => self.apply(next, built),
             Err(error) => {
                 // A panic costs this content only.
+                // Event: Applying xDS resources panicked. The active limits stay in use.
+                // Action: Report a bug.
                 tracing::error!(event = "xds_build_failed", %error, "the active limits stay");
                 let detail = "internal error".to_owned();
                 Verdict::Refused { detail }
@@ -316,6 +326,8 @@ impl Client {
             Ok(digests) => {
                 self.status.set_hash(digests.hash());
                 self.digests = digests;
+                // Event: Domains that the xDS server no longer sends were removed after their grace
+                // period.
                 tracing::info!(event = "xds_domains_gone", domains, "the server did not name them");
             }
             Err(error) => tracing::error!(event = "xds_build_failed", %error, "they stay"),

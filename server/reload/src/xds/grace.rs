@@ -57,6 +57,9 @@ impl Grace {
             let (domains, first, for_s) = (self.missing.len(), truncate(first), GRACE.as_secs());
             metrics::count_xds_missing(domains);
             let then = "not in the first answer of the server; they keep their limits for a while";
+            // Event: The first response after a reconnect lacks active domains. They keep their
+            // limits for `for_s` seconds.
+            // Action: Restore them on the xDS server, unless you removed them on purpose.
             tracing::warn!(event = "xds_domains_missing", domains, first, for_s, "{then}");
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! `protocol.rs` is the pure protocol; `wire` has its messages; `build` validates a response per
 //! domain; `grace` retains domains that a restarted server omits; `client` connects and swaps the
-//! active configuration; `dry_run.rs` runs without a server. `docs/xds.md` describes each failure.
+//! active configuration; `dry_run.rs` runs without a server. `docs/migrate-from-ratelimit.md` describes each failure.
 
 mod build;
 mod client;

@@ -52,6 +52,8 @@ pub(super) fn log_refused(refused: &[(String, Report)], is_loaded: bool) {
         let first = report.to_string();
         let first = truncate(first.lines().next().unwrap_or_default());
         let issues = report.issues().len() + report.omitted();
+        // Event: A domain from the xDS server is invalid, in whole or in part.
+        // Action: Run `tollgate status` to list the errors, and fix them on the server.
         tracing::error!(event = "xds_domain_rejected", domain, issues, first);
     }
     let then = if is_loaded {

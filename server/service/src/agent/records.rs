@@ -41,6 +41,7 @@ impl RecordFollower {
         let Err(status) = result else {
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
+                // Event: The agent reaches a node again.
                 tracing::info!(event = "agent_connected");
             }
             return;
@@ -56,6 +57,9 @@ impl RecordFollower {
                 _ => "leases end with their terms, then limits answer by on_unavailable",
             };
             nodes.set_problem(Some(format!("no node serves it ({}): {advice}", status.message())));
+            // Event: No node serves the agent. Once its leases expire, limits follow their
+            // `on_unavailable`.
+            // Action: Check `agent.nodes`, and that `agent.token` has the permission `agent`.
             tracing::warn!(event = "agent_disconnected", error = status.message(), "{advice}");
         }
     }

@@ -19,6 +19,8 @@ pub fn authorization(
 ) -> Authorization {
     // This also covers requests evaluated under a previous configuration.
     if let Err(error) = sources.revoked.replace(config.revoked.clone()) {
+        // Event: The configuration lists too many revocations. The previous list stays active.
+        // Action: Shorten `authorization.revoked`.
         tracing::error!(event = "revocations_refused", %error);
     }
     let (listed, registry) = (Arc::clone(&sources.revoked), Arc::clone(&sources.registry));
@@ -28,6 +30,8 @@ pub fn authorization(
     let authorizer = Authorizer::new(config.routes.clone(), providers, config.tolerated);
     let authorizer = authorizer.unwrap_or_else(|same| {
         // Configurations are validated beforehand; one that was not denies everything.
+        // Event: Conflicting routes passed validation, so all requests are denied.
+        // Action: Remove one of the routes in `same`, and report a bug.
         tracing::error!(event = "routes_refused", ?same);
         Authorizer::default()
     });

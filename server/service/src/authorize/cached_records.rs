@@ -34,6 +34,8 @@ impl AuthzService {
                 None => break,
             }
         }
+        // Error: The agent could not fetch an API key or a revocation from its nodes. Check
+        // `tollgate status`.
         early_denial(Denial::new(DenialKind::Unavailable, "no_node"))
     }
 }

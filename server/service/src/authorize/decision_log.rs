@@ -32,6 +32,25 @@ const DENIALS_PER_ORIGIN: u64 = DENIALS_PER_SECOND / 2;
 const SLOTS: usize = 256;
 
 /// The decision logger of one API.
+///
+/// # Event `decision`
+///
+/// `authorization.log` selects the authorization decisions to log: `denied`, `all` or `none`.
+/// `denied` includes requests that `shadow_allow` would deny. It logs at most 100 lines per second,
+/// and 50 per address or IPv6 /64 network. Credentials and queries are never logged, and values
+/// from clients are cut at 256 characters.
+///
+/// - `id` and `api`: the decision's ID, and the API that received the request.
+/// - `result`: `allowed`, or the error code that the client received.
+/// - `reason`: the exact cause of a denial, as listed in the error reference.
+/// - `header`: the reserved header that caused the denial.
+/// - `detail`: the claim of a rejected JWT and the setting that it violates.
+/// - `shadow_denied`: whether the route's `shadow_allow` policy would deny the request.
+/// - `route`: the ID of the matched route.
+/// - `method`, `host`, `path` and `source`: the request and the client's address.
+/// - `provider`, `user`, `client` and `tier`: the authenticated identity.
+/// - `limits` and `left`: the `RateLimit-Policy` and `RateLimit` headers that the client received.
+/// - `suppressed`: the denials that were not logged since the previous line.
 #[derive(Clone, Debug)]
 pub(super) struct DecisionLogger {
     api: &'static str,
@@ -110,6 +129,7 @@ impl DecisionLogger {
         let token = denied.and_then(|denied| denied.token.as_ref());
         let path = request.target.split(PATH_DELIMITERS).next().unwrap_or_default();
         let identity = verdict.identity.as_deref();
+        // Event: A request was allowed or denied. See its section below.
         tracing::info!(
             event = "decision",
             %id,

@@ -27,6 +27,7 @@ pub(crate) fn parse_request(
     let has_uppercase =
         |name: &str| name.bytes().fold(false, |found, byte| found | byte.is_ascii_uppercase());
     if message.headers.iter().any(|(name, _)| has_uppercase(name)) {
+        // Error: Envoy's check request has a header name with upper-case letters.
         return Err("header_name");
     }
     Ok(AuthRequest {

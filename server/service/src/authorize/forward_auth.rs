@@ -71,6 +71,7 @@ impl ProxyKind {
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
             let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
+            // Error: The proxy sent no `X-Forwarded-Host`, or no `Host` to `/auth/envoy`.
             let host = header("host")?.ok_or("no_host")?;
             let method = head.method.as_str();
             return Ok(AuthRequest {
@@ -83,9 +84,11 @@ impl ProxyKind {
             });
         }
         Ok(AuthRequest {
+            // Error: The proxy sent no `X-Forwarded-Method`.
             method: header("x-forwarded-method")?.ok_or("no_method")?,
             scheme: header("x-forwarded-proto")?.unwrap_or_default(),
             host: header("x-forwarded-host")?.ok_or("no_host")?,
+            // Error: The proxy sent no `X-Forwarded-Uri`.
             target: header("x-forwarded-uri")?.ok_or("no_uri")?,
             source: client_ip(&headers),
             headers,
@@ -172,7 +175,10 @@ fn add_header(
 fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, &'static str> {
     let mut all = headers.all(name);
     let (first, second) = (all.next(), all.next());
+    // Error: A header in which the proxy describes the request is not UTF-8.
     let text = first.map(std::str::from_utf8).transpose().map_err(|_| "unreadable_header")?;
+    // Error: A header in which the proxy describes the request appears twice. Make the proxy
+    // overwrite the client's value.
     if second.is_some() { Err("header_twice") } else { Ok(text) }
 }
 

@@ -131,6 +131,8 @@ impl RequestLimits<'_> {
         let Some(wait) = result.exhausted_for else { return Some(result) };
         let mut headers = result.headers;
         headers.push((names::RETRY_AFTER, wait.as_secs().saturating_add(1).to_string()));
+        // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
+        // Valid credentials are rejected too.
         let denied = Some(Denial::new(DenialKind::Limited, "failed_before"));
         Some(LimitResult { headers, denied, ..result })
     }
@@ -218,6 +220,8 @@ impl RequestLimits<'_> {
         match self.decider.check(self.active, &request, options).await {
             Ok(checked) => {
                 let is_over = checked.decision.overall == Code::OverLimit;
+                // Error: A limit of the route or of `authorization.limits` is exhausted.
+                // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
                 let denied = is_over.then(|| Denial::new(DenialKind::Limited, "limit"));
                 let spent = checked.decision.statuses.iter().filter(|one| one.remaining == 0);
                 let exhausted_for = spent.filter_map(|one| Some(one.current?.reset_after)).max();

@@ -44,12 +44,18 @@ impl Passthrough {
     ) -> Verdict<'a> {
         let Ok(allowed) = &verdict.outcome else { return verdict };
         let denied = if self >= Self::Queries && allowed.stripped_parameters().next().is_some() {
+            // Error: The credential is in the query, which this proxy cannot strip. Send it in a
+            // header.
             Denial::new(DenialKind::Invalid, "credential_in_query")
         } else if let Some(name) = self.forged(request, allowed) {
+            // Error: The client sent an identity header or another reserved header that this proxy
+            // cannot strip. See `listeners.http.forward_auth.reserved_headers`.
             Denial { header: Some(name), ..Denial::new(DenialKind::Reserved, "reserved_header") }
         } else if let Some(name) = self.removed(request, allowed) {
             Denial {
                 header: Some(name),
+                // Error: `Connection` names an identity header, so the proxy would remove
+                // Tollgate's value.
                 ..Denial::new(DenialKind::Reserved, "named_in_connection")
             }
         } else {

@@ -8,29 +8,31 @@ use super::replicated_ledger::LedgerError;
 /// A decision could not be made; the caller's failure mode applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecideError {
-    /// The ledger is at its key or byte limit and nothing can be evicted.
+    /// The counter store is full and cannot evict a counter. Raise `ledger.keys_max` or
+    /// `ledger.bytes_max`.
     #[error("the ledger is full: raise ledger.keys_max or ledger.bytes_max")]
     LedgerFull,
-    /// No valid configuration has been loaded yet. The text is the reference service's.
+    /// The node has not loaded a valid configuration yet. Check `tollgate status`.
+    // The message is that of envoyproxy/ratelimit.
     #[error("no rate limit configuration loaded")]
     NotLoaded,
-    /// The replicated ledger's queue is full, or the call timed out in it. Nothing was executed.
+    /// The queue of calls to the cluster is full, or the call timed out in it.
     #[error("too many calls are waiting for the cluster")]
     Overloaded,
-    /// The replicated ledger has no reachable leader. Nothing was executed.
+    /// The cluster has no reachable leader. Check `tollgate cluster status`.
     #[error("the cluster has no leader")]
     NoLeader,
-    /// An agent reaches no node that serves it. Nothing was executed.
+    /// The agent reaches no node that serves it. Check `agent.nodes` and `agent.token`.
     #[error("the agent reaches no node")]
     NoNode,
-    /// The deadline passed before the call was sent. Nothing was executed.
+    /// The deadline passed before the call was sent to the cluster.
     #[error("the deadline passed before the call was sent to the cluster")]
     NotSent,
-    /// This node was removed from its cluster and decides nothing, regardless of `on_unavailable`.
-    /// Nothing was executed.
+    /// The node was removed from its cluster and decides nothing, regardless of `on_unavailable`.
+    /// Call another node.
     #[error("this node was removed from its cluster")]
     Removed,
-    /// The replicated ledger did not answer in time. It may have been executed.
+    /// The cluster did not respond in time. The call may have been executed.
     #[error("the cluster did not answer in time")]
     TimedOut,
     /// The idempotency key was used for another request. Nothing was executed.
@@ -39,7 +41,7 @@ pub enum DecideError {
     /// No more idempotency keys can be remembered. Nothing was executed.
     #[error("too many idempotency keys are stored")]
     IdempotencyFull,
-    /// The replicated ledger could not decode the call, or its reply did not match: a bug.
+    /// The cluster could not decode the call, or its response did not match. Report a bug.
     #[error("internal error")]
     Internal,
 }

@@ -57,6 +57,9 @@ impl Fallback {
             Some(error) => {
                 self.failed_at.store(clock.monotonic().as_nanos(), Ordering::Relaxed);
                 if !self.is_unavailable.swap(true, Ordering::Relaxed) {
+                    // Event: The counter store became unavailable. Limits follow their
+                    // `on_unavailable`.
+                    // Action: Check `tollgate cluster status`, or `tollgate status` on an agent.
                     tracing::warn!(event = "ledger_out_of_reach", reason = error.reason());
                 }
             }
@@ -64,6 +67,7 @@ impl Fallback {
                 let failed_at = Monotonic::from_nanos(self.failed_at.load(Ordering::Relaxed));
                 let is_steady = clock.monotonic().since(failed_at) >= RECOVERY_PERIOD;
                 if is_steady && self.is_unavailable.swap(false, Ordering::Relaxed) {
+                    // Event: The counter store is available again. Action: None.
                     tracing::warn!(event = "ledger_in_reach");
                 }
             }

@@ -119,6 +119,9 @@ impl Decider {
         if let Err(error) = capacity {
             drop(admissions);
             if let Some(number) = origins.refusal_log.count() {
+                // Event: Callers without credentials at one address have too many open
+                // reservations. Action: Give the caller an admin token, or raise
+                // `ledger.anonymous_reservations_percent`.
                 tracing::warn!(event = "anonymous_reservation_refused", %origin, number, "{error}");
             }
             return Err(error);

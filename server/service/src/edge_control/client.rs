@@ -114,6 +114,9 @@ impl ControlClient {
                 let Err(reason) = self.attach(&nodes).await;
                 metrics::set_attached(false);
                 if let Some(number) = has_rollouts.then(|| detach_log.count()).flatten() {
+                    // Event: A standalone edge has no control stream to a node, so its rollouts
+                    // keep their weights. Action: Check the nodes, and the edge's credential:
+                    // `listeners.edge.decided_by_token` or `cluster.secret`.
                     tracing::warn!(
                         event = "edge_detached",
                         number,
@@ -188,6 +191,7 @@ impl ControlClient {
         let (mut incoming, mut message) =
             result.map_err(|_| Status::deadline_exceeded("no node has answered in time"))??;
         metrics::set_attached(true);
+        // Event: A standalone edge opened its control stream to a node. Both sides log it.
         tracing::info!(event = "edge_attached", "receiving rollout state from a node");
         self.reported = (Vec::new(), None);
         loop {

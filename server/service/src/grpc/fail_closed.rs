@@ -38,8 +38,11 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
         None | Some(Code::Ok) => return response,
         // The node is at fault: the same request may succeed later.
         Some(Code::ResourceExhausted | Code::Unavailable) => {
+            // Error: Calls in flight have exhausted `bounds.in_flight_bytes_max`.
             Denial::new(DenialKind::Unavailable, "no_room")
         }
+        // Error: Envoy's check request is undecodable or exceeds `bounds.message_bytes_max`. Leave
+        // `with_request_body` unset.
         Some(_) => Denial::new(DenialKind::Invalid, "unreadable"),
     };
     metrics::count_unevaluated(denied.kind);

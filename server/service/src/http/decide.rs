@@ -125,6 +125,8 @@ impl DecideHttp {
             let access = self.native.access();
             let log = || access.log_forbidden(None, "http", &message);
             call_peer::sync_scope(head.extensions.get().copied(), log);
+            // Error: The caller of a forward-auth path is not in
+            // `listeners.http.forward_auth.proxies`.
             return respond::error(StatusCode::FORBIDDEN, "not_a_proxy", message);
         }
         let authorize = self.authorize.for_proxy(form);

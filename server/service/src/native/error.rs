@@ -17,7 +17,7 @@ use crate::decide::{DecideError, ReserveError, SettleError};
 /// The `ErrorInfo.domain` of these reasons.
 const DOMAIN: &str = "tollgate";
 
-/// Why a call failed. Each reason code is part of the API: `docs/native-api.md` has the table.
+/// Why a call failed. Each reason code is part of the API: see `docs/reference/errors.md`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NativeError {
     /// The message is refused.
@@ -31,10 +31,11 @@ pub enum NativeError {
         /// Where.
         field: Option<String>,
     },
-    /// There is no open reservation of this name.
+    /// The reservation never existed, has expired, or was committed, cancelled or released by an
+    /// operator.
     #[error("there is no open reservation of this name: it expired, or was committed or cancelled")]
     UnknownReservation,
-    /// There is no counter of this key (administration only).
+    /// The counter does not exist. Only the gRPC admin API returns this code.
     #[error("no counter {0}: it may have expired or been reset")]
     NoCounter(String),
     /// An operator's call about keys or tokens is refused.
@@ -47,25 +48,25 @@ pub enum NativeError {
         /// What is wrong.
         message: String,
     },
-    /// The caller is not authenticated.
+    /// A required credential is missing, or the credential is invalid.
     #[error(transparent)]
     Unauthenticated(#[from] AuthnError),
-    /// The caller lacks permission.
+    /// The caller lacks the permission for this call.
     #[error(transparent)]
     PermissionDenied(#[from] ForbiddenError),
-    /// The idempotency key was used for another request.
+    /// The idempotency key was used for another request in the last 10 seconds.
     #[error("the idempotency key was used for another request in the last 10 seconds")]
     IdempotencyConflict,
-    /// No more keys can be remembered.
+    /// The node stores too many idempotency keys. The error includes the wait.
     #[error("the node stores too many idempotency keys")]
     IdempotencyFull,
-    /// No more reservations can be made.
+    /// The number of open reservations has reached `ledger.reservations_max`.
     #[error("too many open reservations: raise ledger.reservations_max")]
     ReservationsFull,
-    /// Callers without credentials at one address can make no more reservations.
+    /// Callers without credentials at this address have too many open reservations.
     #[error("{}", ReserveError::OriginFull)]
     OriginFull,
-    /// The caller's deadline has passed.
+    /// The caller's deadline passed before the decision.
     #[error("the deadline passed before it was decided")]
     DeadlineExceeded,
     /// No decision can be made now.
@@ -76,16 +77,17 @@ pub enum NativeError {
         /// Something may have been charged.
         executed: bool,
     },
-    /// The in-flight memory budget is exhausted.
+    /// Calls in flight have exhausted `bounds.in_flight_bytes_max`.
     #[error(transparent)]
     OverBudget(#[from] BudgetError),
-    /// The node ended the stream; no request was at fault.
+    /// The node ended a gRPC stream because it is draining or the stream was idle. Open a new
+    /// stream.
     #[error("the stream has ended: the node is draining, or it was idle for too long")]
     StreamEnded,
     /// A node's error, which an agent passes on.
     #[error("{}", .0.message)]
     Relayed(Box<CheckError>),
-    /// A panic.
+    /// A handler panicked or the node has another bug.
     #[error("internal error")]
     Internal,
 }
@@ -94,11 +96,15 @@ impl NativeError {
     /// The reason code for JSON bodies and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
+            // Error: The request is malformed or exceeds a bound. A batch needs 1 to 1,000 checks.
             Self::Refused(RequestError::Malformed(_)) | Self::Unreadable { .. } => "bad_request",
+            // Error: The configuration has no limit with this name.
             Self::Refused(RequestError::UnknownLimit(_)) => "unknown_limit",
             Self::UnknownReservation => "unknown_reservation",
             Self::NoCounter(_) => "no_counter",
             Self::Admin { reason, .. } => reason,
+            // Error: The node is out of contact with its cluster and cannot check whether the admin
+            // token was revoked. Call another node.
             Self::Unauthenticated(AuthnError::Stale) => "stale_tokens",
             Self::Unauthenticated(_) => "unauthenticated",
             Self::PermissionDenied(_) => "permission_denied",

@@ -168,6 +168,7 @@ async fn prune(registry: &Registry, configured: &[tollgate_config::Rollout]) {
     if !gone.is_empty()
         && let Err(error) = registry.delete_rollouts(&gone).await
     {
+        // Event: Deleting the records of old rollouts failed.
         tracing::debug!(event = "rollouts_not_forgotten", %error);
     }
 }

@@ -173,6 +173,8 @@ impl RolloutController {
             if !plan.is_dry_run {
                 metrics::count_verdict(name, verdict_name(&verdict));
             }
+            // Event: The controller evaluated a rollout's step. With `dry_run`, the weight does not
+            // change.
             tracing::info!(
                 event = "rollout_verdict",
                 rollout = &**name,

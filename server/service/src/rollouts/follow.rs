@@ -37,6 +37,9 @@ impl RolloutFollower {
         let missing: Vec<_> = records.iter().filter(is_missing).collect();
         for RolloutRecord { name, from, to, .. } in &missing {
             if !self.missing.contains(name) {
+                // Event: A running rollout is not in this process's configuration, so it sends the
+                // new version no requests.
+                // Action: Deploy the same `rollouts` to all nodes and edges.
                 tracing::warn!(
                     event = "rollout_missing",
                     rollout = &**name,

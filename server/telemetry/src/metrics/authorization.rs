@@ -2,21 +2,49 @@
 
 use std::time::Duration;
 
-use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Counter, counter, gauge};
 use tollgate_auth::{DenialKind, PolicyResult, Verdict};
 
-const AUTHORIZATIONS: &str = "tollgate_authorizations_total";
-const API_KEYS: &str = "tollgate_api_keys";
-const REVOCATIONS: &str = "tollgate_revocations";
-const RECORDS_AGE: &str = "tollgate_records_age_seconds";
-const WRONG_KEYS_SLOWED: &str = "tollgate_wrong_keys_slowed_total";
-const SHADOW_DENIALS: &str = "tollgate_authorization_shadow_denials_total";
-// Fetched signing keys; recorded where they are fetched.
-const KEYS_FETCHES: &str = "tollgate_auth_keys_fetches_total";
-const KEYS_SUCCESS: &str = "tollgate_auth_keys_last_fetch_success";
-const KEYS_USABLE: &str = "tollgate_auth_keys_usable";
-const KEYS_LEFT_OUT: &str = "tollgate_auth_keys_left_out";
-const KEYS_LACKED: &str = "tollgate_auth_keys_lacked_total";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Requests that were authorized or denied.
+    AUTHORIZATIONS: Counter = "tollgate_authorizations_total" {
+        api: "`ext_authz`, `forward_auth`, `edge`",
+        result: "`allowed`, or the [denial's code](errors.md#denials)",
+    };
+    /// Requests that a `shadow_allow` policy would have denied.
+    SHADOW_DENIALS: Counter = "tollgate_authorization_shadow_denials_total" { api: "" };
+    /// Invalid API keys that got 429 because their address had sent too many.
+    WRONG_KEYS_SLOWED: Counter = "tollgate_wrong_keys_slowed_total" { api: "" };
+    /// API keys, including inactive ones.
+    API_KEYS: Gauge = "tollgate_api_keys";
+    /// JWT revocations that operators created.
+    REVOCATIONS: Gauge = "tollgate_revocations";
+    /// Time since this node last confirmed that its API keys and revocations are current; normally
+    /// below a second.
+    RECORDS_AGE: Gauge = "tollgate_records_age_seconds";
+    /// Fetches of a provider's JWKS.
+    KEYS_FETCHES: Counter = "tollgate_auth_keys_fetches_total" {
+        provider: "",
+        result: "`ok`, `url`, `name`, `address`, `connect`, `proxy`, `tls`, `http`, `status`, \
+            `large`, `encoded`, `late`, `discovery`, `keys`",
+    };
+    /// 1 if the last JWKS fetch returned keys. Alert on 0: tokens get 503 once `keys.stale` has
+    /// passed.
+    KEYS_SUCCESS: Gauge = "tollgate_auth_keys_last_fetch_success" { provider: "" };
+    /// Fetched keys that verify tokens.
+    KEYS_USABLE: Gauge = "tollgate_auth_keys_usable" { provider: "" };
+    /// Fetched keys that are ignored. `symmetric` and `exposed` mean that the issuer has published
+    /// a secret.
+    KEYS_LEFT_OUT: Gauge = "tollgate_auth_keys_left_out" {
+        provider: "",
+        reason: "`malformed`, `type`, `curve`, `purpose`, `algorithm`, `weak`, `symmetric`, \
+            `exposed`",
+    };
+    /// Tokens that named a key which the provider's JWKS did not have.
+    KEYS_LACKED: Counter = "tollgate_auth_keys_lacked_total" { provider: "" };
+}
 
 /// The counters of one API, looked up once.
 #[derive(Clone, Debug)]
@@ -75,31 +103,4 @@ pub fn set_registry(keys: usize, revocations: usize, age: Option<Duration>) {
     if let Some(age) = age {
         gauge!(RECORDS_AGE).set(age.as_secs_f64());
     }
-}
-
-/// Registers the metrics' descriptions.
-pub(super) fn describe() {
-    describe_counter!(AUTHORIZATIONS, "Requests authorized or denied, by API and result.");
-    describe_counter!(
-        SHADOW_DENIALS,
-        "Requests that a policy on trial (`shadow_allow`) would have denied, by API."
-    );
-    describe_counter!(
-        WRONG_KEYS_SLOWED,
-        "Invalid API keys that were delayed because their address sent too many, by API."
-    );
-    describe_counter!(KEYS_FETCHES, "Fetches of a provider's keys, by result.");
-    describe_gauge!(KEYS_SUCCESS, "1 if the last fetch returned keys.");
-    describe_gauge!(KEYS_USABLE, "Keys of a provider that tokens are checked with.");
-    describe_gauge!(
-        KEYS_LEFT_OUT,
-        "Keys that a provider publishes and that are not used, by reason."
-    );
-    describe_gauge!(API_KEYS, "API keys, including inactive ones.");
-    describe_gauge!(REVOCATIONS, "Revocations of tokens and users that operators made.");
-    describe_gauge!(
-        RECORDS_AGE,
-        "Time since API keys and revocations were last known to be current on this node."
-    );
-    describe_counter!(KEYS_LACKED, "Tokens that named a key which their provider did not have.");
 }

@@ -1,10 +1,21 @@
 //! Connection metrics, by listener.
 
-use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Counter, counter, gauge};
 
-const CONNECTIONS: &str = "tollgate_connections";
-const CONNECTIONS_MAX: &str = "tollgate_connections_max";
-const NOT_ALLOWED: &str = "tollgate_connections_not_allowed_total";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Open connections, updated every second.
+    CONNECTIONS: Gauge = "tollgate_connections" {
+        listener: "`decide`, `http`, `edge`, `edge_2` to `edge_16`, `admin`, `admin_socket`, \
+            `ratelimit_prometheus`",
+    };
+    /// Connections that the listener may have open. The addresses of the edge share one maximum.
+    CONNECTIONS_MAX: Gauge = "tollgate_connections_max" { listener: "" };
+    /// Connections closed because their address is not in `allow_from` or, with `proxy_protocol`,
+    /// in `trusted_proxies`.
+    NOT_ALLOWED: Counter = "tollgate_connections_not_allowed_total" { listener: "" };
+}
 
 /// Brings the count of open connections of a listener up to date.
 pub fn set_connections(listener: &'static str, open: usize) {
@@ -19,11 +30,4 @@ pub fn set_connections_max(listener: &'static str, max: usize) {
 /// Counts connections refused by a listener's `allow_from`.
 pub fn refused_peers(listener: &'static str) -> Counter {
     counter!(NOT_ALLOWED, "listener" => listener)
-}
-
-/// Registers the metrics' descriptions.
-pub(super) fn describe() {
-    describe_gauge!(CONNECTIONS, "Open connections, by listener.");
-    describe_gauge!(CONNECTIONS_MAX, "Connections that may be open, by listener.");
-    describe_counter!(NOT_ALLOWED, "Connections closed because of `allow_from`, by listener.");
 }

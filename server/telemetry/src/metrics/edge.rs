@@ -1,12 +1,37 @@
 //! Edge proxy metrics.
 
-use metrics::{Counter, counter, describe_counter};
+use metrics::{Counter, counter};
 
-const REQUESTS: &str = "tollgate_edge_requests_total";
-const LEGS: &str = "tollgate_edge_leg_requests_total";
-const RETRIES: &str = "tollgate_edge_retries_total";
-const UNDECIDED: &str = "tollgate_edge_undecided_total";
-const LOST_LINES: &str = "tollgate_access_log_lost_lines_total";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Finished requests at the edge, invalid ones included. Cancelled requests have status 499.
+    REQUESTS: Counter = "tollgate_edge_requests_total" {
+        route: "empty if none matched",
+        status: "",
+    };
+    /// Requests that the edge sent to an upstream again.
+    RETRIES: Counter = "tollgate_edge_retries_total" { service: "" };
+    /// Upstream requests of composed routes, except cancelled ones.
+    LEGS: Counter = "tollgate_edge_leg_requests_total" {
+        route: "",
+        leg: "",
+        status: "0 without a response",
+    };
+    /// Time from the start of a leg's request to the end of its response. Buckets range from 10 µs
+    /// to 1 s.
+    pub(crate) LEG_SECONDS: Histogram = "tollgate_edge_leg_seconds" { route: "", leg: "" };
+    /// Requests for which a standalone edge got no decision from a node.
+    UNDECIDED: Counter = "tollgate_edge_undecided_total";
+    /// Requests from a standalone edge whose version of the route this node did not have in the
+    /// last minute. Alert on any increase.
+    pub(crate) ROUTE_MISMATCHES: Counter = "tollgate_route_mismatches_total" {
+        edge: "its host name",
+        route: "pairs beyond 100 share `_other`",
+    };
+    /// Access log lines dropped because the disk is slow or full. Alert on any increase.
+    LOST_LINES: Counter = "tollgate_access_log_lost_lines_total";
+}
 
 /// A route's requests with this status.
 pub fn edge_requests(route: &str, status: u16) -> Counter {
@@ -32,16 +57,4 @@ pub fn count_lost_lines(count: u64) {
 /// Counts a request for which no node could be reached.
 pub fn count_undecided() {
     counter!(UNDECIDED).increment(1);
-}
-
-/// Registers the metrics' descriptions.
-pub(super) fn describe() {
-    describe_counter!(REQUESTS, "Requests at the edge, by route and status.");
-    describe_counter!(LEGS, "Requests of legs of composed routes, by route, leg and status.");
-    describe_counter!(RETRIES, "Requests to a service that the edge retried.");
-    describe_counter!(UNDECIDED, "Requests for which no node was available.");
-    describe_counter!(
-        LOST_LINES,
-        "Access log lines dropped because of a full buffer or a failed write."
-    );
 }

@@ -1,14 +1,35 @@
 //! Leases: what the ledger has granted, and what this process holds.
 
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{counter, gauge};
 use tollgate_core::lease::LeaseTotals;
 
-const HITS: &str = "tollgate_lease_hits_total";
-const HELD: &str = "tollgate_lease_held_hits";
-const SLICES: &str = "tollgate_lease_slices";
-const DECISIONS: &str = "tollgate_lease_decisions_total";
-const RENEWALS: &str = "tollgate_lease_renewals_total";
-const CONNECTED: &str = "tollgate_agent_connected";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Leased hits. Every member reports the whole cluster, so aggregate with `max`.
+    HITS: Counter = "tollgate_lease_hits_total" {
+        domain: "",
+        limit: "",
+        event: "`leased`, `spent`, `returned`, `expired` (the holder stopped renewing), `lapsed` \
+            (the fixed window ended)",
+    };
+    /// Hits that are out in leases. Every member reports the whole cluster.
+    HELD: Gauge = "tollgate_lease_held_hits" {
+        domain: "",
+        limit: "",
+        holder: "`active`, `silent` (stopped renewing)",
+    };
+    /// Leases that this member or agent holds or requests.
+    SLICES: Gauge = "tollgate_lease_slices";
+    /// Requests for leased limits at this process.
+    DECISIONS: Counter = "tollgate_lease_decisions_total" {
+        result: "`local` (decided from a lease), `exact`",
+    };
+    /// Renewals of this process's leases.
+    RENEWALS: Counter = "tollgate_lease_renewals_total" { result: "`ok`, `failed`" };
+    /// 1 while an agent reaches a node.
+    CONNECTED: Gauge = "tollgate_agent_connected";
+}
 
 /// The leases on all buckets of one limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,13 +79,4 @@ pub fn count_renewals(ok: usize, failed: usize) {
 /// Shows whether an agent's latest health check of a node succeeded.
 pub fn set_agent_connected(is_connected: bool) {
     gauge!(CONNECTED).set(f64::from(is_connected));
-}
-
-pub(super) fn describe() {
-    describe_counter!(HITS, "Leased hits of the whole ledger, by domain, limit and event.");
-    describe_gauge!(HELD, "Hits that are out in leases, by domain, limit and state of the holder.");
-    describe_gauge!(SLICES, "Leases that this process holds or requests.");
-    describe_counter!(DECISIONS, "Requests for leased limits, by where they were decided.");
-    describe_counter!(RENEWALS, "Renewals of this process's leases, by outcome.");
-    describe_gauge!(CONNECTED, "Whether an agent reaches a node.");
 }

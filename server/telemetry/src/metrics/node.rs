@@ -1,14 +1,29 @@
 //! What alerts need to know of a node: its capacity, its clock, and the telemetry that it lost.
 
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{counter, gauge};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-const LEDGER_INFO: &str = "tollgate_ledger_info";
-const KEYS_MAX: &str = "tollgate_ledger_keys_max";
-const BYTES_MAX: &str = "tollgate_ledger_bytes_max";
-const TIME: &str = "tollgate_time_seconds";
-const DROPPED: &str = "tollgate_telemetry_dropped_total";
-const EXPORTS: &str = "tollgate_otlp_exports_total";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Always 1; absent on a standalone edge.
+    LEDGER_INFO: Gauge = "tollgate_ledger_info" { kind: "`local`, `replicated`" };
+    /// The value of `ledger.keys_max`.
+    KEYS_MAX: Gauge = "tollgate_ledger_keys_max";
+    /// The value of `ledger.bytes_max`.
+    BYTES_MAX: Gauge = "tollgate_ledger_bytes_max";
+    /// The node's wall clock, in seconds since the UNIX epoch.
+    TIME: Gauge = "tollgate_time_seconds";
+    /// Dashboard samples that found their queue full, and spans that did not reach the collector.
+    DROPPED: Counter = "tollgate_telemetry_dropped_total" {
+        kind: "`decisions`, `keys`, `events`, `spans`",
+    };
+    /// Exports to the OTLP collector.
+    EXPORTS: Counter = "tollgate_otlp_exports_total" {
+        signal: "`traces`, `metrics`",
+        result: "`ok`, `failed`",
+    };
+}
 
 /// Shows the kind of the node's ledger, and how much it may hold.
 pub fn set_ledger_info(is_replicated: bool, keys_max: usize, bytes_max: usize) {
@@ -31,13 +46,4 @@ pub fn set_dropped(kind: &'static str, total: u64) {
 pub fn count_exports(signal: &'static str, is_ok: bool, count: u64) {
     let result = if is_ok { "ok" } else { "failed" };
     counter!(EXPORTS, "signal" => signal, "result" => result).increment(count);
-}
-
-pub(super) fn describe() {
-    describe_gauge!(LEDGER_INFO, "Whether the ledger is local or replicated; always 1.");
-    describe_gauge!(KEYS_MAX, "Keys that the ledger may hold.");
-    describe_gauge!(BYTES_MAX, "Bytes that the ledger's keys may account for.");
-    describe_gauge!(TIME, "The node's wall clock, in seconds since the UNIX epoch.");
-    describe_counter!(DROPPED, "Samples, events and spans that were lost, by kind.");
-    describe_counter!(EXPORTS, "Exports over OTLP, by signal and outcome.");
 }

@@ -3,15 +3,19 @@
 use std::fs;
 use std::io::Read as _;
 
-/// Bytes of memory that are in use.
-const RESIDENT: &str = "process_resident_memory_bytes";
-/// Bytes of address space.
-const VIRTUAL: &str = "process_virtual_memory_bytes";
+use super::exposition::Page;
+use crate::declare_metrics;
 
-/// User and system time.
-const CPU: &str = "process_cpu_seconds_total";
+declare_metrics! {
+    /// User and system CPU time.
+    CPU: Counter = "process_cpu_seconds_total";
+    /// Resident memory size in bytes.
+    RESIDENT: Gauge = "process_resident_memory_bytes";
+    /// Virtual memory size in bytes.
+    VIRTUAL: Gauge = "process_virtual_memory_bytes";
+}
 
-/// Where Linux reports that, in hundredths of a second.
+/// Where Linux reports CPU time, in hundredths of a second.
 const STAT: &str = "/proc/self/stat";
 
 /// Where it reports memory, in kibibytes.
@@ -22,19 +26,19 @@ const FILE_BYTES_MAX: u64 = 16 * 1_024;
 
 /// The metrics in Prometheus text format, as far as the system provides them.
 pub(crate) fn process() -> String {
-    let cpu = cpu_seconds(&read(STAT)).map(|seconds| {
-        format!("# HELP {CPU} User and system CPU time.\n# TYPE {CPU} counter\n{CPU} {seconds}\n")
-    });
+    let mut page = Page::default();
     let status = read(STATUS);
-    let fields = [
-        (RESIDENT, "Resident memory size in bytes.", "VmRSS:"),
-        (VIRTUAL, "Virtual memory size in bytes.", "VmSize:"),
-    ];
-    let line = |(name, help, field): (&str, &str, &str)| {
-        let bytes = bytes(&status, field)?;
-        Some(format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {bytes}\n"))
-    };
-    fields.into_iter().filter_map(line).chain(cpu).collect()
+    for (name, field) in [(RESIDENT, "VmRSS:"), (VIRTUAL, "VmSize:")] {
+        if let Some(bytes) = bytes(&status, field) {
+            page.family(name);
+            page.sample(name, &[], bytes);
+        }
+    }
+    if let Some(seconds) = cpu_seconds(&read(STAT)) {
+        page.family(CPU);
+        page.sample(CPU, &[], seconds);
+    }
+    page.into_text()
 }
 
 /// Empty if it cannot be read.

@@ -3,17 +3,37 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Counter, counter, gauge};
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::State;
 use tollgate_edge::{RouteBreaker, RouteTable};
 
-const SERVERS: &str = "tollgate_edge_servers";
-const BREAKER: &str = "tollgate_edge_breaker_state";
-const WEIGHT: &str = "tollgate_rollout_weight";
-const VERDICTS: &str = "tollgate_rollout_verdicts_total";
-const REQUESTS: &str = "tollgate_rollout_requests_total";
-const ATTACHED: &str = "tollgate_edge_attached";
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Endpoints of an upstream. Alert if all are `open` or `down`.
+    SERVERS: Gauge = "tollgate_edge_servers" {
+        service: "",
+        state: "the breaker's `closed`, `half_open` or `open`, or `down` by health checks",
+    };
+    /// The circuit breaker of a route: 0 closed, 1 half open, 2 open.
+    BREAKER: Gauge = "tollgate_edge_breaker_state" { route: "", service: "" };
+    /// Share of requests for a rollout's new version on this node, from 0 to 1.
+    WEIGHT: Gauge = "tollgate_rollout_weight" { rollout: "" };
+    /// Requests to each version, with that version's status even if a fallback responded.
+    REQUESTS: Counter = "tollgate_rollout_requests_total" {
+        rollout: "",
+        version: "`stable`, `canary`",
+        status: "",
+    };
+    /// Verdicts on new versions, counted on the node that decided. Dry runs do not count.
+    VERDICTS: Counter = "tollgate_rollout_verdicts_total" {
+        rollout: "",
+        verdict: "`promote`, `hold`, `roll_back`",
+    };
+    /// 1 while a standalone edge receives rollout state from a node. Alert on 0 during rollouts.
+    ATTACHED: Gauge = "tollgate_edge_attached";
+}
 
 /// The number of a state: greater is worse.
 const fn severity(state: State) -> u8 {
@@ -123,17 +143,4 @@ pub fn rollout_requests(rollout: &str, is_canary: bool, status: u16) -> Counter 
 /// Sets whether this edge receives rollout state from a node.
 pub fn set_attached(is_attached: bool) {
     gauge!(ATTACHED).set(f64::from(u8::from(is_attached)));
-}
-
-/// Registers the metrics' descriptions.
-pub(super) fn describe() {
-    describe_gauge!(
-        SERVERS,
-        "Servers of a service, by the state of their breaker; down: by checks."
-    );
-    describe_gauge!(BREAKER, "The breaker of a route: 0 closed, 1 half open, 2 open.");
-    describe_gauge!(WEIGHT, "Share of requests for a rollout's new version, from 0 to 1.");
-    describe_counter!(VERDICTS, "Evaluations of new versions, by verdict.");
-    describe_counter!(REQUESTS, "Requests that versions of a rollout got, by status.");
-    describe_gauge!(ATTACHED, "Whether this standalone edge receives rollout state from a node.");
 }

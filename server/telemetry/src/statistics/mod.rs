@@ -5,7 +5,6 @@
 //! live as long as the process and never decrease, whatever a reload changes. Nothing here decides.
 
 mod calls;
-mod exposition;
 mod histogram;
 mod legs;
 mod limit_registry;
@@ -23,7 +22,6 @@ use metrics_exporter_prometheus::PrometheusHandle;
 
 pub(crate) use self::calls::{CallStats, CallTotals};
 pub use self::calls::{CallTimer, LatencyRecorder, Stopwatch};
-use self::exposition::Page;
 pub(crate) use self::histogram::BOUNDS;
 pub use self::legs::LegName;
 use self::legs::LegStats;
@@ -35,6 +33,7 @@ pub use self::route_mismatches::RouteMismatch;
 use self::route_mismatches::RouteMismatches;
 use self::unknown_domains::UnknownDomains;
 pub use crate::ledger::Totals;
+use crate::metrics::exposition::Page;
 use crate::metrics::{process, set_ledger};
 
 /// Everything that is counted.

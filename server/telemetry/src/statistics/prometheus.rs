@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::exposition::Page;
 use super::histogram::BOUNDS;
 use super::{CallTotals, Statistics};
+use crate::metrics::exposition::Page;
 use crate::metrics::{
     ABANDONED, ANSWER_SECONDS, LATE, LEG_SECONDS, LIMIT_HITS, LIMITS_OVERFLOWN, ROUTE_MISMATCHES,
     SHADOWED, UNKNOWN_DOMAIN,
@@ -16,8 +16,7 @@ const EXPORTED_RANGE: (Duration, Duration) = (Duration::from_micros(10), Duratio
 /// Writes all of it.
 pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
     limits(page, statistics);
-    let help = "Requests that pass only because of ratelimit.shadow_mode.";
-    page.family(SHADOWED, "counter", help);
+    page.family(SHADOWED);
     page.sample(SHADOWED, &[], statistics.shadowed());
     let apis = [
         ("rls", statistics.rls.totals()),
@@ -27,29 +26,24 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
     ];
     let edge = ("edge", statistics.edge.totals());
     latencies(page, &apis.iter().copied().chain([edge]).collect::<Vec<_>>());
-    page.family(LEG_SECONDS, "histogram", "Duration of a leg, by route and leg.");
+    page.family(LEG_SECONDS);
     for ((route, leg), totals) in statistics.legs.totals() {
         histogram(page, LEG_SECONDS, &[("route", &route), ("leg", &leg)], &totals);
     }
-    page.family(LATE, "counter", "Responses sent after the caller's deadline.");
+    page.family(LATE);
     // Callers of /json send none.
     for (api, totals) in apis.iter().filter(|(api, _)| *api != "json") {
         page.sample(LATE, &[("api", api)], totals.late);
     }
-    page.family(
-        ABANDONED,
-        "counter",
-        "Calls that their caller cancelled before the response, by API.",
-    );
+    page.family(ABANDONED);
     for (api, totals) in &apis {
         page.sample(ABANDONED, &[("api", api)], totals.abandoned);
     }
-    page.family(UNKNOWN_DOMAIN, "counter", "Descriptors in domains that are not configured.");
+    page.family(UNKNOWN_DOMAIN);
     for (domain, count) in statistics.unknown_domains.all() {
         page.sample(UNKNOWN_DOMAIN, &[("domain", &domain)], count);
     }
-    let help = "Requests from a standalone edge whose version of the route is unknown here.";
-    page.family(ROUTE_MISMATCHES, "counter", help);
+    page.family(ROUTE_MISMATCHES);
     for one in statistics.route_mismatches.all() {
         let labels = [("edge", &*one.edge), ("route", &one.route)];
         page.sample(ROUTE_MISMATCHES, &labels, one.requests);
@@ -57,7 +51,7 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics) {
 }
 
 fn limits(page: &mut Page, statistics: &Statistics) {
-    page.family(LIMIT_HITS, "counter", "Hits by domain, limit and outcome.");
+    page.family(LIMIT_HITS);
     for limit in statistics.limits.all() {
         let hits = limit.counters.read();
         let outcomes = [
@@ -72,12 +66,12 @@ fn limits(page: &mut Page, statistics: &Statistics) {
             page.sample(LIMIT_HITS, &labels, hits);
         }
     }
-    page.family(LIMITS_OVERFLOWN, "counter", "Operations counted under the name _other.");
+    page.family(LIMITS_OVERFLOWN);
     page.sample(LIMITS_OVERFLOWN, &[], statistics.limits.overflowed());
 }
 
 fn latencies(page: &mut Page, apis: &[(&str, CallTotals)]) {
-    page.family(ANSWER_SECONDS, "histogram", "Time from a call's headers to its response, by API.");
+    page.family(ANSWER_SECONDS);
     for (api, totals) in apis {
         histogram(page, ANSWER_SECONDS, &[("api", api)], totals);
     }
@@ -105,8 +99,8 @@ mod tests {
     use tollgate_core::time::{ManualClock, Wall};
 
     use super::*;
+    use crate::metrics::exposition::tests::read;
     use crate::statistics::Origin;
-    use crate::statistics::exposition::tests::read;
 
     #[test]
     fn every_counter_is_exported() {

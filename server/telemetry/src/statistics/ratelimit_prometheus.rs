@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Statistics;
-use super::exposition::Page;
 use super::histogram::{BOUNDS, HistogramSnapshot};
 use super::reference_names::{LoadCounts, METHOD, limit_counters, sanitize, unknown_domains};
+use crate::metrics::exposition::Page;
 use crate::metrics::ratelimit::{
     CONFIG_LOAD_ERROR, CONFIG_LOAD_SUCCESS, DOMAIN_NOT_FOUND, ERRORS, GLOBAL_SHADOW_MODE,
     LIMIT_COUNTERS, RESPONSE_TIME, TOTAL_REQUESTS,
@@ -47,11 +47,11 @@ type Labels = (String, String, Option<String>);
 /// Writes all of it.
 pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: LoadCounts, unit: TimeUnit) {
     limits(page, statistics);
-    page.family(DOMAIN_NOT_FOUND, "counter", "Descriptors in domains that are not configured.");
+    page.family(DOMAIN_NOT_FOUND);
     for (domain, count) in unknown_domains(statistics) {
         page.sample(DOMAIN_NOT_FOUND, &[("domain", &domain)], count);
     }
-    page.family(ERRORS, "counter", "Calls without a decision.");
+    page.family(ERRORS);
     let errors = [
         ("service_error", statistics.service_errors()),
         ("redis_error", statistics.store_errors()),
@@ -60,15 +60,15 @@ pub(crate) fn write(page: &mut Page, statistics: &Statistics, loads: LoadCounts,
         page.sample(ERRORS, &[("err_type", kind)], count);
     }
     let times = statistics.rls.totals().latency;
-    page.family(TOTAL_REQUESTS, "counter", "Calls that were answered.");
+    page.family(TOTAL_REQUESTS);
     page.sample(TOTAL_REQUESTS, &[("grpc_method", METHOD)], times.count());
     response_time(page, &times, unit);
-    for (name, help, count) in [
-        (CONFIG_LOAD_SUCCESS, "Configurations loaded.", loads.ok),
-        (CONFIG_LOAD_ERROR, "Configurations refused.", loads.failed),
-        (GLOBAL_SHADOW_MODE, "Requests that pass only in shadow mode.", statistics.shadowed()),
+    for (name, count) in [
+        (CONFIG_LOAD_SUCCESS, loads.ok),
+        (CONFIG_LOAD_ERROR, loads.failed),
+        (GLOBAL_SHADOW_MODE, statistics.shadowed()),
     ] {
-        page.family(name, "counter", help);
+        page.family(name);
         page.sample(name, &[], count);
     }
 }
@@ -86,7 +86,7 @@ fn limits(page: &mut Page, statistics: &Statistics) {
         }
     }
     for (index, name) in LIMIT_COUNTERS.iter().enumerate() {
-        page.family(name, "counter", "Hits of limits, by the first levels of their names.");
+        page.family(name);
         for ((domain, key1, key2), counts) in &sums {
             let mut labels = vec![("domain", domain.as_str()), ("key1", key1)];
             labels.extend(key2.as_ref().map(|key2| ("key2", key2.as_str())));
@@ -96,7 +96,7 @@ fn limits(page: &mut Page, statistics: &Statistics) {
 }
 
 fn response_time(page: &mut Page, times: &HistogramSnapshot, unit: TimeUnit) {
-    page.family(RESPONSE_TIME, "histogram", "Time from a call's headers to its response.");
+    page.family(RESPONSE_TIME);
     let (thousandth, scale) = match unit {
         TimeUnit::Seconds => (Duration::from_millis(1), 1.0),
         TimeUnit::Milliseconds => (Duration::from_micros(1), 1_000.0),

@@ -6,8 +6,8 @@ use tollgate_core::hit_stats::HitStats;
 use tollgate_core::time::{ManualClock, Wall};
 
 use super::*;
+use crate::metrics::exposition::tests::{Sample, read};
 use crate::statistics::Origin;
-use crate::statistics::exposition::tests::{Sample, read};
 
 fn samples(statistics: &Statistics, unit: TimeUnit) -> Vec<Sample> {
     let mut page = Page::default();

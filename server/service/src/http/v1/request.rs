@@ -9,30 +9,30 @@ use tollgate_proto::v1::{self, FieldError, FieldErrorKind, subject::Kind, to_dur
 
 use super::object::{Object, Values};
 
-/// What is asked about: exactly one of three.
+/// The limits that a request applies to. Set exactly one field.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_of(["limit", "descriptors", "inline"]))))]
 pub(crate) struct Subject {
-    /// A limit of tollgate.yaml by its name.
+    /// A named limit of `tollgate.yaml`. An unknown name returns `unknown_limit`.
     limit: Option<Object<NamedLimit>>,
-    /// Descriptors of a domain, as a rate-limit file has them. Whether all of them or none are
-    /// charged is the domain's own option.
+    /// Descriptors that are matched against a rate-limit file. Unmatched descriptors are allowed.
+    /// The domain's `atomic` option determines whether a denied request charges the other limits.
     descriptors: Option<Object<Descriptors>>,
-    /// A limit that the caller brings along. Needs the permission `inline_limits`.
+    /// A limit defined in the request. Requires the permission `inline_limits`.
     inline: Option<Object<InlineLimit>>,
 }
 
-/// A limit of tollgate.yaml.
+/// A named limit of `tollgate.yaml`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct NamedLimit {
-    /// Its name.
+    /// The limit's name.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     name: String,
-    /// A value for each key that the limit counts by (`by`), and no other.
+    /// One value for each key in the limit's `by`. Other keys are rejected.
     #[serde(default)]
     values: Values,
 }
@@ -42,10 +42,10 @@ struct NamedLimit {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Descriptors {
-    /// The scope in which they are looked up.
+    /// The domain whose rules are matched.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     domain: String,
-    /// At least one.
+    /// The descriptors, at least one.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     descriptors: Vec<Object<Descriptor>>,
 }
@@ -57,7 +57,8 @@ struct Descriptors {
 struct Descriptor {
     /// The entries, outermost first.
     entries: Vec<Object<Entry>>,
-    /// Hits of this descriptor. Default: those of the request. At most 1 000 000 000.
+    /// The hits of this descriptor, at most 1,000,000,000. Default: the request's `hits`. In a
+    /// reservation they are a fixed cost, which every commit spends.
     #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
     hits: Option<u64>,
 }
@@ -74,38 +75,40 @@ struct Entry {
     value: String,
 }
 
-/// A limit that the caller brings along.
+/// A limit defined in the request. Its counters are identified by name, values, algorithm and
+/// window, so `limit` and `burst` may change between calls. It never shares counters with a
+/// configured limit.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct InlineLimit {
-    /// 1 to 64 of a-z, 0-9, _ and -. It never meets a named limit's counters.
+    /// The name: 1 to 64 characters of `a-z`, `0-9`, `_` and `-`.
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[a-z0-9_-]{1,64}$")))]
     name: String,
-    /// What it counts by; each combination has a counter of its own.
+    /// The values to count by. Each combination has its own counter.
     #[serde(default)]
     values: Values,
-    /// Hits in each window. 0 denies every hit.
+    /// Hits allowed per window. 0 denies every hit.
     limit: u32,
-    /// The window's length: 0.001 to 31 536 000.
+    /// The window's length: 0.001 to 31,536,000.
     #[cfg_attr(feature = "schema", schemars(range(min = 0.001, max = 31_536_000)))]
     window_seconds: f64,
-    /// Default: `fixed_window`.
+    /// The algorithm. Default: `fixed_window`.
     algorithm: Option<Algorithm>,
-    /// Hits that a token bucket holds. Default: the limit.
+    /// The capacity of a token bucket. Default: `limit`.
     burst: Option<u32>,
 }
 
-/// How hits are counted.
+/// The rate-limiting algorithm.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum Algorithm {
     /// Windows aligned with the UNIX epoch.
     FixedWindow,
-    /// At most the limit in any window, wherever it starts.
+    /// Allows at most the limit in any interval of the window's length.
     SlidingWindow,
-    /// A bucket that refills at the limit's rate.
+    /// A token bucket that refills at the limit's rate.
     TokenBucket,
 }
 
@@ -114,116 +117,120 @@ enum Algorithm {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CheckRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Check {
-    /// What is asked about.
+    /// The limits to check.
     subject: Object<Subject>,
-    /// Default: 1. 0 looks without spending. At most 1 000 000 000.
+    /// The hits to spend, at most 1,000,000,000. Default: 1. 0 checks without spending.
     #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
     hits: Option<u64>,
-    /// 1 to 128 printable ASCII characters, chosen anew for each operation. The same request with
-    /// the same key within 10 seconds counts once and is answered the same.
+    /// Makes retries safe: 1 to 128 printable ASCII characters, unique for each operation. The same
+    /// request with the same key within 10 seconds counts once and receives the same response. This
+    /// holds across gRPC and HTTP, for concurrent requests, and on every node of a cluster. Failed
+    /// requests are not stored.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,
-    /// How long the caller waits for this answer, from when the node has the request.
+    /// The caller's deadline, measured from when the node receives the request. A check that is not
+    /// decided by then returns `deadline_exceeded` and changes nothing.
     #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
     timeout_seconds: Option<f64>,
 }
 
-/// Several checks, each decided by itself, in order.
+/// Decides several checks independently, in order.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "schema", schemars(rename = "CheckBatchRequest"))]
 pub struct Batch {
-    /// 1 to 1000.
+    /// 1 to 1,000 checks. Any other number returns `bad_request`, and no check is executed.
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = v1::BATCH_MAX)))]
     checks: Vec<Object<Check>>,
 }
 
-/// What a check would be told now.
+/// Returns the result that a check would have now, without spending hits.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "PeekRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Peek {
-    /// What is asked about.
+    /// The limits to check.
     subject: Object<Subject>,
-    /// As of a check.
+    /// The hits that the check would spend, at most 1,000,000,000. Default: 1.
     #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
     hits: Option<u64>,
 }
 
-/// Holds hits until the cost is known.
+/// Holds hits until the actual cost is known.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ReserveRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Reserve {
-    /// What is asked about.
+    /// The limits to hold hits on.
     subject: Object<Subject>,
-    /// What may be needed at most. Default: 1. 1 to 1 000 000 000.
+    /// The highest expected cost: 1 to 1,000,000,000. Default: 1.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = HITS_ADDEND_MAX)))]
     hits: Option<u64>,
-    /// When the reservation ends by itself: 1 to 3600. Default: 60.
+    /// Time until the reservation expires and frees its hits: 1 to 3,600. Default: 60. For callers
+    /// without credentials, `ledger.anonymous_hold_max` caps it.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 3_600)))]
     hold_for_seconds: Option<f64>,
-    /// As of a check.
+    /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,
 }
 
-/// Spends what was really needed and gives the rest back.
+/// Spends the actual cost of a reservation and frees the rest.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CommitRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Commit {
-    /// The reservation's name: 32 hexadecimal digits.
+    /// The reservation's ID, as 32 hexadecimal digits.
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[0-9a-f]{32}$")))]
     reservation: String,
-    /// What was really needed; may be more than was reserved. At most 1 000 000 000.
+    /// The actual cost, at most 1,000,000,000. It may exceed the reserved hits.
     #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
     hits: u64,
-    /// As of a check.
+    /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,
 }
 
-/// Gives all of a reservation back.
+/// Frees all hits of a reservation.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CancelRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Cancel {
-    /// The reservation's name: 32 hexadecimal digits.
+    /// The reservation's ID, as 32 hexadecimal digits.
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[0-9a-f]{32}$")))]
     reservation: String,
-    /// As of a check.
+    /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,
 }
 
-/// Gives hits back that were spent. Needs the permission `refund`.
+/// Returns spent hits. Requires the permission `refund`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "RefundRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Refund {
-    /// What is asked about.
+    /// The limits to return hits to.
     subject: Object<Subject>,
-    /// What is given back. Default: 1. At most 1 000 000 000.
+    /// The hits to return, at most 1,000,000,000. Default: 1.
     #[cfg_attr(feature = "schema", schemars(range(max = HITS_ADDEND_MAX)))]
     hits: Option<u64>,
-    /// As of a check.
+    /// Makes retries within 10 seconds safe. See `idempotency_key` of `CheckRequest`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,
 }
 
-/// Forgets what was spent. Needs the permission `reset`.
+/// Clears spent hits. Requires the permission `reset`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ResetRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
-    /// What is asked about.
+    /// The limits whose counters are reset.
     subject: Object<Subject>,
 }
 

@@ -5,143 +5,149 @@ use tollgate_proto::v1::{self, check_result::Outcome};
 
 use super::seconds;
 
-/// May it pass?
+/// The result of a decision.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum Verdict {
-    /// It may.
+    /// The request is allowed.
     Allowed,
-    /// A limit says no.
+    /// A limit denies the request.
     Denied,
 }
 
-/// The answer to a check.
+/// The response to a check.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CheckResponse"))]
 pub struct Check<'a> {
-    /// May it pass?
+    /// The overall result.
     verdict: Verdict,
-    /// One for each descriptor of the request, in its order; one for a named or inline limit.
+    /// One status for each descriptor, in request order. A named or inline limit has one.
     statuses: Vec<LimitStatus<'a>>,
-    /// When the same request would pass if it is left alone. Absent where it passes, and where it
-    /// never will.
+    /// Time until the same request would be allowed, if no other hits arrive. Absent if it is
+    /// allowed now or can never be.
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after_seconds: Option<f64>,
-    /// It passes only because the node enforces nothing (shadow mode).
+    /// Whether the request is allowed only because the node is in shadow mode.
     shadowed: bool,
-    /// It asks for more hits than a limit ever allows: no wait helps.
+    /// Whether the request has more hits than a limit ever allows. Waiting does not help, so
+    /// `retry_after_seconds` and `Retry-After` are absent. It starts a penalty like any denial.
     exceeds_limit: bool,
 }
 
-/// What one descriptor was told.
+/// The result for one descriptor or limit.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct LimitStatus<'a> {
-    /// May it pass?
+    /// The result for this limit.
     verdict: Verdict,
-    /// The limit that was counted; absent where no rule was met or the rule has no bound.
+    /// The limit that was counted. Absent if no rule matched or the rule is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     limit: Option<CountedLimit<'a>>,
-    /// Hits left now, also where it is denied: then fewer than were asked for.
+    /// Hits left now, also in a denial: with 3 of 5 spent, a check of 4 is denied and 2 remain.
+    /// Fixed windows in a domain without `atomic` count denied hits, so 0 remain. It is 0 during a
+    /// penalty. In a cluster it may be 100 ms old.
     remaining: u32,
-    /// Until nothing is spent any more; where it is denied, until it would pass, if it ever will.
+    /// Time until the limit is fully available again. In a denial, the time until the request would
+    /// be allowed. With `exceeds_limit`, the time until smaller requests are allowed again.
     #[serde(skip_serializing_if = "Option::is_none")]
     reset_after_seconds: Option<f64>,
-    /// Denies only together with every other quota descriptor of its request.
+    /// Whether this descriptor denies the request only if all quota descriptors are over their
+    /// limits.
     quota_mode: bool,
 }
 
-/// The numbers of a limit.
+/// The parameters of a limit.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct CountedLimit<'a> {
-    /// Its name; empty where it has none.
+    /// The limit's name. Empty if it has none.
     name: &'a str,
-    /// Hits in each window.
+    /// Hits allowed per window.
     limit: u32,
     /// The window's length.
     window_seconds: f64,
-    /// How hits are counted.
+    /// `fixed_window`, `sliding_window` or `token_bucket`.
     algorithm: &'static str,
-    /// Hits that can pass at once.
+    /// Hits allowed at once.
     burst: u32,
 }
 
-/// The answers to several checks.
+/// The response to a batch of checks.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(rename = "CheckBatchResponse"))]
 pub struct Batch<'a> {
-    /// One for each check, in its order.
+    /// One result for each check, in request order.
     results: Vec<CheckResult<'a>>,
 }
 
-/// The answer to one check among several.
+/// The result of one check in a batch.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum CheckResult<'a> {
-    /// It was decided.
+    /// The check was decided.
     Response(Check<'a>),
-    /// It was not.
+    /// The check failed.
     Error(CheckError<'a>),
 }
 
-/// Why one check among several has no answer.
+/// The error of one check in a batch.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct CheckError<'a> {
-    /// The word for it, as an error alone would have.
+    /// The error code that a single check would return.
     error: String,
-    /// A sentence for people.
+    /// A human-readable message.
     message: &'a str,
-    /// Whether it may have changed something; where it has not, it may be sent again.
+    /// Whether the check may have spent hits. If false, it is safe to retry.
     executed: bool,
-    /// Absent where no wait is known.
+    /// Time to wait before a retry. Absent if unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after_seconds: Option<f64>,
 }
 
-/// The answer to a reservation.
+/// The response to a reservation.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ReserveResponse"))]
 pub struct Reserve<'a> {
     /// The decision. A denied reservation holds nothing.
     decision: Option<Check<'a>>,
-    /// Names the reservation; absent where it was denied.
+    /// The ID to commit or cancel. Absent if the reservation was denied.
     #[serde(skip_serializing_if = "Option::is_none")]
     reservation: Option<&'a str>,
-    /// When it ends by itself, from now; absent where it was denied.
+    /// Time until the reservation expires, which may be less than `hold_for_seconds`. Absent if it
+    /// was denied.
     #[serde(skip_serializing_if = "Option::is_none")]
     ends_after_seconds: Option<f64>,
 }
 
-/// The answer to a commit.
+/// The response to a commit.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CommitResponse"))]
 pub struct Commit<'a> {
-    /// What was spent.
+    /// The hits that were spent.
     charged: u64,
-    /// What was needed beyond that and found no room. Never spent.
+    /// The part of the cost that did not fit into the limits. These hits are never spent.
     uncharged: u64,
-    /// As of a check, after the commit.
+    /// The status of each limit after the commit.
     statuses: Vec<LimitStatus<'a>>,
 }
 
-/// The answer to a cancellation.
+/// The response to a cancellation.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CancelResponse"))]
 pub struct Cancel<'a> {
-    /// As of a check, after the cancellation.
+    /// The status of each limit after the cancellation.
     statuses: Vec<LimitStatus<'a>>,
 }
 
-/// The answer to a reset.
+/// The response to a reset.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ResetResponse"))]
 pub struct Reset {
-    /// Counters that were forgotten.
+    /// The number of counters that were reset.
     pub(super) counters: u32,
 }
 

@@ -100,6 +100,7 @@ impl Exporter {
         let Statsd { host, port, .. } = &self.settings;
         match flushed {
             Ok(()) if self.failures > 0 => {
+                // Event: StatsD flushes succeed again.
                 tracing::info!(event = "statsd_reached", host, port);
                 self.failures = 0;
             }
@@ -107,6 +108,9 @@ impl Exporter {
             Err(error) => {
                 let advice = "what is not sent is added to the next flush";
                 if self.failures == 0 && self.settings.is_explicit {
+                    // Event: A StatsD flush failed; its counts join the next flush. The level is
+                    // `info` if StatsD is only on by default.
+                    // Action: Check `telemetry.statsd.host` and `telemetry.statsd.port`.
                     tracing::warn!(event = "statsd_unreachable", host, port, %error, "{advice}");
                 } else if self.failures == 0 {
                     tracing::info!(event = "statsd_unreachable", host, port, %error, "{advice}");

@@ -4,15 +4,19 @@ use std::fmt::Display;
 
 use metrics_exporter_prometheus::formatting::{write_help_line, write_type_line};
 
+use super::declared;
+
 /// A page that is being written.
 #[derive(Debug, Default)]
 pub(crate) struct Page(String);
 
 impl Page {
-    /// Begins a metric; its samples follow.
-    pub(crate) fn family(&mut self, name: &str, kind: &str, help: &str) {
-        write_help_line(&mut self.0, name, None, None, help);
-        write_type_line(&mut self.0, name, None, None, kind);
+    /// Begins a declared metric; its samples follow.
+    pub(crate) fn family(&mut self, name: &str) {
+        if let Some(metric) = declared(name) {
+            write_help_line(&mut self.0, name, None, None, metric.help);
+            write_type_line(&mut self.0, name, None, None, metric.kind.name());
+        }
     }
 
     /// One sample. The names are constants; values are anything.
@@ -119,7 +123,7 @@ pub(crate) mod tests {
             let pairs: Vec<_> =
                 labels.iter().copied().zip(values.iter().map(String::as_str)).collect();
             let mut page = Page::default();
-            page.family("x_total", "counter", "X.");
+            page.family(crate::metrics::PANICS);
             page.sample("x_total", &pairs, 7);
             page.sample("y", &[], 0.5);
             let read = read(&page.into_text()).unwrap();

@@ -1,0 +1,116 @@
+//! The longer texts of the document, in Markdown.
+
+/// Rules for all operations of the decision API.
+pub(super) const DECISIONS: &str = "The decision API, on the `http` listener. Unknown fields, \
+    duplicate fields and bodies larger than `bounds.message_bytes_max` return `bad_request`. \
+    Without an `idempotency_key`, retry only errors that executed nothing. The errors that may \
+    have changed counters are `internal`, `timed_out`, and `ledger_full` in a domain without \
+    `atomic`.";
+
+/// Rules for all operations of the admin API.
+pub(super) const ADMIN: &str = "The admin API, on the `admin` listener and the admin socket. \
+    Every path under `/v1/` requires a role: without credentials it returns 401, even if the path \
+    does not exist. Each completed write is logged as an audit event. A dry run requires the same \
+    role as the write. Response fields may be added, but are never renamed.";
+
+/// Details that do not fit an operation's summary, by operation ID.
+pub(super) const OPERATIONS: &[(&str, &str)] = &[
+    (
+        "check",
+        "A denial returns 429, with the decision in the body. While the cluster is \
+         unavailable, the `on_unavailable` setting of the limits determines the response. \
+         Inline limits and all operations other than checks return an error in that case.",
+    ),
+    (
+        "checkBatch",
+        "Returns 200 regardless of the verdicts. Each result is either a decision or an error.",
+    ),
+    ("peek", "Returns 200 for both verdicts."),
+    (
+        "reserve",
+        "Held hits are not spent, but other requests cannot use them. They do not refill or \
+         reset with a window, and spent plus held hits never exceed the limit. A reservation \
+         holds hits on all of its limits or on none, in every domain. An exceeded limit that \
+         does not deny (shadow or quota mode) holds nothing and does not bound the commit.\n\n\
+         A request that is denied only because of held hits is not counted and starts no \
+         penalty. Its retry time is when the limit has room or enough reservations expire, and \
+         a commit may free hits sooner. With more than eight reservations on a counter, it may \
+         be the last expiry.\n\n\
+         Callers without a valid token, client certificate or Unix socket connection are \
+         bounded per IP address (for IPv6, per /64). On each node, one address may use \
+         `ledger.anonymous_reservations_percent` of `ledger.reservations_max`. A reservation \
+         counts as `ceil(descriptors / 4) * ceil(hold_for_seconds / 600)` reservations.\n\n\
+         A single node loses its reservations on restart. In a cluster, a reservation without \
+         an `idempotency_key` is released immediately if its call times out or is cancelled.",
+    ),
+    (
+        "commit",
+        "The hits count in the window of the commit, against the limits as they are configured \
+         then. A limit that was removed applies as it did at the reservation. Hits beyond the \
+         reservation are spent only as far as every enforced limit has room, and the rest is \
+         returned as `uncharged`. A shadow limit counts the hits as far as it has room. During \
+         a penalty, a commit spends at most the held hits.\n\n\
+         The reservation's ID is the only credential needed. In a cluster, any node accepts the \
+         commit.",
+    ),
+    (
+        "cancel",
+        "The reservation's ID is the only credential needed. In a cluster, any node accepts the \
+         cancellation.",
+    ),
+    ("refund", "Each refund is logged as an audit event."),
+    ("reset", "Hits that reservations hold stay held. Each reset is logged as an audit event."),
+    (
+        "activity",
+        "The data is kept in memory and starts empty. The node waits 300 ms for each other \
+         member. Samples that find a queue full are counted in \
+         `tollgate_telemetry_dropped_total`.\n\n\
+         With `Accept: text/event-stream`, the response is a stream of server-sent events, each \
+         with this JSON body as its data. The node sends an event every 2 s, or every 500 ms \
+         while there are new decisions or changes. A stream closes after 35 s. Reconnect with \
+         `Last-Event-ID` to resume it.",
+    ),
+    (
+        "createDashboardLink",
+        "Available only over the admin socket. The link expires after 15 minutes.",
+    ),
+    ("resetCounter", "Hits that reservations hold stay held unless `release` is true."),
+    (
+        "listReservations",
+        "In a cluster, every node lists all reservations. An ID is enough to commit or cancel a \
+         reservation, so the role `viewer` can do both with the listed IDs.",
+    ),
+    (
+        "releaseReservations",
+        "Frees the held hits immediately, for at most 1,000 reservations per call. A later \
+         commit returns `unknown_reservation` and spends nothing.",
+    ),
+    (
+        "rotateKey",
+        "A key has at most two valid secrets. While both are valid, it can be rotated only with \
+         `overlap_seconds` 0, which invalidates both.",
+    ),
+    (
+        "healthcheck",
+        "Compatible with envoyproxy/ratelimit. Returns 500 while the node is draining or after \
+         it was removed from its cluster. It also returns 500 without a configuration, if the \
+         node's health settings require one.",
+    ),
+    ("livez", "The result does not depend on the configuration or the cluster."),
+    (
+        "readyz",
+        "Returns 503 while the node is starting, is draining, has no valid configuration, or \
+         was removed from its cluster.",
+    ),
+    (
+        "stats",
+        "Returns `name: value` lines about the process, the counter store, the configuration \
+         and connections, followed by the counters that are sent to statsd.",
+    ),
+    (
+        "rlconfig",
+        "Returns one line per limit, in the format of envoyproxy/ratelimit. Leading lines that \
+         start with `#` report the errors of a rejected configuration or a disconnected xDS \
+         server.",
+    ),
+];

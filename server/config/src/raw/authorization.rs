@@ -1,0 +1,242 @@
+//! The raw `authorization` and `listeners.http.forward_auth` sections.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::quantity::{HumanDuration, Rate};
+
+pub(crate) const STALENESS_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const WRONG_KEYS_WINDOW: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
+
+/// Settings that apply to all routes.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawAuthorization {
+    /// Identity headers sent to upstreams, each mapped to its source. Clients cannot set these
+    /// headers. Default: `{x-user-id: identity.user, x-user-email: identity.email, x-user-role:
+    /// identity.roles, x-client-id: identity.client, x-client-tier: identity.tier}`.
+    ///
+    /// A source is `identity.user`, `identity.email`, `identity.roles`, `identity.client`,
+    /// `identity.tier`, `identity.provider`, or a claim such as `claims.org.id`. Characters outside
+    /// printable ASCII are percent-encoded.
+    pub(crate) headers: BTreeMap<String, String>,
+    /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any suffix.
+    /// Default: `[x-auth-*]`.
+    ///
+    /// Spellings such as `X-Auth-Id`, `x_auth_id` and `X.Auth-Id` count as the same name. A
+    /// wildcard does not cover headers from which a provider reads credentials.
+    pub(crate) reserved_headers: Vec<String>,
+    /// Ambiguous path forms to allow and forward unchanged. List one only if your upstreams
+    /// interpret it as Tollgate does. Default: none.
+    ///
+    /// Requests with an unlisted form get 400, except that the edge merges `//`. With
+    /// `double_encoding` and `empty_segments`, policies must allow every interpretation of the
+    /// path.
+    pub(crate) tolerate: Vec<RawPathTolerance>,
+    /// Named limits charged for every request, before authentication. They can count by `ip`,
+    /// `host` and `method`. Default: none. Range: at most 16 entries.
+    pub(crate) limits: Vec<String>,
+    /// Named limits charged for each invalid credential. They can count by `ip`, `host` and
+    /// `method`. Default: none. Range: at most 16 entries.
+    ///
+    /// A client that reaches one is rejected even with a valid credential. Many clients can share
+    /// an address, so set these limits generously. Concurrent requests can each get one extra
+    /// attempt.
+    pub(crate) failed_limits: Vec<String>,
+    /// Creation, storage and brute-force protection of API keys.
+    pub(crate) api_keys: RawApiKeys,
+    /// Time without contact to the cluster after which a node rejects API keys and admin tokens
+    /// with 503. 0s disables the check. Default: 10s. Range: 0s to 1d.
+    ///
+    /// JWTs are rejected only if their provider has `strict_revocation`. The admin socket keeps
+    /// working.
+    pub(crate) max_staleness: HumanDuration,
+    /// Revoked JWTs. Each entry has `issuer` and either `id`, or `user` and `issued_before`.
+    /// Default: none. Range: at most 100000 entries.
+    ///
+    /// `tollgate revocations create` does the same without a configuration change.
+    pub(crate) revoked: Vec<RawRevocation>,
+    /// Handling of requests from a standalone edge whose version of the route this node has not had
+    /// in the last minute. Default: `judge`.
+    ///
+    /// The node logs `route_mismatch` and counts these requests in
+    /// `tollgate_route_mismatches_total`.
+    pub(crate) on_route_mismatch: RawRouteMismatch,
+    /// Decisions that are logged as the event `decision`, with their ID and reason. Credentials and
+    /// queries are never logged. Default: `denied`.
+    ///
+    /// With `denied`, one address or IPv6 /64 gets at most 50 lines per second. The field
+    /// `suppressed` counts omitted lines.
+    pub(crate) log: RawDecisionLog,
+}
+
+impl Default for RawAuthorization {
+    fn default() -> Self {
+        let headers = [
+            ("x-user-id", "identity.user"),
+            ("x-user-email", "identity.email"),
+            ("x-user-role", "identity.roles"),
+            ("x-client-id", "identity.client"),
+            ("x-client-tier", "identity.tier"),
+        ];
+        Self {
+            headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            reserved_headers: vec!["x-auth-*".to_owned()],
+            tolerate: Vec::new(),
+            limits: Vec::new(),
+            failed_limits: Vec::new(),
+            api_keys: RawApiKeys::default(),
+            max_staleness: HumanDuration(Duration::from_secs(10)),
+            revoked: Vec::new(),
+            on_route_mismatch: RawRouteMismatch::default(),
+            log: RawDecisionLog::default(),
+        }
+    }
+}
+
+/// Creation, storage and brute-force protection of API keys.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawApiKeys {
+    /// Prefix of new keys, by which secret scanners recognize them. It consists of letters, digits
+    /// and inner underscores. Default: `tg`. Range: 1 to 32 characters.
+    pub(crate) prefix: String,
+    /// Secrets of at least 16 bytes for hashing API keys, each as `${file:PATH}` or `${env:NAME}`.
+    /// Every node needs the same list. Default: none. Range: at most 4 entries.
+    ///
+    /// See `docs/identity.md#storage`.
+    ///
+    /// New and rotated keys use the first pepper.
+    pub(crate) peppers: Vec<String>,
+    /// Response to a revoked key with the correct secret. Default: `forbidden`.
+    pub(crate) revoked: RawRevokedKey,
+    /// Rate of invalid keys that one address may send to a node. Further invalid keys get a
+    /// delayed 429. `0/m` disables throttling. Default: `30/m`. Range: a period of 1s to 1d.
+    ///
+    /// Valid keys are never throttled. Unknown and expired keys count as invalid, and so do revoked
+    /// keys with `revoked: unauthenticated`. An IPv6 /64 counts as one address, and so do all
+    /// clients without a known address.
+    ///
+    /// The delay is 1s. For Envoy over gRPC, it is a quarter of the call's timeout, up to 1s. There
+    /// is no delay for Envoy over HTTP, for a standalone edge, or while 64 responses are already
+    /// delayed.
+    pub(crate) wrong_keys_max: Rate,
+}
+
+impl Default for RawApiKeys {
+    fn default() -> Self {
+        Self {
+            prefix: "tg".to_owned(),
+            peppers: Vec::new(),
+            revoked: RawRevokedKey::default(),
+            wrong_keys_max: Rate { hits: 30, per: Duration::from_secs(60) },
+        }
+    }
+}
+
+/// Response to a revoked API key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawRevokedKey {
+    /// Status 403.
+    #[default]
+    Forbidden,
+    /// Status 401, as for an unknown key.
+    Unauthenticated,
+}
+
+/// A path form that upstreams interpret differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawPathTolerance {
+    /// Allows `%2F` and `%5C` as part of a segment, as GitLab needs.
+    EncodedSlash,
+    /// Allows `;` as an ordinary character, for matrix parameters.
+    Semicolon,
+    /// Allows double encoding such as `%252F`, as Jenkins needs. The request is rejected if a
+    /// second decoding yields `..` or another route.
+    DoubleEncoding,
+    /// Keeps `//`, as S3 needs. The request is rejected if merging the slashes yields another
+    /// route.
+    EmptySegments,
+}
+
+/// Handling of a route that differs between a standalone edge and a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawRouteMismatch {
+    /// The node uses its newest route with the same ID, or returns 404 if it has none.
+    #[default]
+    Judge,
+    /// The request gets 503 with `Retry-After: 1`.
+    Refuse,
+}
+
+/// Decisions that are logged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawDecisionLog {
+    /// No decisions.
+    None,
+    /// Denials, at most 100 per second.
+    #[default]
+    Denied,
+    /// All decisions.
+    All,
+}
+
+/// A revocation of one JWT, or of a user's JWTs.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RawRevocation {
+    /// The `iss` claim of the revoked JWTs. Required.
+    pub(crate) issuer: String,
+    /// The `jti` claim of one revoked JWT. Default: none.
+    #[serde(default)]
+    pub(crate) id: String,
+    /// The `sub` claim of a user whose JWTs are revoked. Needs `issued_before`. Default: none.
+    #[serde(default)]
+    pub(crate) user: String,
+    /// Unix time in seconds. The user's JWTs issued before this time are revoked. Default: 0.
+    #[serde(default)]
+    pub(crate) issued_before: u64,
+}
+
+/// Authorization over HTTP for external proxies.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawForwardAuth {
+    /// Addresses and networks of proxies that may call `/auth/forward`, `/auth/nginx` and
+    /// `/auth/envoy`. An empty list allows none. Default: none.
+    ///
+    /// List only your own proxies: Tollgate trusts their description of the request.
+    pub(crate) proxies: Vec<String>,
+    /// Handling of requests that contain an identity header or one of
+    /// `authorization.reserved_headers`. Tollgate cannot make these proxies remove such headers.
+    /// Default: `refuse`.
+    pub(crate) reserved_headers: RawReservedHeaders,
+}
+
+/// Handling of requests that contain a reserved header.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawReservedHeaders {
+    /// The request gets 400, unless the header has the value that Tollgate would set.
+    #[default]
+    Refuse,
+    /// The request is accepted. Your proxy must remove or overwrite these headers, in every
+    /// spelling.
+    Allow,
+}

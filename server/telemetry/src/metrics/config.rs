@@ -1,0 +1,133 @@
+//! Metrics of configuration loads, from files and over xDS.
+
+use metrics::{counter, gauge};
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+
+use crate::declare_metrics;
+
+declare_metrics! {
+    /// Configuration loads, including the first. The same content counts once.
+    CONFIG_LOADS: Counter = "tollgate_config_loads_total" { result: "`ok`, `failed`" };
+    /// 1 if the newest configuration is active, 0 if it was rejected.
+    CONFIG_SUCCESS: Gauge = "tollgate_config_last_reload_success";
+    /// Time at which the active configuration was loaded, in seconds since the UNIX epoch.
+    CONFIG_LOADED_AT: Gauge = "tollgate_config_last_success_timestamp_seconds";
+    /// The leading 53 bits of the active configuration's hash; equal on nodes with equal limits.
+    CONFIG_HASH: Gauge = "tollgate_config_hash";
+    /// 1 while the node is connected to the xDS server.
+    XDS_CONNECTED: Gauge = "tollgate_xds_connected";
+    /// Responses of the xDS server.
+    XDS_RESPONSES: Counter = "tollgate_xds_responses_total" {
+        result: "`accepted`, `unchanged`, `partial` (some domains applied), `rejected`, \
+            `repeated` (rejected before), `foreign` (another resource type)",
+    };
+    /// 1 while a domain's newest content, or one of its descriptors, is rejected.
+    XDS_REFUSED: Gauge = "tollgate_xds_domain_refused" {
+        domain: "names beyond 100 share `_other`",
+    };
+    /// Domains missing from the first response of a new xDS stream.
+    XDS_MISSING: Counter = "tollgate_xds_domains_missing_total";
+}
+
+/// A configuration has been applied. The counter comes last: scripts wait for it, and then read
+/// the gauges.
+pub fn config_accepted(at: Wall) {
+    // Exported from the start, so that an alert on its increase works.
+    counter!(CONFIG_LOADS, "result" => "failed").increment(0);
+    gauge!(CONFIG_LOADED_AT).set((at.as_nanos() / NANOS_PER_SECOND) as f64);
+    gauge!(CONFIG_SUCCESS).set(1.0);
+    counter!(CONFIG_LOADS, "result" => "ok").increment(1);
+}
+
+/// A configuration has been refused.
+pub fn config_rejected() {
+    gauge!(CONFIG_SUCCESS).set(0.0);
+    counter!(CONFIG_LOADS, "result" => "failed").increment(1);
+}
+
+/// The files match the active configuration again.
+pub fn config_recovered() {
+    gauge!(CONFIG_SUCCESS).set(1.0);
+}
+
+/// Initializes the metrics while the first configuration is pending from a server.
+pub fn init_config() {
+    for result in ["ok", "failed"] {
+        counter!(CONFIG_LOADS, "result" => result).increment(0);
+    }
+    gauge!(CONFIG_SUCCESS).set(0.0);
+}
+
+/// Exports the active configuration's hash, truncated to what a gauge holds.
+pub fn set_config_hash(hash: u64) {
+    const GAUGE_BITS: u32 = 53;
+    gauge!(CONFIG_HASH).set((hash >> (u64::BITS - GAUGE_BITS)) as f64);
+}
+
+/// The outcome of an xDS response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum XdsResponse {
+    /// Applied in full.
+    Accepted,
+    /// Identical to the active configuration.
+    Unchanged,
+    /// Some of its domains were applied.
+    Partial,
+    /// None of its domains was applied.
+    Rejected,
+    /// Identical to one that was refused before.
+    Repeated,
+    /// Of a type that was not requested.
+    UnknownType,
+}
+
+impl XdsResponse {
+    const ALL: [Self; 6] = [
+        Self::Accepted,
+        Self::Unchanged,
+        Self::Partial,
+        Self::Rejected,
+        Self::Repeated,
+        Self::UnknownType,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Accepted => "accepted",
+            Self::Unchanged => "unchanged",
+            Self::Partial => "partial",
+            Self::Rejected => "rejected",
+            Self::Repeated => "repeated",
+            Self::UnknownType => "foreign",
+        }
+    }
+}
+
+/// Counts a response of the xDS server.
+pub fn count_xds_response(result: XdsResponse) {
+    counter!(XDS_RESPONSES, "result" => result.name()).increment(1);
+}
+
+/// Initializes the xDS metrics to zero.
+pub fn init_xds() {
+    set_xds_connected(false);
+    for result in XdsResponse::ALL {
+        counter!(XDS_RESPONSES, "result" => result.name()).increment(0);
+    }
+    count_xds_missing(0);
+}
+
+/// Counts domains that the first answer of a server lacked.
+pub fn count_xds_missing(domains: usize) {
+    counter!(XDS_MISSING).increment(domains as u64);
+}
+
+/// Shows whether there is a connection to the xDS server.
+pub fn set_xds_connected(is_connected: bool) {
+    gauge!(XDS_CONNECTED).set(if is_connected { 1.0 } else { 0.0 });
+}
+
+/// Shows whether a domain's newest content was refused. The caller bounds how many names there are.
+pub fn set_xds_domain_refused(domain: &str, refused: u32) {
+    gauge!(XDS_REFUSED, "domain" => domain.to_owned()).set(f64::from(refused));
+}
