@@ -16,7 +16,7 @@ mod modules;
 mod names;
 mod parameters;
 pub(crate) mod pins;
-mod prose;
+pub(crate) mod prose;
 mod sleeps;
 pub(crate) mod tree;
 

@@ -3,9 +3,7 @@
 use anyhow::{Result, ensure};
 
 use super::source::Source;
-
-/// The manual's limit for a table cell.
-const WORDS_MAX: usize = 25;
+use crate::tidy::prose::CELL_WORDS_MAX;
 
 pub(super) fn table<const N: usize>(
     header: [&str; N],
@@ -30,9 +28,9 @@ pub(super) fn fill(template: &str, parts: &[(&str, String)]) -> Result<String> {
 /// Checks that the description at `line` fits a table cell.
 pub(super) fn cell(source: &Source, line: usize, text: &str) -> Result<String> {
     match text.split_whitespace().count() {
-        1..=WORDS_MAX => Ok(text.trim().to_owned()),
+        1..=CELL_WORDS_MAX => Ok(text.trim().to_owned()),
         0 => Err(source.error(line, "the description is missing: write a comment")),
-        words => Err(source.error(line, &format!("{words} words: shorten it to {WORDS_MAX}"))),
+        words => Err(source.error(line, &format!("{words} words: shorten it to {CELL_WORDS_MAX}"))),
     }
 }
 

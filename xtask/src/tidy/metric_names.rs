@@ -1,4 +1,5 @@
-//! Requires every metric to be documented in docs/reference/metrics.md.
+//! Requires every metric to be in docs/reference/metrics.md. That page is generated, so this finds
+//! the metrics that its generator misses.
 //!
 //! Looks at string literals in the `metrics` module of each crate under server/. Names that are
 //! assembled at run time are not detected.
@@ -8,6 +9,8 @@ use super::tree::Tree;
 
 const PREFIXES: [&str; 2] = ["tollgate_", "ratelimit_"];
 const DOCUMENT: &str = "docs/reference/metrics.md";
+const ADVICE: &str =
+    "use `declare_metrics!` in a module that `TOPICS` lists, and run `cargo xtask codegen`";
 
 /// Reports undocumented metrics.
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
@@ -19,7 +22,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         for literal in &code.strings {
             let name = literal.text.as_str();
             if is_metric(name) && !documented.contains(&name) {
-                let message = format!("metric {name} is not in {DOCUMENT}: describe it there");
+                let message = format!("metric {name} is not in {DOCUMENT}: {ADVICE}");
                 findings.push(Finding::new(&file.path, literal.line, message));
             }
         }
