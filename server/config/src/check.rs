@@ -123,6 +123,7 @@ fn check_one(path: &Path, options: Options) -> Result<(Summary, FileRole), Repor
     let mut loaded =
         ratelimit::read(&config.ratelimit_files, config.file_options(), Some(&config.limits))?;
     loaded.domains.extend(config.named_domain());
+    loaded.notes.extend(config.warnings.iter().cloned());
     loaded.notes.extend(config.listeners.warning().map(|warning| {
         let trail = KeyPath::Root;
         document.issue(&trail.key("listeners").key("admin").key("address"), warning)

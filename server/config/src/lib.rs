@@ -103,6 +103,8 @@ pub struct Config {
     pub authorization: Arc<Authorization>,
     /// The named limits: the rules of domain [`NAMED_DOMAIN`].
     pub limits: Rules,
+    /// Valid settings that are unsafe or have no effect.
+    pub warnings: Vec<Issue>,
 }
 
 /// Process resources.

@@ -19,6 +19,7 @@ mod transform;
 mod upstreams;
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -52,7 +53,8 @@ pub(super) fn config(document: &Document, base_dir: &Path) -> Result<Config, Rep
     let (raw, decoded) = decode::decode::<RawConfig>(document, &mut issues);
     let decode_errors = issues.as_slice().len();
     let (shared, key_files) = (BTreeSet::new(), Vec::new());
-    let mut validator = Validator { document: decoded, issues, shared, key_files };
+    let warnings = Issues::default();
+    let mut validator = Validator { document: decoded, issues, warnings, shared, key_files };
     let config = raw.map(|raw| validator.config(&raw, base_dir));
     let Validator { document: decoded, mut issues, .. } = validator;
     issues.retain_after(decode_errors, |issue| !decoded.is_skipped(&issue.path));
@@ -78,6 +80,7 @@ fn add_ratelimit_file_hint(issue: Issue) -> Issue {
 struct Validator<'a> {
     document: PartialDocument<'a>,
     issues: Issues,
+    warnings: Issues,
     /// Paths of errors already reported for settings that several routes share.
     shared: BTreeSet<String>,
     /// Files of keys that were read.
@@ -103,6 +106,9 @@ impl Validator<'_> {
             responses: self.response_options(&raw.ratelimit),
             authorization: Arc::new(self.authorization(raw, &limits, base_dir)),
             limits,
+            warnings: mem::take(&mut self.warnings)
+                .into_report()
+                .map_or_else(Vec::new, Report::into_issues),
         }
     }
 
@@ -288,6 +294,16 @@ impl Validator<'_> {
             self.issues.push(self.document.issue(key_path, message));
         }
         usize::try_from(number).unwrap_or(usize::MAX)
+    }
+
+    /// Warns of a valid setting that is unsafe or has no effect, once for each position.
+    fn warn(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        message: impl Into<String>,
+        help: impl Into<String>,
+    ) {
+        self.warnings.push_once(self.document.issue(key_path, message).with_help(help));
     }
 
     /// Reports an error about a whole section, unless it may follow from a part that failed to
