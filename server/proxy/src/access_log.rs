@@ -16,6 +16,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
 use tollgate_config::LogTarget;
+use tollgate_core::escape;
 use tollgate_telemetry::metrics;
 
 /// How often buffers are flushed.
@@ -129,9 +130,11 @@ impl Sink {
             return;
         }
         let written = self.reopen_if_rotated().and_then(|()| {
-            buffers.iter().try_for_each(|lines| match &mut self.file {
-                Some(file) => file.write_all(lines),
-                None => io::stdout().write_all(lines),
+            // Escaping here keeps the scan off the cores that serve requests.
+            let mut escaped = buffers.iter().map(|lines| escape::serialized(lines));
+            escaped.try_for_each(|lines| match &mut self.file {
+                Some(file) => file.write_all(&lines),
+                None => io::stdout().write_all(&lines),
             })
         });
         // Log a full disk once, not four times a second.
@@ -206,6 +209,17 @@ mod tests {
         log.shutdown();
         let lines = fs::read_to_string(&path).unwrap();
         assert_eq!(lines, "3\n".to_owned() + &"{\"path\":\"/\\n\\u001b\\\"\"}\n".repeat(2));
+    }
+
+    #[test]
+    fn terminal_controls_are_escaped() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let log = AccessLog::open(&LogTarget::File { path: path.clone(), mode: None }).unwrap();
+        log.handle().core_buffer().add(&json!({"user": "é\u{7f}\u{9b}\u{202e}\u{2029}"}));
+        log.shutdown();
+        let expected = "{\"user\":\"é\\u007f\\u009b\\u202e\\u2029\"}\n";
+        assert_eq!(fs::read_to_string(&path).unwrap(), expected);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use tollgate_api::openapi;
+use tollgate_core::escape;
 
 /// A response whose body is in memory.
 pub type FullResponse = Response<Full<Bytes>>;
@@ -28,7 +29,8 @@ pub fn json(status: StatusCode, body: impl Into<Bytes>) -> FullResponse {
 /// The body of every error: a code that programs may match on, and a sentence for people.
 pub fn error(status: StatusCode, reason: &str, message: &str) -> FullResponse {
     let body = serde_json::json!({ "error": reason, "message": message });
-    json(status, body.to_string())
+    // The message may quote the request.
+    json(status, escape::serialized(body.to_string().as_bytes()).into_owned())
 }
 
 /// The call panicked.

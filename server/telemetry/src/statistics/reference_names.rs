@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use tollgate_core::plan::is_unprintable;
+
 use super::{LimitStats, Statistics};
 
 const SERVICE: &str = "ratelimit.service";
@@ -83,7 +85,7 @@ pub(crate) fn sanitize(text: &str) -> String {
     while let Some(c) = rest.chars().next() {
         let (taken, replaced) = match ipv4_bytes(rest.as_bytes()) {
             Some(bytes) => (bytes, rest[..bytes].replace('.', "_")),
-            None if matches!(c, ':' | '|') || c.is_control() => (c.len_utf8(), "_".to_owned()),
+            None if matches!(c, ':' | '|') || is_unprintable(c) => (c.len_utf8(), "_".to_owned()),
             None => (c.len_utf8(), c.to_string()),
         };
         name.push_str(&replaced);
@@ -129,6 +131,7 @@ mod tests {
             ("1.2..3.4", "1.2..3.4"),
             ("käthe.k_ä", "käthe.k_ä"),
             ("a\nb\rc\td\u{0}", "a_b_c_d_"),
+            ("a\u{9b}b\u{202e}", "a_b_"),
             ("", ""),
         ] {
             assert_eq!(sanitize(text), name, "{text:?}");
