@@ -157,6 +157,23 @@ async function workByKeyboard(page) {
   await audit(page, "explained-request", scenario.screenshots);
 }
 
+async function explainKeepsIdentity(page) {
+  const created = await page.evaluate(async () => {
+    const { call } = await import("./api.js");
+    return call("POST", "keys", { client: "echo", user: "eve", limits: { plan: "1/m" } });
+  });
+  const headers = { "x-api-key": created.key };
+  for (const status of [200, 429])
+    assert.equal((await fetch(`http://${scenario.edge}/account`, { headers })).status, status);
+  await go(page, "Live");
+  const denied = page.getByRole("row").filter({ hasText: "eve" }).filter({ hasText: "deny" });
+  await denied.getByRole("link", { name: /^Explain / }).click();
+  await shown(page, "It would get 429");
+  await shown(page, "--as-user eve --as-client echo");
+  assert.equal(await page.getByLabel("Client address").inputValue(), "127.0.0.1");
+  await assertAccessible(page, "a request with its identity");
+}
+
 async function auditEveryPage(page) {
   for (const path of Array(5).fill(["/orders", "/flaky", "/account"]).flat())
     await fetch(`http://${scenario.edge}${path}`);
@@ -240,6 +257,7 @@ async function main() {
     await go(page, "Edge");
     await steerRollout(page, "Pause", "paused");
     await workByKeyboard(page);
+    await explainKeepsIdentity(page);
     await auditEveryPage(page);
     await go(page, "Edge");
     await steerRollout(page, "Abort", "rolled back");

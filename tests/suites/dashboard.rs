@@ -65,7 +65,7 @@ async fn operator_runs_cluster_from_browser() -> anyhow::Result<()> {
             .count()
     };
     let counts = ["counter_reset", "rollout_changed", "api_key_created"].map(by_browser);
-    ensure!(counts == [2, 3, 1], "{audit:#?}");
+    ensure!(counts == [2, 3, 2], "{audit:#?}");
     let secret =
         scenario["link"].as_str().and_then(|link| link.split('=').nth(1)).context("no link")?;
     ensure!(!a.process().stderr().all().concat().contains(secret));

@@ -36,7 +36,11 @@ async fn limits_are_listed_and_shown() -> anyhow::Result<()> {
     ensure!(user["limit"] == 3 && user["unit"] == "year" && user["name"] == "per-user", "{user}");
     ensure!(listed["limits"][1]["shadow"] == true, "{listed}");
     ensure!(listed["limits"][2]["unlimited"] == true, "{listed}");
-    ensure!(node.json(&["limits", "list", "--domain", "other"])? == json!({"limits": []}));
+    let other = node.run(&["limits", "list", "--domain", "other"])?;
+    ensure!(
+        other.code == Some(0) && other.stderr.contains("`other` is not configured"),
+        "{other:?}"
+    );
 
     let table = node.ok(&["limits", "list"])?;
     ensure!(table.starts_with("PATH ") && table.lines().count() == 4, "{table}");
@@ -117,6 +121,22 @@ async fn counter_search_is_paginated() -> anyhow::Result<()> {
     found.sort();
     let expected: Vec<_> = (0..7).map(|user| format!("shop user=u{user}")).collect();
     ensure!(after.is_empty() && found == expected, "{found:?}, next {after:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn commands_page_through_long_lists() -> anyhow::Result<()> {
+    let node = Node::start().await?;
+    for user in 0..1_001 {
+        node.hit(&[("user", &format!("u{user}"))]).await?;
+    }
+    let all = node.json(&["counters", "find"])?;
+    ensure!(labels(&all).len() == 1_001 && all.get("next").is_none());
+    for bounded in [["find", "--limit", "5"], ["top", "-n", "5"]] {
+        let names = node.run(&[&["counters"], &bounded[..], &["-o", "name"]].concat())?;
+        ensure!(names.stdout.lines().count() == 5, "{names:?}");
+        ensure!(names.stderr.starts_with("there are more"), "{names:?}");
+    }
     Ok(())
 }
 

@@ -76,6 +76,15 @@ pub struct Verdict<'a> {
     pub outcome: Result<Authorized<'a>, Denial>,
 }
 
+impl Verdict<'_> {
+    #[inline]
+    fn undecided() -> Self {
+        // Error: The evaluation ended without a result. Report a bug.
+        let outcome = Err(Denial::new(DenialKind::Internal, "not_judged"));
+        Self { route: None, identity: None, shadow: None, outcome }
+    }
+}
+
 impl Authorizer {
     /// Creates an authorizer. Rules reference providers by index.
     ///
@@ -118,14 +127,21 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         now: Wall,
     ) -> Verdict<'a> {
-        let mut verdict = Verdict {
-            route: None,
-            identity: None,
-            shadow: None,
-            // Error: The evaluation ended without a result. Report a bug.
-            outcome: Err(Denial::new(DenialKind::Internal, "not_judged")),
-        };
-        verdict.outcome = self.run_checks(newer, request, now, &mut verdict).await;
+        let mut verdict = Verdict::undecided();
+        verdict.outcome = self.run_checks(newer, request, None, now, &mut verdict).await;
+        verdict
+    }
+
+    /// Authorizes a request as if its credentials had proved `identity`. For diagnostics only: no
+    /// credential is checked.
+    pub async fn authorize_as<'a>(
+        &'a self,
+        identity: &Arc<Identity>,
+        request: &AuthRequest<'a>,
+        now: Wall,
+    ) -> Verdict<'a> {
+        let mut verdict = Verdict::undecided();
+        verdict.outcome = self.run_checks(self, request, Some(identity), now, &mut verdict).await;
         verdict
     }
 
@@ -133,6 +149,7 @@ impl Authorizer {
         &'a self,
         newer: &'a Self,
         request: &AuthRequest<'a>,
+        assumed: Option<&Arc<Identity>>,
         now: Wall,
         verdict: &mut Verdict<'a>,
     ) -> Result<Authorized<'a>, Denial> {
@@ -147,7 +164,10 @@ impl Authorizer {
         let readings = path.alternatives().map_err(deny_ambiguous)?;
         let rule = self.find_rule(request, host, path, &readings)?;
         verdict.route = Some(&rule.id);
-        let (identity, stripped) = self.authenticate(rule, newer, request, now).await?;
+        let (identity, stripped) = match (assumed, &rule.access) {
+            (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
+            _ => self.authenticate(rule, newer, request, now).await?,
+        };
         verdict.identity = Some(Arc::clone(&identity));
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
             let challenges = rule.scope_challenges();

@@ -1259,7 +1259,7 @@ pub struct ListCountersRequest {
     /// Only counters whose label holds this text, in any case.
     #[prost(string, tag = "2")]
     pub contains: ::prost::alloc::string::String,
-    /// Only counters with nothing left.
+    /// Only counters with nothing left, or with a denial in the last 10 seconds.
     #[prost(bool, tag = "3")]
     pub over: bool,
     /// Rows of the page: 1 to 1000. Default: 100.
@@ -1276,6 +1276,12 @@ pub struct ListCountersResponse {
     /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// Whether a top list omits further counters. It has no pages.
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+    /// Warnings about the search, such as a domain that is not configured.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TopCountersRequest {
@@ -1381,6 +1387,18 @@ pub struct Counter {
     /// The reservations that hold them: the first ten to end.
     #[prost(string, repeated, tag = "11")]
     pub reservations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether further reservations hold hits. ListReservations returns all.
+    #[prost(bool, tag = "12")]
+    pub more_reservations: bool,
+    /// Hits that leases hold now.
+    #[prost(uint64, tag = "13")]
+    pub leased: u64,
+    /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
+    #[prost(bool, tag = "14")]
+    pub shadow: bool,
+    /// Whether a request was over the limit in the last 10 seconds. Only in a search with `over`.
+    #[prost(bool, tag = "15")]
+    pub denied_recently: bool,
 }
 /// Which reservations. What is empty or zero does not count.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1418,6 +1436,9 @@ pub struct ListReservationsResponse {
     /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// Warnings about a filter that can match nothing.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseReservationsRequest {
@@ -1439,6 +1460,9 @@ pub struct ReleaseReservationsResponse {
     /// More match than one call releases: call again.
     #[prost(bool, tag = "2")]
     pub more: bool,
+    /// Warnings about a filter that can match nothing.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// An open reservation.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1679,6 +1703,9 @@ pub struct Revocation {
     /// RFC 3339; empty for never.
     #[prost(string, tag = "5")]
     pub ends_at: ::prost::alloc::string::String,
+    /// Warnings about the revocation, such as an issuer that no provider has.
+    #[prost(string, repeated, tag = "6")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

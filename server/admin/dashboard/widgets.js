@@ -187,6 +187,16 @@ export function form(name, submitText, onSubmit, ...fields) {
   );
 }
 
+/** Says that a list has more rows, if `activity.cut` names it. */
+export function cutNote(activity, list, text) {
+  return activity.cut?.includes(list) && el("p", { class: "note", "data-key": `cut ${list}` }, text);
+}
+
+/** Whether a counter's client is limited, or would be without shadow mode. */
+export function isOver(row) {
+  return row.remaining === 0 || row.denied_recently;
+}
+
 /** Says how to get a role that the session lacks. */
 export function roleHint(context, role, actions) {
   const command = code(`tollgate dashboard --role ${role}`);
@@ -204,7 +214,7 @@ export function roleHint(context, role, actions) {
 
 /** Collects the events of a stream, and draws them. */
 export function eventLog(title, empty, isWanted = () => true) {
-  let [rows, count] = [[], 0];
+  let [rows, count, isCut] = [[], 0, false];
   const columns = [
     { title: "Time", cell: (row) => time(row.at) },
     { title: "Node", cell: (row) => row.node },
@@ -216,8 +226,12 @@ export function eventLog(title, empty, isWanted = () => true) {
       const fresh = (activity.events ?? [])
         .filter(isWanted)
         .map((row) => ({ ...row, id: count++ }));
+      isCut ||= activity.cut?.includes("events") || fresh.length + rows.length > EVENTS_MAX;
       rows = [...fresh, ...rows].slice(0, EVENTS_MAX);
     },
-    draw: () => table({ title, columns, rows, key: (row) => row.id, empty }),
+    draw() {
+      const note = isCut && "Only the newest events are shown. The nodes' logs have all.";
+      return table({ title, note, columns, rows, key: (row) => row.id, empty });
+    },
   };
 }

@@ -8,7 +8,8 @@ use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use tollgate_api::query::parse_key;
-use tollgate_api::view::Reset;
+use tollgate_api::view::{ReservationsReleased, Reset};
+use tollgate_core::escape;
 use tollgate_core::key::Key;
 use tollgate_core::time::Monotonic;
 use tollgate_listen::state::HealthState;
@@ -28,9 +29,8 @@ use super::endpoints::{AdminOp, EndpointMatch};
 use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
-use super::reservations::ReleaseRequest;
 use super::status::{self, ListenerRegistry};
-use super::{explain, explain_request, limits, tokens};
+use super::{explain, explain_request, limits, tokens, warnings};
 
 /// The default page size.
 pub(super) const ROWS_DEFAULT: usize = 100;
@@ -141,7 +141,7 @@ impl Api {
         let result = match matched.endpoint.op {
             op if let Err(refusal) = self.refuse_at_agent(op) => Err(refusal),
             AdminOp::ListLimits => self.limits(query),
-            AdminOp::FindCounters => self.find(query),
+            AdminOp::FindCounters => self.find(query).await,
             AdminOp::TopCounters => self.top(query),
             AdminOp::ShowCounter => self.show(id, query),
             AdminOp::ResetCounter => self.reset(id, query, actor).await,
@@ -212,12 +212,15 @@ impl Api {
 
     fn limits(&self, query: &str) -> Result<FullResponse, ApiError> {
         let query = Query::parse(query, &["domain", "path"])?;
-        let set = &self.decider.active().limits;
-        let limits = limits::list(set, query.text("domain"), query.text("path"));
+        let (active, domain, path) =
+            (self.decider.active(), query.text("domain"), query.text("path"));
+        let mut limits = limits::list(&active.limits, domain, path);
+        limits.warnings.extend(domain.and_then(|domain| warnings::domain(&active, domain)));
+        limits.warnings.extend(path.and_then(|path| warnings::limit_path(&active, path)));
         Ok(json(&limits))
     }
 
-    fn find(&self, query: &str) -> Result<FullResponse, ApiError> {
+    async fn find(&self, query: &str) -> Result<FullResponse, ApiError> {
         let query = Query::parse(query, &["domain", "contains", "over", "limit", "after"])?;
         let search = Search {
             domain: query.text("domain").map(str::to_owned),
@@ -225,9 +228,9 @@ impl Api {
             over: query.flag("over")?,
             after: query.text("after").map(parse_counter_key).transpose()?,
             limit: query.count("limit", ROWS_DEFAULT, ROWS_MAX)?,
-            tier: None,
+            ..Search::default()
         };
-        Ok(json(&counters::find(&self.decider, &self.registry, &search)))
+        Ok(json(&self.find_counters(search).await))
     }
 
     fn top(&self, query: &str) -> Result<FullResponse, ApiError> {
@@ -265,14 +268,11 @@ impl Api {
             false => counters::reset(&self.decider, &self.registry, key, actor).await?,
         };
         let reset = reset.ok_or_else(|| self.no_counter(key, text))?;
-        let released = match release {
-            true => {
-                let request = ReleaseRequest { key: text.to_owned(), ..Default::default() };
-                self.release(actor, request, dry_run).await?.released
-            }
-            false => Vec::new(),
+        let ReservationsReleased { released, more, .. } = match release {
+            true => self.release_counter(actor, text, dry_run).await?,
+            false => ReservationsReleased::default(),
         };
-        Ok(json(&Reset { reset, dry_run, released }))
+        Ok(json(&Reset { reset, dry_run, released, more }))
     }
 
     /// A reservation charges nothing, so what it holds may be all that there is of a counter.
@@ -338,7 +338,7 @@ fn json_no_store(created: &impl Serialize) -> FullResponse {
 
 fn json(body: &impl Serialize) -> FullResponse {
     match serde_json::to_vec(body) {
-        Ok(body) => respond::json(StatusCode::OK, body),
+        Ok(body) => respond::json(StatusCode::OK, escape::serialized(&body).into_owned()),
         Err(error) => {
             let status = StatusCode::INTERNAL_SERVER_ERROR;
             respond::error(status, "internal", &error.to_string())

@@ -49,6 +49,7 @@ pub(super) fn row(
         label: Label::printable(slot.text),
         domain: domain.or_else(|| by_prefix().map(|domain| domain.name().to_string())),
         entries: parsed.map(|(_, entries)| entries.into_iter().map(EntryView::from).collect()),
+        shadow: active.responses.modes.shadow || limit.as_ref().is_some_and(|limit| limit.shadow),
         limit,
         hits: outcome.map(|outcome| outcome.before),
         remaining: outcome.map(|outcome| {
@@ -56,12 +57,9 @@ pub(super) fn row(
             outcome.remaining.saturating_sub(u32::try_from(held).unwrap_or(u32::MAX))
         }),
         held,
-        reservations: Vec::new(),
-        leased: 0,
-        stranded: 0,
-        leases: Vec::new(),
         reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.reset_after)),
         fill_percent: percent(slot.fill),
+        ..CounterRow::default()
     }
 }
 
@@ -79,9 +77,11 @@ pub(super) fn with_leases(row: CounterRow, bucket: &LeasedBucket, now: Now) -> C
     let mut leases: Vec<_> = open.iter().map(lease_row).collect();
     let stranded = leases.iter().filter(|lease| lease.silent).map(|lease| lease.hits).sum();
     leases.sort_by_key(|lease| Reverse(lease.hits));
+    let more_leases = leases.len() > LEASES_MAX;
     leases.truncate(LEASES_MAX);
     let unleased = |left: u32| left.saturating_sub(u32::try_from(leased).unwrap_or(u32::MAX));
-    CounterRow { remaining: row.remaining.map(unleased), leased, stranded, leases, ..row }
+    let remaining = row.remaining.map(unleased);
+    CounterRow { remaining, leased, stranded, leases, more_leases, ..row }
 }
 
 /// The current hits. A fixed window needs no limit for this, which saves matching during scans;

@@ -4,21 +4,20 @@
 //! it does there is cheap: compare, and copy what may be shown. It keeps a bounded number of copies
 //! (the first keys of a page, the greatest of a top list), and looks up limits only for those.
 
-use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use tollgate_api::view::{CounterRow, Counters};
-use tollgate_core::bucket::Bucket;
-use tollgate_core::key::{DomainTag, Key};
+use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::{FULL, Slot};
-use tollgate_core::time::Now;
 use tollgate_registry::Registry;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
+use tollgate_telemetry::activity::Collected;
 
+use super::top_slots::{SlotCopy, TopK};
 use super::{counter_row, quotas};
 
 /// Rows of one page or top list.
@@ -38,8 +37,10 @@ pub(super) struct Search {
     pub(super) domain: Option<String>,
     /// Only counters whose label has this text.
     pub(super) contains: Option<String>,
-    /// Only counters with nothing left.
+    /// Only counters with nothing left, and those in `denied`.
     pub(super) over: bool,
+    /// The counters that denied a request in the last seconds, with their labels if complete.
+    pub(super) denied: BTreeMap<Key, Option<Box<str>>>,
     /// Only counters after this key.
     pub(super) after: Option<Key>,
     /// Rows of the page.
@@ -59,17 +60,30 @@ pub(super) enum SortBy {
 
 /// One page of matching counters, in the order of their keys.
 pub(super) fn find(decider: &Decider, registry: &Registry, search: &Search) -> Counters {
-    let now = decider.now();
-    let mut page = Counters { counters: Vec::new(), next: None };
+    find_where(decider, registry, search, &|_| true)
+}
+
+/// The same among the counters whose label `is_wanted` accepts. It runs under a shard's lock.
+pub(super) fn find_where(
+    decider: &Decider,
+    registry: &Registry,
+    search: &Search,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> Counters {
+    let mut page = Counters::default();
     let mut after = search.after;
     for _ in 0..SCANS_MAX {
         let needed = search.limit.saturating_sub(page.counters.len());
-        let mut found = first_keys(decider, search, after, needed + 1, now);
+        let mut found = first_keys(decider, search, is_wanted, after, needed + 1);
         let is_last = found.len() <= needed;
         found.truncate(needed);
         after = found.last().map(|copy| copy.key);
         let rows = rows(decider, registry, search.tier.as_deref(), &found);
-        page.counters.extend(rows.into_iter().filter(|row| matches_search(row, search)));
+        let rows = rows.into_iter().zip(&found).map(|(row, copy)| CounterRow {
+            denied_recently: search.denied.contains_key(&copy.key),
+            ..row
+        });
+        page.counters.extend(rows.filter(|row| matches_search(row, search)));
         page.next = if is_last { None } else { after.map(counter_row::format_key) };
         if is_last || page.counters.len() >= search.limit {
             break;
@@ -81,7 +95,7 @@ pub(super) fn find(decider: &Decider, registry: &Registry, search: &Search) -> C
 /// The `count` counters with the most of `by`, the greatest first.
 pub(super) fn top(decider: &Decider, registry: &Registry, by: SortBy, count: usize) -> Counters {
     let (active, now) = (decider.active(), decider.now());
-    let mut best = TopK::new(count);
+    let mut best = TopK::new(count + 1);
     decider.ledger().visit(now, |slot, now| {
         if slot.bucket.is_expired(now) {
             return;
@@ -92,7 +106,10 @@ pub(super) fn top(decider: &Decider, registry: &Registry, by: SortBy, count: usi
         };
         best.offer((u64::MAX - measure, slot.key), slot, now);
     });
-    Counters { counters: rows(decider, registry, None, &best.into_copies()), next: None }
+    let mut copies = best.into_copies();
+    let more = copies.len() > count;
+    copies.truncate(count);
+    Counters { counters: rows(decider, registry, None, &copies), more, ..Counters::default() }
 }
 
 /// One counter.
@@ -127,6 +144,9 @@ pub(super) async fn reset(
         return Ok(None);
     }
     log(audit::write);
+    // Its client is no longer limited, whatever it was denied before.
+    let forget = |recent: &mut Collected| recent.watchlist.retain(|other, _| other != key);
+    decider.activity().read(decider.clock().monotonic(), forget);
     Ok(Some(row))
 }
 
@@ -150,10 +170,11 @@ fn rows(
         let (ledger, now) = (decider.ledger(), copy.now);
         let held = ledger.held(copy.key, now);
         let row = counter_row::row(&active, &copy.slot(), held, numbers.as_slice(), now);
-        let max = if held > 0 { HOLDERS_MAX } else { 0 };
+        let max = if held > 0 { HOLDERS_MAX + 1 } else { 0 };
         let holders = ledger.holders(copy.key, max, now);
+        let reservations = holders.iter().take(HOLDERS_MAX).map(ToString::to_string).collect();
         let row =
-            CounterRow { reservations: holders.iter().map(ToString::to_string).collect(), ..row };
+            CounterRow { reservations, more_reservations: holders.len() > HOLDERS_MAX, ..row };
         match leased.get(&copy.key) {
             Some(bucket) => counter_row::with_leases(row, bucket, now),
             None => row,
@@ -166,30 +187,40 @@ fn rows(
 fn first_keys(
     decider: &Decider,
     search: &Search,
+    is_wanted: &dyn Fn(&str) -> bool,
     after: Option<Key>,
     count: usize,
-    now: Now,
 ) -> Vec<SlotCopy> {
-    let mut best = TopK::new(count);
-    decider.ledger().visit(now, |slot, now| {
+    let (mut best, ledger, now) = (TopK::new(count), decider.ledger(), decider.now());
+    let mut unseen = search.denied.clone();
+    let mut offer = |slot: &Slot<'_>, is_denied: bool, now| {
         let rank = (0, slot.key);
         let is_candidate = after.is_none_or(|after| slot.key > after)
             && best.admits(rank)
             && search.domain.as_ref().is_none_or(|domain| Label::is_in_domain(slot.text, domain))
-            && (!search.over || slot.fill == FULL)
-            && !slot.bucket.is_expired(now)
-            && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part));
+            && (is_denied || ((!search.over || slot.fill == FULL) && !slot.bucket.is_expired(now)))
+            && search.contains.as_ref().is_none_or(|part| label_contains(slot.text, part))
+            && is_wanted(slot.text);
         if is_candidate {
             best.offer(rank, slot, now);
         }
-    });
+    };
+    ledger.visit(now, |slot, now| offer(slot, unseen.remove(&slot.key).is_some(), now));
+    // The counter of a short window is freed within seconds of a denial.
+    let active = decider.active();
+    for (key, label) in unseen {
+        if let Some(copy) = label.and_then(|label| SlotCopy::fresh(&active, key, &label, now)) {
+            offer(&copy.slot(), true, now);
+        }
+    }
     best.into_copies()
 }
 
 /// The exact filter after the scan: truncated labels may share a domain prefix, and a full counter
-/// may have recovered.
+/// may have recovered. Leased hits are not left, but their holders still allow requests.
 fn matches_search(row: &CounterRow, search: &Search) -> bool {
-    let is_over = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
+    let is_empty = row.remaining.map_or(row.fill_percent == 100, |remaining| remaining == 0);
+    let is_over = row.denied_recently || (is_empty && row.leased <= row.stranded);
     let in_domain = search.domain.is_none() || row.domain.is_none() || row.domain == search.domain;
     in_domain && (is_over || !search.over)
 }
@@ -213,87 +244,6 @@ static DISPLAY_BYTES: LazyLock<[u8; 256]> = LazyLock::new(|| {
         }
     })
 });
-
-/// Copies of the slots with the least ranks, at most a given number.
-struct TopK {
-    max: usize,
-    heap: BinaryHeap<Ranked>,
-}
-
-/// What slots are ordered by: unique, because keys are.
-type Rank = (u64, Key);
-
-struct Ranked {
-    rank: Rank,
-    copy: SlotCopy,
-}
-
-/// A slot outside its shard's lock.
-struct SlotCopy {
-    key: Key,
-    bucket: Bucket,
-    text: Box<str>,
-    domain: DomainTag,
-    fill: u8,
-    /// When it was copied.
-    now: Now,
-}
-
-impl SlotCopy {
-    fn new(slot: &Slot<'_>, now: Now) -> Self {
-        let Slot { key, bucket, text, domain, fill } = *slot;
-        Self { key, bucket: bucket.clone(), text: text.into(), domain, fill, now }
-    }
-
-    fn slot(&self) -> Slot<'_> {
-        let Self { key, bucket, text, domain, fill, .. } = self;
-        Slot { key: *key, bucket, text, domain: *domain, fill: *fill }
-    }
-}
-
-impl TopK {
-    fn new(max: usize) -> Self {
-        Self { max, heap: BinaryHeap::new() }
-    }
-
-    fn admits(&self, rank: Rank) -> bool {
-        self.heap.len() < self.max || self.heap.peek().is_some_and(|worst| rank < worst.rank)
-    }
-
-    fn offer(&mut self, rank: Rank, slot: &Slot<'_>, now: Now) {
-        if !self.admits(rank) {
-            return;
-        }
-        if self.heap.len() >= self.max {
-            self.heap.pop();
-        }
-        self.heap.push(Ranked { rank, copy: SlotCopy::new(slot, now) });
-    }
-
-    fn into_copies(self) -> Vec<SlotCopy> {
-        self.heap.into_sorted_vec().into_iter().map(|ranked| ranked.copy).collect()
-    }
-}
-
-impl Ord for Ranked {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.rank.cmp(&other.rank)
-    }
-}
-
-impl PartialOrd for Ranked {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Ranked {
-    fn eq(&self, other: &Self) -> bool {
-        self.rank == other.rank
-    }
-}
-
-impl Eq for Ranked {}
 
 #[cfg(test)]
 #[path = "counters_tests.rs"]

@@ -1,5 +1,7 @@
 //! Explains how a proxy's authorization request would be decided.
 
+use std::sync::Arc;
+
 use http::Uri;
 use tollgate_api::view::{
     ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
@@ -16,7 +18,7 @@ use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
 use tollgate_telemetry::time_format;
 
 use super::error::ApiError;
-use super::services;
+use super::{caller, services};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
 pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedRequest, ApiError> {
@@ -42,8 +44,12 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
     };
     let active = decider.active();
     let (authorizer, now) = (&active.authorization.authorizer, decider.clock().wall());
-    let verdict = authorizer.authorize(&auth, now).await;
-    let providers = match verdict.route {
+    let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
+    let verdict = match &assumed {
+        Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
+        None => authorizer.authorize(&auth, now).await,
+    };
+    let providers = match verdict.route.filter(|_| assumed.is_none()) {
         Some(route) => authorizer.explain(route, &auth, now).await,
         None => Vec::new(),
     };

@@ -50,6 +50,7 @@ const TTL: Duration = Duration::from_secs(60);
 const PEER: Peer = Peer::Address(SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7)), 5));
 
 pub(super) struct Fixture {
+    pub(super) clock: Arc<ManualClock>,
     pub(super) decider: Arc<Decider>,
     pub(super) access: Arc<AccessControl>,
     pub(super) api: Arc<Api>,
@@ -115,7 +116,7 @@ impl Fixture {
             acceptor: TlsAcceptor::plaintext(),
             draining: drain.watch(),
         };
-        Self { decider, access, api, registry, cluster, serve, _drain: drain, tokens }
+        Self { clock, decider, access, api, registry, cluster, serve, _drain: drain, tokens }
     }
 
     /// The path and body for an endpoint, after creating its target.

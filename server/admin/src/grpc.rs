@@ -39,14 +39,17 @@ impl GrpcService {
         Self(api)
     }
 
-    fn list(&self, message: ListCountersRequest) -> Result<ListCountersResponse, NativeError> {
+    async fn list(
+        &self,
+        message: ListCountersRequest,
+    ) -> Result<ListCountersResponse, NativeError> {
         let ListCountersRequest { domain, contains, over, page_size, page_token } = message;
         let text = |text: String| Some(text).filter(|text| !text.is_empty());
         let after = text(page_token).map(|token| key(&token, "page_token")).transpose()?;
         let limit = count(page_size, ROWS_DEFAULT, "page_size")?;
         let (domain, contains) = (text(domain), text(contains));
-        let search = Search { domain, contains, over, after, limit, tier: None };
-        Ok(page(counters::find(&self.0.decider, &self.0.registry, &search)))
+        let search = Search { domain, contains, over, after, limit, ..Search::default() };
+        Ok(page(self.0.find_counters(search).await))
     }
 
     fn top(&self, message: &TopCountersRequest) -> Result<ListCountersResponse, NativeError> {
@@ -85,7 +88,8 @@ impl Admin for GrpcService {
         &self,
         request: Request<ListCountersRequest>,
     ) -> Result<Response<ListCountersResponse>, Status> {
-        handle(|| self.list(request.into_inner()))
+        let call = self.list(request.into_inner());
+        Ok(Response::new(catch_panic_async(call, || Err(NativeError::Internal)).await?))
     }
 
     async fn top_counters(
@@ -227,8 +231,9 @@ fn count(requested: u32, default: usize, field: &str) -> Result<usize, FieldErro
 }
 
 fn page(page: Counters) -> ListCountersResponse {
-    let counters = page.counters.into_iter().map(counter).collect();
-    ListCountersResponse { counters, next_page_token: page.next.unwrap_or_default() }
+    let Counters { counters, next, more, warnings } = page;
+    let counters = counters.into_iter().map(counter).collect();
+    ListCountersResponse { counters, next_page_token: next.unwrap_or_default(), more, warnings }
 }
 
 fn counter(row: CounterRow) -> Counter {
@@ -246,5 +251,9 @@ fn counter(row: CounterRow) -> Counter {
         fill_percent: row.fill_percent.into(),
         held: row.held,
         reservations: row.reservations,
+        more_reservations: row.more_reservations,
+        leased: row.leased,
+        shadow: row.shadow,
+        denied_recently: row.denied_recently,
     }
 }

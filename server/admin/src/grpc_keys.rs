@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tollgate_api::view::{KeyIssued, KeyRow};
+use tollgate_api::view::{KeyIssued, KeyRow, RevocationChanged};
 use tollgate_auth::KeyStatus;
 use tollgate_config::Rate;
 use tollgate_proto::v1::{
@@ -107,13 +107,15 @@ impl Api {
             issued_before: message.issued_before,
             expires_seconds: message.expires_seconds,
         };
-        let row = self.apply_revocation(actor, request, message.dry_run).await?.revocation;
+        let RevocationChanged { revocation: row, warnings, .. } =
+            self.apply_revocation(actor, request, message.dry_run).await?;
         Ok(Revocation {
             issuer: row.issuer,
             token: row.token.unwrap_or_default(),
             user: row.user.unwrap_or_default(),
             issued_before: row.issued_before.unwrap_or_default(),
             ends_at: row.ends_at.unwrap_or_default(),
+            warnings,
         })
     }
 }

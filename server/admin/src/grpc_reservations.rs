@@ -21,12 +21,13 @@ impl Api {
     ) -> Result<ListReservationsResponse, ApiError> {
         let after =
             reservations::non_empty(&message.page_token).map(reservations::parse_id).transpose()?;
-        let filter = request(message.filter, Vec::new()).search()?;
-        let search = Search { after, limit: count, ..filter };
+        let filter = request(message.filter, Vec::new());
+        let search = Search { after, limit: count, ..filter.search()? };
         let Reservations { reservations, next } = reservations::find(&self.decider, &search);
         Ok(ListReservationsResponse {
             reservations: reservations.into_iter().map(reservation).collect(),
             next_page_token: next.unwrap_or_default(),
+            warnings: filter.warnings(),
         })
     }
 
@@ -36,10 +37,10 @@ impl Api {
         message: ReleaseReservationsRequest,
     ) -> Result<ReleaseReservationsResponse, ApiError> {
         let ReleaseReservationsRequest { ids, filter, dry_run } = message;
-        let ReservationsReleased { released, more, .. } =
+        let ReservationsReleased { released, more, warnings, .. } =
             self.release(actor, request(filter, ids), dry_run).await?;
         let released = released.into_iter().map(reservation).collect();
-        Ok(ReleaseReservationsResponse { released, more })
+        Ok(ReleaseReservationsResponse { released, more, warnings })
     }
 }
 

@@ -7,8 +7,10 @@
 mod activity;
 mod agent;
 mod api;
+mod caller;
 mod cluster;
 mod counter_row;
+mod counter_search;
 mod counters;
 mod dashboard_links;
 mod endpoints;
@@ -32,7 +34,9 @@ mod services;
 mod socket_server;
 mod status;
 mod tokens;
+mod top_slots;
 mod usage;
+mod warnings;
 
 pub use api::{Api, ApiParts};
 pub use cluster::{ClusterAdmin, InspectFn};
@@ -57,5 +61,7 @@ mod fixture;
 mod grpc_tests;
 #[cfg(test)]
 mod keys_tests;
+#[cfg(test)]
+mod lists_tests;
 #[cfg(test)]
 mod preview_tests;

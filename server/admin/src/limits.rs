@@ -14,7 +14,8 @@ pub(super) fn list(set: &LimitSet, domain: Option<&str>, path: Option<&str>) -> 
             && path.is_none_or(|path| path == &*limit.path)
     };
     let found = set.limits().filter(|(domain, limit)| is_selected(domain, limit));
-    Limits { limits: found.map(|(domain, limit)| row(domain.name(), limit)).collect() }
+    let limits = found.map(|(domain, limit)| row(domain.name(), limit)).collect();
+    Limits { limits, warnings: Vec::new() }
 }
 
 /// A limit's row with a counter's effective quota.

@@ -1,8 +1,8 @@
 //! Finds a counter's effective quota: the limit's own, a tier's, or an API key's.
 //!
-//! A counter stores no quota, so it survives quota changes. Its label names the owner, whose newest
-//! API key gives the quota. Without a key the tier may have come from a JWT; then the quota
-//! consistent with the last charge is used.
+//! A counter stores no quota, so it survives quota changes. Its label names the owner, whose API
+//! keys give the possible quotas. Without a key the tier may have come from a JWT, and a route may
+//! have its own tiers. Of several possible quotas, the one consistent with the last charge is used.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -15,6 +15,9 @@ use tollgate_core::store::Slot;
 use tollgate_core::time::Wall;
 use tollgate_registry::Registry;
 use tollgate_service::decide::ActiveConfig;
+
+/// Keys of one owner that are considered, of those that differ in their quotas.
+const KEYS_MAX: usize = 8;
 
 /// The client, user or tier that a counter belongs to.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,10 +61,14 @@ pub(super) fn candidates<'l>(
     let resolved: Vec<_> = labels.map(|label| resolve_label(active, label)).collect();
     let owner = |resolved: &Option<(_, _)>| resolved.map(|(_, owner)| owner).unwrap_or_default();
     let owners: Vec<_> = resolved.iter().map(owner).collect();
-    let keys = newest_keys(registry, now, &owners);
-    let quotas = |(resolved, key): (Option<(&RouteLimit, Owner<'_>)>, _)| match resolved {
-        Some((limit, owner)) => quotas_for(limit, tier.or(owner.tier), key),
-        None => Vec::new(),
+    let (keys, of_routes) = (newest_keys(registry, now, &owners), route_variants(active));
+    let quotas = |(resolved, keys): (Option<(&RouteLimit, Owner<'_>)>, Vec<ApiKey>)| {
+        let Some((limit, owner)) = resolved else { return Vec::new() };
+        // A counter that all routes share was last charged by any of them.
+        let is_shared = limit.by.iter().all(|(_, fact)| *fact != LimitAttribute::Route);
+        let variants = of_routes.iter().copied().filter(|one| is_shared && one.name == limit.name);
+        let limits = std::iter::once(limit).chain(variants);
+        limits.flat_map(|limit| quotas_for(limit, tier.or(owner.tier), &keys)).collect()
     };
     resolved.into_iter().zip(keys).map(quotas).collect()
 }
@@ -74,26 +81,26 @@ pub(super) fn effective(slot: &Slot<'_>, own: &Quota, quotas: &[Quota]) -> Quota
     Quota { counts_refused: own.counts_refused, ..*quota }
 }
 
-/// The newest valid API key of each owner. Reads every key once, however many owners there are.
+/// The valid API keys of each owner, newest first, without those that give the same quotas as a
+/// newer one. Reads every key once, however many owners there are.
 pub(super) fn newest_keys(
     registry: &Registry,
     now: Wall,
     owners: &[Owner<'_>],
-) -> Vec<Option<ApiKey>> {
+) -> Vec<Vec<ApiKey>> {
     let mut by_name: HashMap<&str, Vec<usize>> = HashMap::new();
     for (at, owner) in owners.iter().enumerate() {
         if let Some(name) = owner.client.or(owner.user) {
             by_name.entry(name).or_default().push(at);
         }
     }
-    let newest = RefCell::new(vec![None::<ApiKey>; owners.len()]);
+    let newest = RefCell::new(vec![Vec::new(); owners.len()]);
     let note = |key: &ApiKey| {
         let mut newest = newest.borrow_mut();
         let names = [Some(&*key.client), key.user.as_deref()];
         for &at in names.iter().flatten().filter_map(|name| by_name.get(name)).flatten() {
-            let is_newer = newest[at].as_ref().is_none_or(|current| current.created <= key.created);
-            if is_newer && owners[at].owns(key) {
-                newest[at] = Some(key.clone());
+            if owners[at].owns(key) {
+                insert(&mut newest[at], key);
             }
         }
     };
@@ -107,6 +114,31 @@ pub(super) fn newest_keys(
         });
     }
     newest.into_inner()
+}
+
+fn insert(keys: &mut Vec<ApiKey>, key: &ApiKey) {
+    let is_alike = |other: &ApiKey| {
+        (&other.client, &other.tier, &other.overrides) == (&key.client, &key.tier, &key.overrides)
+    };
+    if keys.iter().any(|other| is_alike(other) && other.created > key.created) {
+        return;
+    }
+    keys.retain(|other| !is_alike(other));
+    keys.insert(keys.partition_point(|other| other.created > key.created), key.clone());
+    keys.truncate(KEYS_MAX);
+}
+
+/// The named limits to which routes give their own tiers.
+fn route_variants(active: &ActiveConfig) -> Vec<&RouteLimit> {
+    let authorization = &active.authorization;
+    let routes = authorization.table.routes.iter();
+    let mut variants = Vec::new();
+    for limit in routes.flat_map(|(_, route)| authorization.authorizer.limits(&route.id)) {
+        if !authorization.named.contains(limit) && !variants.contains(&limit) {
+            variants.push(limit);
+        }
+    }
+    variants
 }
 
 /// The limit and owner that a label names.
@@ -131,29 +163,26 @@ fn resolve_label<'a>(
     Some((limit, owner))
 }
 
-/// The identity that selects the quota for this tier or key, and whether either is known.
-pub(super) fn identity(tier: Option<&str>, key: Option<ApiKey>) -> (Identity, bool) {
-    let is_known = key.is_some() || tier.is_some();
-    let ApiKey { tier: of_key, overrides: numbers, .. } = key.unwrap_or_default();
-    (
-        Identity {
-            tier: tier.map(Box::from).or(of_key),
-            overrides: numbers,
-            ..Identity::default()
-        },
-        is_known,
-    )
+/// The identity that selects the quota for this tier or key.
+pub(super) fn identity(tier: Option<&str>, key: Option<&ApiKey>) -> Identity {
+    Identity {
+        tier: tier.map(Box::from).or_else(|| key?.tier.clone()),
+        overrides: key.map(|key| key.overrides.clone()).unwrap_or_default(),
+        ..Identity::default()
+    }
 }
 
-/// The quota for this tier or key; all possible ones if neither is known.
-fn quotas_for(limit: &RouteLimit, tier: Option<&str>, key: Option<ApiKey>) -> Vec<Quota> {
-    let (identity, is_known) = identity(tier, key);
-    let theirs = match limit.override_for(&identity) {
+/// The quotas for this tier or these keys; all possible ones if neither is known.
+fn quotas_for(limit: &RouteLimit, tier: Option<&str>, keys: &[ApiKey]) -> Vec<Quota> {
+    let quota = |key: Option<&ApiKey>| match limit.override_for(&identity(tier, key)) {
         Some(Override::Tier(quota)) => Some(quota),
         _ => limit.quota,
     };
-    let tiers = limit.tiers.iter().filter(|_| !is_known).map(|tier| tier.quota);
-    theirs.into_iter().chain(tiers).collect()
+    if !keys.is_empty() {
+        return keys.iter().map(Some).filter_map(quota).collect();
+    }
+    let tiers = limit.tiers.iter().filter(|_| tier.is_none()).map(|tier| tier.quota);
+    quota(None).into_iter().chain(tiers).collect()
 }
 
 #[cfg(test)]

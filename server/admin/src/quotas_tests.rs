@@ -45,6 +45,11 @@ fn create_key(fixture: &Fixture, client: &str, tier: Option<&str>, number: Optio
 fn spend(fixture: &Fixture, limit: &str, client: &str, tier: Option<&str>, hits: u64) {
     let active = fixture.decider.active();
     let limit = active.authorization.named.iter().find(|one| *one.name == *limit).unwrap();
+    charge(fixture, limit, client, tier, hits);
+}
+
+fn charge(fixture: &Fixture, limit: &RouteLimit, client: &str, tier: Option<&str>, hits: u64) {
+    let active = fixture.decider.active();
     let identity = Identity { tier: tier.map(Box::from), ..Identity::default() };
     let values = [Cow::Borrowed(client), Cow::Borrowed("GET")];
     let entries: Vec<_> = limit.entries(&values).collect();
@@ -77,6 +82,69 @@ fn usage_finds_user_counted_as_client() {
     spend(&fixture, "plan", "user:anna", None, 1);
     spend(&fixture, "plan", "ann", None, 2);
     assert_eq!(used(&fixture, "user=ann"), [(10, 7)]);
+}
+
+#[test]
+fn idle_user_has_row_of_client_limit() {
+    assert_eq!(used(&fixture(), "user=ann"), [(10, 10)]);
+    assert_eq!(used(&fixture(), "user=ann&tier=large"), [(100, 100)]);
+}
+
+#[test]
+fn user_is_counted_under_keys_client() {
+    let fixture = fixture();
+    let (user, tier) = (Some("ann".into()), Some("large".into()));
+    let spec = KeySpec { client: "acme".into(), user, tier, ..KeySpec::default() };
+    let (issuing, now) = (IssueSettings::default(), fixture.decider.clock().wall());
+    fixture.registry.create_key(&issuing, spec, now).block_on().unwrap();
+    spend(&fixture, "plan", "acme", Some("large"), 4);
+    let usage = fixture.api.usage("user=ann").block_on().unwrap();
+    let rows: Vec<_> = usage.limits.iter().map(|row| (&*row.of, row.remaining)).collect();
+    assert_eq!(rows, [("client=acme", 96)]);
+}
+
+#[test]
+fn last_used_key_gives_the_quota() {
+    for (tier, expected) in [("small", (5, 0)), ("large", (100, 95))] {
+        let fixture = fixture();
+        create_key(&fixture, "acme", Some("small"), None);
+        create_key(&fixture, "acme", Some("large"), None);
+        spend(&fixture, "plan", "acme", Some(tier), 5);
+        assert_eq!(used(&fixture, "client=acme"), [expected]);
+    }
+}
+
+#[test]
+fn routes_own_tier_gives_the_quota() {
+    let fixture = Fixture::new();
+    let route = "routes: [{id: r, require: none, limits: [plan], tiers: {small: {plan: 2/h}}}]";
+    testing::load(&fixture.decider, &SharedAuthState::none(), &format!("{FILE}{route}"));
+    create_key(&fixture, "acme", Some("small"), None);
+    let active = fixture.decider.active();
+    charge(&fixture, &active.authorization.authorizer.limits("r")[0], "acme", Some("small"), 2);
+    assert_eq!(used(&fixture, "client=acme"), [(2, 0)]);
+}
+
+#[test]
+fn usage_pages_list_every_counter_once() {
+    let fixture = fixture();
+    for (limit, number) in ["plan", "each"].into_iter().cycle().zip(0..25) {
+        spend(&fixture, limit, &format!("c{number}"), None, 1);
+    }
+    spend(&fixture, "plan", &"long".repeat(70), None, 1);
+    let (mut rows, mut query, mut warnings) = (Vec::new(), "tier=large".to_owned(), Vec::new());
+    loop {
+        let page = fixture.api.usage_page(&query, 10).block_on().unwrap();
+        assert_eq!(page.is_cut, Some(page.next.is_some()));
+        rows.extend(page.limits.into_iter().map(|row| (row.of, row.number)));
+        warnings.extend(page.warnings);
+        let Some(next) = page.next else { break };
+        query = format!("tier=large&after={next}");
+    }
+    rows.sort_unstable();
+    assert!(rows.len() == 25 && rows.is_sorted_by(|one, other| one < other), "{rows:?}");
+    assert!(rows.iter().all(|(_, number)| *number == 100), "{rows:?}");
+    assert!(warnings.concat().contains("exceed 256 bytes"), "{warnings:?}");
 }
 
 #[test]

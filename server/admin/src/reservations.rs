@@ -28,6 +28,9 @@ use super::query::Query;
 /// Reservations released concurrently, so that a cluster batches them.
 const RELEASE_BATCH: usize = 64;
 
+/// Pages of reservations that one reset releases, so that it ends even if new ones keep coming.
+const COUNTER_RELEASES_MAX: usize = 50;
+
 /// The greatest number of seconds that a reservation can last.
 const TTL_SECONDS_MAX: usize = 3_600;
 
@@ -185,7 +188,29 @@ impl Api {
             true => found.reservations,
             false => release(&self.decider, found.reservations, actor).await?,
         };
-        Ok(ReservationsReleased { released, dry_run, more: found.next.is_some() })
+        let (more, warnings) = (found.next.is_some(), request.warnings());
+        Ok(ReservationsReleased { released, dry_run, more, warnings })
+    }
+
+    /// Releases the reservations of one counter, however many calls that takes, or previews that.
+    pub(super) async fn release_counter(
+        &self,
+        actor: &Actor,
+        key: &str,
+        dry_run: bool,
+    ) -> Result<ReservationsReleased, ApiError> {
+        let request = ReleaseRequest { key: key.to_owned(), ..ReleaseRequest::default() };
+        let mut all = ReservationsReleased::default();
+        for _ in 0..COUNTER_RELEASES_MAX {
+            let part = self.release(actor, request.clone(), dry_run).await?;
+            let is_last = dry_run || !part.more || part.released.is_empty();
+            all.more = part.more;
+            all.released.extend(part.released);
+            if is_last {
+                break;
+            }
+        }
+        Ok(all)
     }
 
     /// All that are named; nothing is released if one of them is not open.
@@ -210,6 +235,17 @@ impl ReleaseRequest {
     fn has_filter(&self) -> bool {
         let Self { ids: _, contains, key, address, lasts_seconds } = self;
         [contains, key, address].iter().any(|text| !text.is_empty()) || *lasts_seconds > 0
+    }
+
+    /// Warns of a filter that no reservation can match.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let seconds = self.lasts_seconds;
+        Vec::from_iter((seconds > TTL_SECONDS_MAX as u64).then(|| {
+            format!(
+                "`lasts_seconds` is {seconds}, but no reservation lasts more than \
+                 {TTL_SECONDS_MAX}; it takes seconds, not milliseconds"
+            )
+        }))
     }
 
     /// The filter, for as many as one call releases.

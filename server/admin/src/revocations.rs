@@ -16,9 +16,13 @@ use super::counters::ROWS_MAX;
 use super::error::ApiError;
 use super::keys::parse_body;
 use super::query::Query;
+use super::warnings;
 
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
+
+/// The length of a revocation's ID.
+const ID_DIGITS: usize = 64;
 
 /// The body of `POST /v1/revocations`. Set either `token` or `user`.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -39,9 +43,15 @@ pub(crate) struct RevokeRequest {
 }
 
 impl Api {
-    /// Lists matching revocations.
+    /// One page of matching revocations.
     pub(super) fn revocations(&self, query: &str) -> Result<Revocations, ApiError> {
-        let query = Query::parse(query, &["issuer", "token", "user", "limit"])?;
+        let query = Query::parse(query, &["issuer", "token", "user", "limit", "after"])?;
+        let after = query.text("after");
+        let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
+        if let Some(after) = after.filter(|after| !is_id(after)) {
+            let message = format!("`after` must be {ID_DIGITS} hexadecimal digits, not `{after}`");
+            return Err(ApiError::bad_request(message));
+        }
         let count = query.count("limit", ROWS_DEFAULT, ROWS_MAX)?;
         let (issuer, token, user) = (query.text("issuer"), query.text("token"), query.text("user"));
         let is_match = |revoked: &RevocationRecord| {
@@ -53,10 +63,13 @@ impl Api {
                 && token.is_none_or(|token| its_token == Some(token))
                 && user.is_none_or(|user| its_user == Some(user))
         };
-        let mut found = self.registry.revocations(count + 1, is_match);
+        let mut found = self.registry.revocations(after, count + 1, is_match);
         let is_cut = found.len() > count;
         found.truncate(count);
-        Ok(Revocations { revocations: found.iter().map(row).collect(), is_cut })
+        let next = found.last().filter(|_| is_cut).map(|last| last.id.clone());
+        let warning = issuer.and_then(|issuer| warnings::issuer(&self.decider.active(), issuer));
+        let (revocations, warnings) = (found.iter().map(row).collect(), Vec::from_iter(warning));
+        Ok(Revocations { revocations, is_cut, next, warnings })
     }
 
     /// Revokes JWTs, or previews that.
@@ -88,6 +101,12 @@ impl Api {
         let subject = subject(&request.issuer, &request.token, &request.user, issued_before)?;
         let expires = Duration::from_secs(request.expires_seconds);
         let until = (request.expires_seconds > 0).then(|| now.plus(expires));
+        let warnings = [
+            warnings::issuer(&self.decider.active(), &request.issuer),
+            request.issued_before.and_then(|seconds| warnings::issued_before(seconds, now)),
+            warnings::lifetime(request.expires_seconds),
+        ];
+        let warnings = warnings.into_iter().flatten().collect();
         let mut revoked = RevocationRecord::new(request.issuer, subject, now, until);
         if !dry_run {
             let (pending, action) = (revoked.clone(), Action::TokensRevoked);
@@ -96,7 +115,7 @@ impl Api {
             revoked = audit::track(written, KeyError::may_be_written, unknown).await?;
             audit_revocation(audit::write, actor, action, &revoked);
         }
-        Ok(RevocationChanged { revocation: row(&revoked), dry_run })
+        Ok(RevocationChanged { revocation: row(&revoked), dry_run, warnings })
     }
 
     /// Deletes a revocation, or previews that.
@@ -125,7 +144,7 @@ impl Api {
         if !dry_run {
             audit_revocation(audit::write, actor, action, &revoked);
         }
-        Ok(RevocationChanged { revocation: row(&revoked), dry_run })
+        Ok(RevocationChanged { revocation: row(&revoked), dry_run, warnings: Vec::new() })
     }
 }
 

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use tollgate_api::query::{encode, parse_key};
 use tollgate_api::view::{CounterRow, Counters, LeaseRow, Reset};
 
-use super::client::{AdminClient, Watch};
+use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
@@ -19,20 +19,22 @@ A counter appears without a limit if its limit was removed or has a new window.
 The same applies if the caller sent an override, or if the label was truncated
 to 256 bytes.
 
-The number shown for a counter comes from the client's newest API key, else from
-its tier, else from the limit. A client without a key is shown with the tier
-that matches its last charge. Use `tollgate explain --url` to see a route's own
-numbers for a tier.
+The number shown for a counter comes from the client's API key, else from its
+tier, else from the limit. If several keys, tiers or routes could apply, the
+number that matches the counter's last charge is shown.
 
 Examples:
   tollgate counters                      the busiest counters
   tollgate counters find alice           labels that contain alice
-  tollgate counters find --over          counters with no quota left
+  tollgate counters find --over          clients that are being limited
   tollgate counters top --by fill -n 5   the five nearest to their limit
   tollgate counters show KEY             one counter
   tollgate counters reset KEY --dry-run  preview a reset";
 
 const FIND_HELP: &str = "\
+`--over` marks a counter with `(denied)` if any node denied a request in the
+last 10 s, even if hits are left again. One with `(shadow)` denies nothing.
+
 Examples:
   tollgate counters find user=alice
   tollgate counters find --domain edge --over
@@ -83,12 +85,12 @@ enum CountersCommand {
         /// Only counters in this domain
         #[arg(long)]
         domain: Option<String>,
-        /// Only counters with no quota left
+        /// Only counters with no quota left, or with a denial in the last 10 s
         #[arg(long)]
         over: bool,
-        /// Maximum number of rows, from 1 to 1000
-        #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
-        limit: u32,
+        /// Maximum number of rows, from 1 to 1000 [default: all]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+        limit: Option<u32>,
         /// Continue after this key from the previous page
         #[arg(long, value_name = "KEY", value_parser = key)]
         after: Option<String>,
@@ -143,13 +145,16 @@ impl CountersArgs {
         match &self.command {
             CountersCommand::Find { text, domain, over, limit, after, watch } => {
                 let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
-                let target = format!(
-                    "/v1/counters?contains={}&domain={}&over={over}&limit={limit}&after={}",
-                    part(text),
-                    part(domain),
-                    part(after)
-                );
-                client.show(*watch, &target, names, list)?;
+                let (text, domain) = (part(text), part(domain));
+                let request = ListRequest {
+                    target: format!("/v1/counters?contains={text}&domain={domain}&over={over}"),
+                    field: "counters",
+                    takes_limit: true,
+                    rows_max: *limit,
+                    after: after.as_deref(),
+                    ..ListRequest::default()
+                };
+                client.list(*watch, &request, names, list)?;
             }
             CountersCommand::Show { key } => {
                 let body = client.get(&format!("/v1/counters/{key}"))?;
@@ -164,7 +169,9 @@ impl CountersArgs {
                     SortBy::Fill => "fill",
                 };
                 let target = format!("/v1/counters/top?by={by}&n={n}");
-                client.show(*watch, &target, names, list)?;
+                let remedy = "raise -n, or list all with `tollgate counters find`";
+                let request = ListRequest { target, remedy, ..ListRequest::default() };
+                client.list(*watch, &request, names, list)?;
             }
         }
         Ok(Exit::Success)
@@ -183,7 +190,10 @@ impl CountersArgs {
         let release = if release { "&release=true" } else { "" };
         let target = format!("{target}?dry_run={dry_run}{release}");
         let names = |Reset { reset, .. }: &Reset| name(reset);
-        client.print(&client.delete(&target)?, names, reset_text)
+        let response = client.delete(&target)?;
+        client.print(&response, names, reset_text)?;
+        let notice = format!(" reservations: see `tollgate reservations list --key {key}`");
+        if response.read::<Reset>()?.more { client.print_more(&notice) } else { Ok(()) }
     }
 }
 
@@ -196,7 +206,7 @@ fn names(page: &Counters) -> Vec<String> {
 }
 
 /// What a reset changes, as the audit log has it: `-` if the hits are unknown.
-fn reset_text(Reset { reset, dry_run, released }: &Reset, style: &Style) -> String {
+fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: &Style) -> String {
     let what = if *dry_run { "would forget (--yes does it):" } else { "forgotten:" };
     let mut text =
         format!("{what}\n{}  before  {}\n  after   0\n", show(reset, style), cell(reset.hits));
@@ -234,10 +244,16 @@ fn list(page: &Counters, style: &Style) -> String {
     ]);
     for row in &page.counters {
         let limit = row.limit.as_ref();
-        let over = (row.remaining == Some(0)).then_some(Tone::Bad);
+        let is_over = row.remaining == Some(0) || row.denied_recently;
+        let over = (is_over && !row.shadow).then_some(Tone::Bad);
+        let mark = match (row.shadow, row.denied_recently) {
+            (true, _) => " (shadow)",
+            (false, true) => " (denied)",
+            (false, false) => "",
+        };
         table.row([
             Cell::from(row.key.clone()),
-            row.label.clone().into(),
+            format!("{}{mark}", row.label).into(),
             cell(row.domain.clone()).into(),
             cell(limit.map(|limit| limit.path.clone())).into(),
             cell(limit.and_then(|limit| limit.limit)).into(),
@@ -253,9 +269,6 @@ fn list(page: &Counters, style: &Style) -> String {
     let mut text = table.text(style, "no counter fits");
     if page.counters.iter().any(|row| row.limit.is_none()) {
         text.push_str(&format!("a row without LEFT: {NO_LIMIT}\n"));
-    }
-    if let Some(next) = &page.next {
-        text.push_str(&format!("there are more: go on with --after {}\n", sanitize(next)));
     }
     text
 }
@@ -274,10 +287,16 @@ fn show(row: &CounterRow, style: &Style) -> String {
         }
         None => line("limit", NO_LIMIT.to_owned()),
     }
+    if row.shadow {
+        line("", "in shadow mode: requests over the limit are allowed".to_owned());
+    }
     line("hits", cell(row.hits));
     line("held", row.held.to_string());
     for id in &row.reservations {
         line("", format!("by {}", sanitize(id)));
+    }
+    if row.more_reservations {
+        line("", format!("and more: `tollgate reservations list --key {}`", sanitize(&row.key)));
     }
     if row.leased > 0 {
         line("leased", row.leased.to_string());
@@ -289,6 +308,9 @@ fn show(row: &CounterRow, style: &Style) -> String {
             false => format!("{spent} spent so far"),
         };
         line("", format!("{hits} by {holder}: {state}"));
+    }
+    if row.more_leases {
+        line("", "and smaller leases".to_owned());
     }
     if row.stranded > 0 {
         line("", format!("{} are stranded at holders that stopped renewing", row.stranded));
@@ -313,29 +335,14 @@ mod tests {
     use super::*;
 
     fn row() -> CounterRow {
-        CounterRow {
-            leased: 0,
-            stranded: 0,
-            leases: Vec::new(),
-            key: "0".repeat(32),
-            label: "d a=b".into(),
-            domain: Some("d".into()),
-            entries: None,
-            limit: None,
-            hits: None,
-            remaining: None,
-            held: 0,
-            reservations: Vec::new(),
-            reset_after_seconds: None,
-            fill_percent: 10,
-        }
+        CounterRow { key: "0".repeat(32), label: "d a=b".into(), ..CounterRow::default() }
     }
 
     #[test]
     fn counter_without_limit_is_explained() {
         let row = row();
         assert!(show(&row, &Style::default()).contains("the caller's own, or its label was cut"));
-        let page = |counters| Counters { counters, next: None };
+        let page = |counters| Counters { counters, ..Counters::default() };
         assert!(
             list(&page(vec![row]), &Style::default())
                 .contains("the caller's own, or its label was cut")

@@ -67,20 +67,16 @@ fn limit() -> LimitRow {
 /// Without the fields of its limit, which have a test of their own.
 fn counter() -> CounterRow {
     CounterRow {
-        leased: 0,
-        stranded: 0,
-        leases: Vec::new(),
         key: text(),
         label: text(),
         domain: some(),
         entries: Some(vec![entry()]),
-        limit: None,
         hits: Some(1),
         remaining: Some(1),
         held: 1,
         reservations: some().into_iter().collect(),
         reset_after_seconds: Some(1.0),
-        fill_percent: 1,
+        ..CounterRow::default()
     }
 }
 
@@ -99,7 +95,7 @@ fn limits_have_their_fields() {
                     limits[].name limits[].named limits[].on_unavailable limits[].path \
                     limits[].penalty_max_seconds limits[].quota_mode limits[].shadow limits[].unit limits[].unlimited \
                     limits[].window_seconds";
-    assert_eq!(fields(&Limits { limits: vec![limit()] }), expected);
+    assert_eq!(fields(&Limits { limits: vec![limit()], warnings: Vec::new() }), expected);
 }
 
 #[test]
@@ -112,10 +108,10 @@ fn counters_have_their_fields() {
         own.collect::<Vec<_>>().join(" ")
     };
     assert_eq!(
-        fields(&Reset { reset: counter(), dry_run: false, released: Vec::new() }),
+        fields(&Reset { reset: counter(), ..Reset::default() }),
         format!("reset {}", under("reset"))
     );
-    let page = Counters { counters: vec![counter()], next: some() };
+    let page = Counters { counters: vec![counter()], next: some(), ..Counters::default() };
     assert_eq!(fields(&page), format!("counters {} next", under("counters[]")));
     let nested = CounterRow { limit: Some(limit()), ..counter() };
     assert!(fields(&nested).contains(" limit limit.algorithm limit.burst "));
@@ -136,9 +132,10 @@ fn reservations_have_their_fields() {
         |path: &str| own().map(|field| format!("{path}.{field}")).collect::<Vec<_>>().join(" ");
     let page = Reservations { reservations: vec![row()], next: some() };
     assert_eq!(fields(&page), format!("next reservations {}", under("reservations[]")));
-    let released = ReservationsReleased { released: vec![row()], dry_run: true, more: true };
+    let released =
+        ReservationsReleased { released: vec![row()], dry_run: true, more: true, warnings: vec![] };
     assert_eq!(fields(&released), format!("dry_run more released {}", under("released[]")));
-    let reset = Reset { reset: counter(), dry_run: true, released: vec![row()] };
+    let reset = Reset { reset: counter(), dry_run: true, released: vec![row()], more: false };
     assert!(fields(&reset).starts_with(&format!("dry_run released {}", under("released[]"))));
 }
 

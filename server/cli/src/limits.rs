@@ -7,7 +7,7 @@ use tollgate_api::view::{LimitRow, Limits};
 use super::client::AdminClient;
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::output::{Style, Table, Tone, cell, human_time, sanitize};
+use super::output::{Style, Table, Tone, cell, human_time, print_warnings, sanitize};
 
 const AFTER_HELP: &str = "\
 The default subcommand is `list`.
@@ -67,6 +67,7 @@ impl LimitsArgs {
                 let target =
                     format!("/v1/limits?domain={}", encode(domain.as_deref().unwrap_or_default()));
                 let body = self.reach.get(&target)?;
+                print_warnings(&body.read::<Limits>()?.warnings);
                 let table = |limits: &Limits, style: &Style| list(limits, domain.as_deref(), style);
                 self.reach.print(&body, names, table)?;
             }
@@ -208,7 +209,7 @@ mod tests {
 
     #[test]
     fn limit_shows_on_unavailable_policy() {
-        let limits = Limits { limits: vec![row("fixed_window")] };
+        let limits = Limits { limits: vec![row("fixed_window")], ..Limits::default() };
         let lines = list(&limits, None, &Style::default());
         let cells: Vec<_> =
             lines.lines().filter_map(|line| line.split_whitespace().last()).collect();
@@ -219,7 +220,7 @@ mod tests {
 
     #[test]
     fn empty_list_names_the_domain() {
-        let none = Limits { limits: Vec::new() };
+        let none = Limits::default();
         assert!(
             list(&none, None, &Style::default()).starts_with("no limits: every request passes")
         );

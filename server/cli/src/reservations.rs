@@ -9,7 +9,7 @@ use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::view::{ReservationRow, Reservations, ReservationsReleased};
 
-use super::client::{AdminClient, Watch};
+use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
@@ -71,9 +71,9 @@ enum ReservationsCommand {
         text: Option<String>,
         #[command(flatten)]
         which: FilterArgs,
-        /// Maximum number of rows, from 1 to 1000
-        #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
-        limit: u32,
+        /// Maximum number of rows, from 1 to 1000 [default: all]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+        limit: Option<u32>,
         /// Continue after this ID from the previous page
         #[arg(long, value_name = "ID")]
         after: Option<String>,
@@ -143,15 +143,21 @@ impl ReservationsArgs {
                 let lasts =
                     filter.lasts.map(|_| filter.ttl_seconds().to_string()).unwrap_or_default();
                 let target = format!(
-                    "/v1/reservations?contains={}&key={}&address={}&lasts_seconds={lasts}\
-                     &limit={limit}&after={}",
+                    "/v1/reservations?contains={}&key={}&address={}&lasts_seconds={lasts}",
                     part(text),
                     filter.key(),
                     encode(&filter.address()),
-                    part(after)
                 );
+                let request = ListRequest {
+                    target,
+                    field: "reservations",
+                    takes_limit: true,
+                    rows_max: *limit,
+                    after: after.as_deref(),
+                    ..ListRequest::default()
+                };
                 let names = |page: &Reservations| ids(&page.reservations);
-                self.reach.show(*watch, &target, names, list)?;
+                self.reach.list(*watch, &request, names, list)?;
             }
             ReservationsCommand::Release { ids, contains, which: filter, consent } => {
                 self.release(ids, contains.as_deref().unwrap_or_default(), filter, *consent)?;
@@ -186,7 +192,13 @@ impl ReservationsArgs {
         });
         let target = format!("/v1/reservations/release?dry_run={dry_run}");
         let names = |all: &ReservationsReleased| ids(&all.released);
-        self.reach.print(&self.release_all(&target, &body.to_string())?, names, released)
+        let response = self.release_all(&target, &body.to_string())?;
+        self.reach.print(&response, names, released)?;
+        match (response.read::<ReservationsReleased>()?.more, dry_run) {
+            (true, true) => self.reach.print_more(": they would be released too"),
+            (true, false) => self.reach.print_more(": run the command again"),
+            (false, _) => Ok(()),
+        }
     }
 
     /// Repeats the call until nothing matches, since each releases only a part.
@@ -238,11 +250,7 @@ fn ids(rows: &[ReservationRow]) -> Vec<String> {
 }
 
 fn list(page: &Reservations, style: &Style) -> String {
-    let mut text = table(&page.reservations).text(style, "no open reservation fits");
-    if let Some(next) = &page.next {
-        text.push_str(&format!("there are more: go on with --after {}\n", sanitize(next)));
-    }
-    text
+    table(&page.reservations).text(style, "no open reservation fits")
 }
 
 /// A line for each counter that a reservation holds of.
@@ -268,12 +276,7 @@ pub(super) fn table(rows: &[ReservationRow]) -> Table {
 
 fn released(all: &ReservationsReleased, style: &Style) -> String {
     let what = if all.dry_run { "would be free (--yes does it):" } else { "free again:" };
-    let mut text = format!("{what}\n{}", table(&all.released).text(style, "nothing: none fits"));
-    if all.more {
-        let next = if all.dry_run { "they would be free, too" } else { "run it again" };
-        text.push_str(&format!("there are more: {next}\n"));
-    }
-    text
+    format!("{what}\n{}", table(&all.released).text(style, "nothing: none fits"))
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@ use serde_json::json;
 use tollgate_api::query::encode;
 use tollgate_api::view::{RevocationChanged, Revocations};
 
-use super::client::AdminClient;
+use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::CliResult;
 use super::exit::Exit;
-use super::output::{Cell, Style, Table, cell, sanitize};
+use super::output::{Cell, Style, Table, cell, print_warnings, sanitize};
 
 const AFTER_HELP: &str = "\
 Revocations are stored and replicated like API keys. The default subcommand is
@@ -27,6 +27,9 @@ const CREATE_HELP: &str = "\
 `--user` revokes the JWTs issued so far; JWTs issued later are valid. Set
 `--expires` no shorter than the JWTs' remaining lifetime, or they become valid
 again.
+
+`--issuer` must equal the JWTs' `iss` exactly. The command warns if no provider
+has that issuer, or if `--issued-before` is in the future.
 
 A node that is cut off from its cluster keeps accepting JWTs, unless the
 provider has `strict_revocation: true`.
@@ -63,7 +66,7 @@ enum RevocationsCommand {
     Create {
         #[command(flatten)]
         tokens: TokenSelector,
-        /// With `--user`, revoke only JWTs issued before this Unix time [default: now]
+        /// With `--user`, revoke only JWTs issued before this Unix time, in seconds [default: now]
         #[arg(long, value_name = "SECONDS", requires = "user")]
         issued_before: Option<u64>,
         /// Delete the revocation after this time, from `1s` to `3650d` [default: never]
@@ -82,9 +85,12 @@ enum RevocationsCommand {
         /// Only revocations for this `sub`
         #[arg(long, default_value = "")]
         user: String,
-        /// Maximum number of rows, from 1 to 1000
-        #[arg(short, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
-        n: u32,
+        /// Maximum number of rows, from 1 to 1000 [default: all]
+        #[arg(short, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+        n: Option<u32>,
+        /// Continue after this ID from the previous page
+        #[arg(long, value_name = "ID")]
+        after: Option<String>,
     },
     /// Remove a revocation, so that its JWTs are accepted again
     #[command(after_help = REMOVE_HELP)]
@@ -134,14 +140,23 @@ impl RevocationsArgs {
                 let text = |changed: &RevocationChanged, _: &Style| {
                     changed_text(changed, "taken back", "would be taken back")
                 };
-                client.print(&client.post(&target, &body.to_string())?, names, text)?;
+                let response = client.post(&target, &body.to_string())?;
+                print_warnings(&response.read::<RevocationChanged>()?.warnings);
+                client.print(&response, names, text)?;
             }
-            RevocationsCommand::List { issuer, user, n } => {
+            RevocationsCommand::List { issuer, user, n, after } => {
                 let (issuer, user) = (encode(issuer), encode(user));
-                let target = format!("/v1/revocations?issuer={issuer}&user={user}&limit={n}");
+                let request = ListRequest {
+                    target: format!("/v1/revocations?issuer={issuer}&user={user}"),
+                    field: "revocations",
+                    takes_limit: true,
+                    rows_max: *n,
+                    after: after.as_deref(),
+                    remedy: "this node's version has no pages; filter with --issuer or --user",
+                };
                 let names =
                     |all: &Revocations| all.revocations.iter().map(|row| row.id.clone()).collect();
-                client.print(&client.get(&target)?, names, list)?;
+                client.list(Watch::default(), &request, names, list)?;
             }
             RevocationsCommand::Remove { id, consent } => {
                 let change = format!("lets the tokens of {id} count again");
@@ -163,7 +178,7 @@ fn names(changed: &RevocationChanged) -> Vec<String> {
 }
 
 fn changed_text(changed: &RevocationChanged, done: &str, would: &str) -> String {
-    let RevocationChanged { revocation: row, dry_run } = changed;
+    let RevocationChanged { revocation: row, dry_run, .. } = changed;
     let what = if *dry_run { would } else { done };
     let which = match (&row.token, &row.user) {
         (Some(token), _) => format!("token {token}"),
@@ -189,9 +204,5 @@ fn list(all: &Revocations, style: &Style) -> String {
             row.ends_at.clone().unwrap_or_else(|| "never".to_owned()).into(),
         ]);
     }
-    let mut text = table.text(style, "nothing was taken back here");
-    if all.is_cut {
-        text.push_str("there are more: ask for one issuer or user\n");
-    }
-    text
+    table.text(style, "nothing was taken back here")
 }

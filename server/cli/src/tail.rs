@@ -1,5 +1,6 @@
 //! `tollgate tail`: the decisions or events of all nodes, as they happen.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{ArgAction, Args};
@@ -10,7 +11,7 @@ use tollgate_api::view::{Activity, DecisionRow, EventRow};
 use super::client::AdminClient;
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::output::{JsonOutput, Style, Tone, human_time, print_err, sanitize};
+use super::output::{JsonOutput, Style, Tone, human_time, print_err, print_warnings, sanitize};
 use super::top::missing;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -68,13 +69,18 @@ impl TailArgs {
     /// Runs the command.
     pub(super) fn run(&self) -> CliResult {
         let mut node = self.reach.session()?;
-        let (mut cursor, mut reported) = (None, Vec::new());
+        let (mut cursor, mut reported, mut dropped) = (None, Vec::new(), BTreeMap::new());
         loop {
             let notes = match node.send(Method::GET, &self.target(cursor.as_deref()), "") {
                 Ok(response) => {
                     let all: Activity = response.read()?;
                     self.print(&all)?;
+                    self.gaps(&all, cursor.is_none(), &mut dropped)
+                        .iter()
+                        .for_each(|gap| print_err(gap));
                     let notes = missing(&all);
+                    // A later poll repeats them whenever it finds no decision.
+                    print_warnings(all.warnings.iter().filter(|_| cursor.is_none()));
                     cursor = Some(all.cursor);
                     notes
                 }
@@ -115,10 +121,35 @@ impl TailArgs {
             let name = |row: &EventRow| vec![row.event.clone()];
             self.reach.print_item(&JsonOutput::from_value(row)?, name, event)?;
         }
-        if all.decisions_not_shown > 0 {
-            print_err(&format!("about {} more not shown", all.decisions_not_shown));
-        }
         Ok(())
+    }
+
+    /// Notices of the lines that an answer omits. `dropped` has each node's last count of them.
+    fn gaps(
+        &self,
+        all: &Activity,
+        is_first: bool,
+        dropped: &mut BTreeMap<String, u64>,
+    ) -> Vec<String> {
+        let mut gaps = Vec::new();
+        if is_first {
+            let has_more = self.once && !all.cut.is_empty();
+            gaps.extend(has_more.then(|| "there are more: raise -n, or add a filter".to_owned()));
+        } else if all.decisions_not_shown > 0 {
+            gaps.push(format!("about {} more not shown", all.decisions_not_shown));
+        } else if !all.cut.is_empty() {
+            gaps.push("more events are not shown; the nodes' logs have all".to_owned());
+        }
+        for node in all.nodes.iter().filter(|node| node.error.is_none()) {
+            let before = dropped.insert(node.name.clone(), node.dropped).unwrap_or(node.dropped);
+            if let count @ 1.. = node.dropped.saturating_sub(before) {
+                gaps.push(format!(
+                    "node {} dropped {count} samples or events",
+                    sanitize(&node.name)
+                ));
+            }
+        }
+        gaps
     }
 }
 

@@ -4,7 +4,7 @@ use clap::Args;
 use tollgate_api::query::encode;
 use tollgate_api::view::{Activity, KeyHits, TrafficRow};
 
-use super::client::{AdminClient, Watch};
+use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
 use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
@@ -16,6 +16,9 @@ const AFTER_HELP: &str = "\
 On a terminal, the output refreshes every 2 s until SIGINT. Hits cover the last
 minute, summed over all nodes. Above 32 charges per second for a limit, they are
 estimated from samples.
+
+A counter is `limited` if it has no hits left, or denied a request in the last
+10 s. It is `shadow` if it would be limited without shadow mode.
 
 Examples:
   tollgate top
@@ -61,7 +64,9 @@ impl TopArgs {
         );
         let watch = if self.once { self.watch } else { self.reach.watch_on_terminal(self.watch) };
         let names = |all: &Activity| all.counters.iter().map(|row| row.key.clone()).collect();
-        self.reach.show(watch, &target, names, text)?;
+        let remedy = "raise -n or --keys, or filter with --limit or --contains";
+        let request = ListRequest { target, remedy, ..ListRequest::default() };
+        self.reach.list(watch, &request, names, text)?;
         Ok(Exit::Success)
     }
 }
@@ -134,11 +139,18 @@ fn limits(all: &Activity, style: &Style) -> String {
 }
 
 fn counters(all: &Activity, style: &Style) -> String {
-    let mut table = Table::new(&["LIMITED OR CLOSE NOW", ">LEFT", ">OF", ">RESET", "KEY"]);
+    let mut table =
+        Table::new(&["LIMITED OR CLOSE NOW", "=STATE", ">LEFT", ">OF", ">RESET", "KEY"]);
     for row in &all.counters {
+        let (state, tone) = match (row.is_over(), row.shadow) {
+            (true, false) => ("limited", Some(Tone::Bad)),
+            (true, true) => ("shadow", None),
+            (false, _) => ("close", None),
+        };
         table.row([
             Cell::from(row.label.clone()),
-            Cell::toned(row.remaining.to_string(), (row.remaining == 0).then_some(Tone::Bad)),
+            Cell::toned(state, tone),
+            Cell::toned(row.remaining.to_string(), tone),
             row.number.to_string().into(),
             human_time(row.reset_after_seconds).into(),
             row.key.clone().into(),

@@ -4,14 +4,24 @@ use clap::Args;
 use tollgate_api::query::encode;
 use tollgate_api::view::Usage;
 
-use super::client::{AdminClient, Watch};
+use super::client::{AdminClient, ListRequest, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
-use super::output::{Cell, Style, Table, Tone, cell, human_time, sanitize};
+use super::output::{Cell, Style, Table, Tone, cell, human_time, print_warnings, sanitize};
+
+/// The most rows of one limit that a node without pages returns.
+const OLD_ROWS_MAX: usize = 1_000;
 
 const AFTER_HELP: &str = "\
 Without `--client` or `--user`, the command lists all clients and users that
 have their own counter.
+
+A limit by `client` counts a user under the client of the user's API key, or as
+`user:NAME` if the credential names no client. For a JWT that names one, use
+`--client`.
+
+`LEFT` excludes hits that reservations and leases hold. `-o wide` shows them,
+and the burst. A limit with `(shadow)` denies nothing.
 
 Examples:
   tollgate usage --client acme             every limit that counts acme
@@ -32,6 +42,9 @@ pub(super) struct UsageArgs {
     /// Use this tier's numbers instead of those of the newest API key
     #[arg(long, default_value = "")]
     tier: String,
+    /// Continue after this key from an earlier, incomplete list
+    #[arg(long, value_name = "KEY", value_parser = super::counters::key)]
+    after: Option<String>,
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
@@ -49,29 +62,66 @@ impl UsageArgs {
             encode(&self.tier)
         );
         let names = |usage: &Usage| usage.limits.iter().map(|row| row.limit.clone()).collect();
-        self.reach.show(self.watch, &target, names, text)?;
+        let after = self.after.as_deref();
+        let request = ListRequest { target, field: "limits", after, ..ListRequest::default() };
+        let usage: Usage = self.reach.list(self.watch, &request, names, text)?.read()?;
+        print_warnings(&old_node_warning(&usage));
         Ok(Exit::Success)
     }
+}
+
+/// Older nodes cut the list without saying so.
+fn old_node_warning(usage: &Usage) -> Option<String> {
+    let mut limits = usage.limits.chunk_by(|one, other| one.limit == other.limit);
+    let full = limits.find(|rows| usage.is_cut.is_none() && rows.len() >= OLD_ROWS_MAX)?;
+    Some(format!(
+        "there may be more: this node's version lists at most {OLD_ROWS_MAX} counters of `{}`; \
+         `tollgate counters find --domain tollgate` lists all",
+        full.first()?.limit
+    ))
 }
 
 fn text(usage: &Usage, style: &Style) -> String {
     let who = usage.client.as_ref().or(usage.user.as_ref());
     let who = who.map_or("everybody", String::as_str);
     let tier = usage.tier.as_ref().map_or(String::new(), |tier| format!(", tier {tier}"));
-    let mut table = Table::new(&["LIMIT", "OF", ">NUMBER", ">PER", ">HITS", ">LEFT", ">RESET"]);
+    let mut table = Table::new(&[
+        "LIMIT", "OF", ">NUMBER", ">PER", "+>BURST", ">HITS", "+>HELD", ">LEFT", ">RESET",
+    ]);
     for row in &usage.limits {
-        let over = (row.remaining == 0).then_some(Tone::Bad);
+        let over = (row.remaining == 0 && !row.shadow).then_some(Tone::Bad);
+        let shadow = if row.shadow { " (shadow)" } else { "" };
         table.row([
-            Cell::from(row.limit.clone()),
+            Cell::from(format!("{}{shadow}", row.limit)),
             row.of.clone().into(),
             row.number.to_string().into(),
             human_time(row.window_seconds).into(),
+            cell(row.burst).into(),
             row.hits.to_string().into(),
+            row.held.to_string().into(),
             Cell::toned(cell(Some(row.remaining)), over),
             human_time(row.reset_after_seconds).into(),
         ]);
     }
-    let table =
-        table.text(style, "no limit counts it: one that has `client` or `user` in its `by`");
+    let empty = "no active counter; only limits with `client` or `user` in their `by` are listed";
+    let table = table.text(style, empty);
     format!("{}\n{table}", sanitize(&format!("{who}{tier}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_api::view::UsageRow;
+
+    use super::*;
+
+    #[test]
+    fn full_list_of_older_node_warns() {
+        for (rows, is_cut, warns) in
+            [(1_000, None, true), (999, None, false), (1_000, Some(false), false)]
+        {
+            let usage =
+                Usage { limits: vec![UsageRow::default(); rows], is_cut, ..Usage::default() };
+            assert_eq!(old_node_warning(&usage).is_some(), warns, "{rows} {is_cut:?}");
+        }
+    }
 }

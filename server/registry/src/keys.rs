@@ -272,15 +272,15 @@ impl Registry {
         Ok(new)
     }
 
-    /// The client that owns this key text, whether or not the key is valid.
-    pub fn owner(&self, settings: &IssueSettings, text: &str) -> Option<Box<str>> {
+    /// The key with this text, whether or not it is valid.
+    pub fn key_with_text(&self, settings: &IssueSettings, text: &str) -> Option<ApiKey> {
         let own = MintedToken::parse(text).and_then(|own| self.get_key(own.id).ok());
         let imported = || {
             let record = |sealed| self.index.find(&record_key::imported(&sealed));
             let record = settings.peppers.hashes(text.as_bytes()).find_map(record)?;
             self.get_key(std::str::from_utf8(record.value()).ok()?).ok()
         };
-        own.or_else(imported).map(|key| key.client)
+        own.or_else(imported)
     }
 
     /// The key of an ID.

@@ -180,16 +180,18 @@ impl Registry {
         RevocationRecord::read(&self.index.find(&key(id)?)?)
     }
 
-    /// Up to `count` matching revocations.
+    /// Up to `count` matching revocations in ID order, after the ID `after` if there is one.
     pub fn revocations(
         &self,
+        after: Option<&str>,
         count: usize,
         filter: impl Fn(&RevocationRecord) -> bool,
     ) -> Vec<RevocationRecord> {
-        let records = self.records();
-        let all =
-            records.with_prefix(RecordKind::Revocation.prefix()).filter_map(RevocationRecord::read);
-        all.filter(filter).take(count).collect()
+        let (records, prefix) = (self.records(), RecordKind::Revocation.prefix());
+        let first = after.and_then(key).unwrap_or_else(|| prefix.to_vec());
+        let rest = records.starting_at(&first).filter(|record| record.key() != &first[..]);
+        let rest = rest.take_while(|record| record.key().starts_with(prefix));
+        rest.filter_map(RevocationRecord::read).filter(filter).take(count).collect()
     }
 }
 

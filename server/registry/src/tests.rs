@@ -205,11 +205,11 @@ fn expired_revocations_are_pruned() {
         registry.revoke(revoked, now).block_on().unwrap();
     };
     (0..500).for_each(|number| revoke(number, NOW));
-    assert_eq!(registry.revocations(1_000, |_| true).len(), 500);
+    assert_eq!(registry.revocations(None, 1_000, |_| true).len(), 500);
     // Providers may accept a token a few minutes longer.
     let after = NOW.plus(Duration::from_secs(61 + 600));
     (500..600).for_each(|number| revoke(number, after));
-    let left = registry.revocations(1_000, |revoked| revoked.created == NOW).len();
+    let left = registry.revocations(None, 1_000, |revoked| revoked.created == NOW).len();
     assert!(left < 100, "{left} are left");
 }
 

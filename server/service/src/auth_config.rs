@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{Authorizer, RouteLimit};
+use tollgate_auth::{Authorizer, Issuer, RouteLimit};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::{IssueSettings, Rollout};
 use tollgate_edge::RouteTable;
@@ -32,6 +32,8 @@ pub struct Authorization {
     pub personal: Box<[RouteLimit]>,
     /// Tiers that have quotas; sorted.
     pub tiers: Arc<[Box<str>]>,
+    /// The issuers of the JWT providers.
+    pub issuers: Box<[Issuer]>,
     /// How API keys are issued.
     pub issuing: IssueSettings,
     /// The staleness bound for API keys and revocations; `None` for unbounded.

@@ -27,6 +27,7 @@ pub fn upstream_status(table: &RouteTable, now: Monotonic) -> EdgeStatus {
         state: breaker.state(now).0.name().to_owned(),
         on: Vec::new(),
     }));
+    status.is_cut = status.endpoints.len().max(status.breakers.len()) > ROWS_MAX;
     status.endpoints = failing_first(status.endpoints, |row| &row.state);
     status.breakers = failing_first(status.breakers, |row| &row.state);
     status
@@ -37,9 +38,10 @@ pub(crate) fn encode(table: &RouteTable, now: Monotonic, bytes_max: usize) -> Ve
     let mut status = upstream_status(table, now);
     loop {
         let json = serde_json::to_vec(&status).unwrap_or_default();
-        if json.len() <= bytes_max || status == EdgeStatus::default() {
+        if json.len() <= bytes_max || (status.endpoints.is_empty() && status.breakers.is_empty()) {
             return json;
         }
+        status.is_cut = true;
         status.endpoints.truncate(status.endpoints.len() / 2);
         status.breakers.truncate(status.breakers.len() / 2);
     }

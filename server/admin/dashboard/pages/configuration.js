@@ -4,7 +4,7 @@
 import { el } from "../dom.js";
 import { NONE, number } from "../format.js";
 import { table } from "../table.js";
-import { badge, code, eventLog, time } from "../widgets.js";
+import { badge, code, cutNote, eventLog, time } from "../widgets.js";
 
 /** The events that are about the configuration, the environment or certificates. */
 const EVENTS =
@@ -16,12 +16,14 @@ export default function configuration() {
   return {
     stream: { show: "status,routes,events", rows: 200 },
     receive: events.add,
-    draw({ nodes, routes = [] }) {
+    draw(activity) {
+      const { nodes, routes = [] } = activity;
       const answered = nodes.filter((node) => node.status);
       return [
         answered.filter((node) => node.status.config.failure).map(refusal),
         sourceTable(answered),
         routeTable(routes),
+        cutNote(activity, "routes", "The configuration has more routes than these."),
         listenerTable(answered),
         events.draw(),
       ];

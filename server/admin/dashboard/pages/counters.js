@@ -5,7 +5,19 @@ import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
 import { NONE, counterName, duration, number } from "../format.js";
 import { table } from "../table.js";
-import { badge, button, code, field, form, limitLink, meter, roleHint } from "../widgets.js";
+import {
+  badge,
+  button,
+  code,
+  cutNote,
+  field,
+  form,
+  isOver,
+  limitLink,
+  link,
+  meter,
+  roleHint,
+} from "../widgets.js";
 
 const ROWS = 100;
 
@@ -18,7 +30,7 @@ export default function counters(context) {
   const search = () =>
     contains &&
     context.load(
-      call("GET", `counters?${query({ contains, limit: ROWS })}`).then(
+      call("GET", `counters?${query({ contains, limit: ROWS, after: context.search.after })}`).then(
         (answer) => (found = answer),
       ),
     );
@@ -36,28 +48,36 @@ export default function counters(context) {
       context.go,
       field("Label contains", "contains", { value: contains, type: "search", maxlength: 200 }),
     ),
-    draw: ({ counters: near = [] }) => [
-      nearTable(
-        "Limited now",
-        near.filter((row) => row.remaining === 0),
-        actions,
-        "Nobody is limited.",
-      ),
-      nearTable(
-        "Close to a limit",
-        near.filter((row) => row.remaining > 0),
-        actions,
-        "Nobody is close to a limit.",
-      ),
-      near.length === ROWS &&
-        el(
-          "p",
-          { class: "note", "data-key": "cut" },
-          `These are the ${ROWS} fullest counters. Search for others.`,
+    draw(activity) {
+      const near = activity.counters ?? [];
+      const shadowed = near.filter((row) => isOver(row) && row.shadow);
+      return [
+        nearTable(
+          "Limited now",
+          near.filter((row) => isOver(row) && !row.shadow),
+          actions,
+          "Nobody is limited.",
+          "No hits are left, or a request was denied in the last 10 seconds.",
         ),
-      found && foundTable(found, actions),
-      roleHint(context, "operator", "reset a counter"),
-    ],
+        shadowed.length > 0 &&
+          nearTable("Over a shadow limit", shadowed, actions, "", "Their requests are allowed."),
+        nearTable(
+          "Close to a limit",
+          near.filter((row) => !isOver(row)),
+          actions,
+          "Nobody is close to a limit.",
+        ),
+        cutNote(activity, "counters", "There are more counters than these. Search for others."),
+        found && foundTable(found, actions),
+        found?.next &&
+          el(
+            "p",
+            { "data-key": "next" },
+            link("counters", { contains, after: found.next }, "Next page of counters"),
+          ),
+        roleHint(context, "operator", "reset a counter"),
+      ];
+    },
   };
 }
 
@@ -74,7 +94,7 @@ const resets = {
   sort: (row) => row.reset_after_seconds,
 };
 
-function nearTable(title, rows, actions, empty) {
+function nearTable(title, rows, actions, empty, note) {
   const columns = [
     label,
     {
@@ -93,7 +113,7 @@ function nearTable(title, rows, actions, empty) {
     resets,
     actions,
   ];
-  return table({ title, columns, rows, key: (row) => row.key, empty });
+  return table({ title, note, columns, rows, key: (row) => row.key, empty });
 }
 
 function foundTable({ counters: rows, next }, actions) {
@@ -104,9 +124,13 @@ function foundTable({ counters: rows, next }, actions) {
     note: `As of the search.${next ? ` There are more than these ${ROWS}.` : ""}`,
     columns: [
       label,
-      { title: "Limit", kind: "text", cell: (row) => limitLink(row.limit?.path) },
+      {
+        title: "Limit",
+        kind: "text",
+        cell: (row) => [limitLink(row.limit?.path), row.shadow && [" ", badge("shadow")]],
+      },
       { title: "Used", cell: (row) => (row.limit ? used(row) : NONE) },
-      { title: "Held", kind: "number", cell: (row) => number(row.held) },
+      { title: "Held", kind: "number", cell: (row) => number(row.held + row.leased) },
       resets,
       actions,
     ],

@@ -5,7 +5,7 @@ import { confirm } from "../dialog.js";
 import { el } from "../dom.js";
 import { NONE, duration, milliseconds, number, percent } from "../format.js";
 import { table } from "../table.js";
-import { badge, button, code, facts, field, meter, roleHint, time } from "../widgets.js";
+import { badge, button, code, cutNote, facts, field, meter, roleHint, time } from "../widgets.js";
 
 /** Each change of a rollout: its button, the phases that have it, and what it does. */
 const CHANGES = [
@@ -46,13 +46,14 @@ const CHANGES = [
 export default function edge(context) {
   return {
     stream: { show: "upstreams,rollouts" },
-    draw: ({ rollouts = [], endpoints = [], breakers = [], edges = [] }) => [
+    draw: ({ rollouts = [], endpoints = [], breakers = [], edges = [], cut }) => [
       rollouts.map((row) => rollout(row, context.may("operator"))),
       rollouts.length > 0
         ? roleHint(context, "operator", "steer a rollout")
         : el("p", { class: "card empty", "data-key": "none" }, "No rollout is configured."),
       endpointTable(endpoints),
       breakers.length > 0 && breakerTable(breakers),
+      cutNote({ cut }, "upstreams", "Some servers or breakers are omitted. Failing ones are kept."),
       edges.length > 0 && edgeTable(edges),
     ],
   };

@@ -6,10 +6,22 @@ import { NONE, duration, number, shellWord, words } from "../format.js";
 import { table } from "../table.js";
 import { badge, code, facts, field, form, limitLink } from "../widgets.js";
 
+/** The parts of a caller's identity, with their flags. Those with `rows` have an item a line. */
+const CALLER_FIELDS = [
+  { name: "user", label: "User", flag: "--as-user" },
+  { name: "client", label: "Client", flag: "--as-client" },
+  { name: "tier", label: "Tier", flag: "--as-tier" },
+  { name: "provider", label: "Provider", flag: "--as-provider" },
+  { name: "roles", label: "Roles, one on each line", flag: "--as-role", rows: 2 },
+  { name: "scopes", label: "Scopes, one on each line", flag: "--as-scope", rows: 2 },
+  { name: "limits", label: "Own rates, a “limit=rate” on each line", flag: "--as-limit", rows: 2 },
+];
+
 /** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
 export default function explain({ search }) {
   const summary = el("div", { role: "status" });
   const details = el("div", { class: "stack" });
+  const hasCaller = CALLER_FIELDS.some(({ name }) => search[name]);
   // What is typed may hold credentials, so it never goes into the URL.
   const run = (explainer) => (values) =>
     explainer(values).then(
@@ -40,6 +52,14 @@ export default function explain({ search }) {
       field("Method", "method", { value: search.method ?? "GET", required: true }),
       field("Client address", "client_ip", { value: search.client_ip }),
       field("Headers, a “name: value” on each line", "headers", { rows: 3 }),
+      // Only a link from a recorded request has these.
+      search.route && field("Route", "route", { value: search.route }),
+      hasCaller && [
+        el("p", { class: "note" }, "This identity replaces credentials. Policies see no claims."),
+        CALLER_FIELDS.map(({ name, label, rows }) =>
+          field(label, name, { value: search[name], ...(rows && { rows }) }),
+        ),
+      ],
     ),
     form(
       "A rate-limit descriptor",
@@ -55,6 +75,7 @@ export default function explain({ search }) {
     ),
   ];
   if (search.domain && search.entries) run(explainDescriptor)(search);
+  else if (search.url && hasCaller) run(explainRequest)(search);
   return {
     stream: { show: "nodes" },
     controls: el(
@@ -80,13 +101,30 @@ function pairs(text, separator) {
     });
 }
 
-async function explainRequest({ url, method, client_ip, headers: text }) {
+const lines = (text) => text.split(/\r?\n/).filter(Boolean);
+
+/** The identity in a form's values, as the API and the command line take it. */
+function callerOf(values) {
+  const given = CALLER_FIELDS.filter(({ name }) => values[name]);
+  const items = ({ name, rows }) => (rows ? lines(values[name]) : [values[name]]);
+  const caller = Object.fromEntries(
+    given.map((one) => [one.name, one.rows ? items(one) : values[one.name]]),
+  );
+  caller.limits &&= Object.fromEntries(pairs(caller.limits.join("\n"), "="));
+  const flags = given.flatMap((one) => items(one).flatMap((item) => [one.flag, item]));
+  return { caller: given.length > 0 ? caller : undefined, flags };
+}
+
+async function explainRequest({ url, method, client_ip, route, headers: text = "", ...others }) {
+  const { caller, flags } = callerOf(others);
   const headers = pairs(text, ":").map(([name, value]) => ({ name, value: value.trim() }));
   const result = await call("POST", "explain/request", {
     url,
     method,
     headers,
     client_ip: client_ip || null,
+    route: route || null,
+    caller,
   });
   const { identity, service, providers = [], counters = [] } = result;
   const way = facts([
@@ -134,6 +172,8 @@ async function explainRequest({ url, method, client_ip, headers: text }) {
       "--method",
       method,
       ...(client_ip ? ["--client-ip", client_ip] : []),
+      ...(route ? ["--route", route] : []),
+      ...flags,
       ...headers.flatMap(({ name, value }) => ["-H", `${name}: ${value}`]),
     ],
     parts: [

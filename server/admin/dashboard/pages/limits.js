@@ -9,13 +9,15 @@ import { badge, code, facts, field, form, limitLink, link } from "../widgets.js"
 /** Bytes of a filter that the API takes. A longer name is found by its end, which differs most. */
 const FILTER_CHARS = 64;
 
+const TOP_KEYS = 10;
+
 /** @param {import("../app.js").Context} context @returns {import("../app.js").Page} */
 export default function limits(context) {
   const { limit: chosen, filter = "" } = context.search;
   let [configured, hashes] = [null, null];
   return {
     stream: chosen
-      ? { show: "top,limits", limit: chosen.slice(-FILTER_CHARS), keys: 10 }
+      ? { show: "top,limits", limit: chosen.slice(-FILTER_CHARS), keys: TOP_KEYS }
       : { show: "limits" },
     controls:
       !chosen &&
@@ -164,5 +166,6 @@ function topKeys(title, rows = []) {
     },
     { title: "Hits", kind: "number", cell: (row) => number(row.hits) },
   ];
-  return table({ title, columns, rows, key: (row) => row.key, empty: "None in the last minute." });
+  const [note, empty] = [`The top ${TOP_KEYS}.`, "None in the last minute."];
+  return table({ title, note, columns, rows, key: (row) => row.key, empty });
 }

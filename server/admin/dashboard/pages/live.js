@@ -55,7 +55,7 @@ export default function live(context) {
         note:
           notShown > 0
             ? `The newest first. About ${number(notShown)} are not shown; a filter by limit or client shows more of its own.`
-            : "The newest first.",
+            : `The newest first, at most ${KEPT_ROWS}.`,
         columns: columns(nodes.length > 1),
         rows,
         key: (row) => row.id,
@@ -107,11 +107,20 @@ function explainLink(row) {
     return link("explain", { domain: row.domain, entries }, text);
   }
   const request = /^(\S+) (\S*\/\S*)$/.exec(row.subject);
-  return request && !row.subject.endsWith("…")
-    ? link(
-        "explain",
-        { method: request[1], url: `http://${request[2]}`, client_ip: row.address },
-        text,
-      )
-    : NONE;
+  if (!request || row.subject.endsWith("…")) return NONE;
+  const { roles, scopes, limits = {}, ...names } = row.caller ?? {};
+  const parameters = {
+    method: request[1],
+    url: `http://${request[2]}`,
+    client_ip: row.address,
+    // The headers that selected the route are not recorded.
+    route: row.route,
+    ...names,
+    roles: roles?.join("\n"),
+    scopes: scopes?.join("\n"),
+    limits: Object.entries(limits)
+      .map((pair) => pair.join("="))
+      .join("\n"),
+  };
+  return link("explain", parameters, text);
 }

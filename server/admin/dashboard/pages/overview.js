@@ -3,7 +3,7 @@
 import { el } from "../dom.js";
 import { counterName, milliseconds, number, percent } from "../format.js";
 import { table } from "../table.js";
-import { chart, code, facts, limitLink, link, tile } from "../widgets.js";
+import { chart, code, facts, isOver, limitLink, link, tile } from "../widgets.js";
 
 const ROWS = 20;
 const TOP = 5;
@@ -28,8 +28,8 @@ const rate = (seconds) =>
 export default function overview() {
   return {
     stream: { show: "traffic,top,counters", rows: ROWS, keys: TOP },
-    draw: ({ traffic = [], limits = [], counters = [] }) => [
-      totals(traffic, counters),
+    draw: ({ traffic = [], limits = [], counters = [], cut = [] }) => [
+      totals(traffic, counters, cut.includes("counters")),
       el(
         "div",
         { class: "columns", "data-key": "apis" },
@@ -42,13 +42,13 @@ export default function overview() {
   };
 }
 
-function totals(traffic, counters) {
+function totals(traffic, counters, isCut) {
   const denied = sum(traffic.map((row) => rate(row.denied)));
   const all = denied + sum(traffic.map((row) => rate(row.allowed)));
-  const limited = counters.filter((row) => row.remaining === 0).length;
-  // The list has the fullest first, and is cut.
+  const limited = counters.filter((row) => isOver(row) && !row.shadow).length;
+  // The list has the limited ones first.
   const atLeast = (count, isCut) => `${number(count)}${isCut ? "+" : ""}`;
-  const close = `${atLeast(counters.length - limited, counters.length === ROWS)} close to a limit`;
+  const close = `${atLeast(counters.length - limited, isCut)} close to a limit`;
   const late = `${number(sum(traffic.map((row) => row.late)))} answered late`;
   return el(
     "dl",
@@ -60,7 +60,7 @@ function totals(traffic, counters) {
       link(
         "counters",
         {},
-        atLeast(limited, limited === ROWS),
+        atLeast(limited, isCut && limited === counters.length),
         el("span", { class: "unseen" }, " limited counters"),
       ),
       close,
@@ -88,7 +88,7 @@ function api(row) {
 function topLimits(limits) {
   return table({
     title: "Limits that deny most",
-    note: "In the last minute.",
+    note: `The top ${TOP} of the last minute.`,
     columns: [
       {
         title: "Limit",
@@ -117,7 +117,7 @@ function topClients(limits) {
   });
   return table({
     title: "Top clients",
-    note: "In the last minute, the most denied first.",
+    note: `The top ${TOP} of the last minute, the most denied first.`,
     columns: [
       {
         title: "Counter",

@@ -1,9 +1,9 @@
 //! Who is limited now, and who is close: the watchlist, looked up in the ledger.
 //!
-//! Samples only say which counters to look at. Their figures are the ledger's, so a reset or the end
-//! of a window shows at once.
+//! Samples only say which counters to look at. Their figures are the ledger's, so a reset shows at
+//! once. A denial keeps a counter on the list for some seconds, whatever it has left.
 
-use tollgate_api::view::NearCounter;
+use tollgate_api::view::{EntryView, NearCounter};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
@@ -17,14 +17,17 @@ use crate::api::Api;
 use crate::counter_row::format_key;
 use crate::counters::label_contains;
 
-/// The watched counters that are still near their limit. It stops watching the others.
+/// The watched counters that are still near their limit, or were denied in the last seconds. It
+/// stops watching the others.
 pub(super) fn near(
     api: &Api,
     collected: &mut Collected,
     query: &ActivityQuery,
 ) -> Vec<NearCounter> {
     let (active, ledger, now) = (api.decider.active(), api.decider.ledger(), api.decider.now());
-    let mut rows = Vec::new();
+    let (mut rows, monotonic) = (Vec::new(), api.decider.clock().monotonic());
+    // An agent's ledger is always empty.
+    let has_buckets = api.decider.nodes().is_none();
     collected.watchlist.retain(|key, watched| {
         if !watched.limit.contains(&query.limit) || !label_contains(&watched.label, &query.contains)
         {
@@ -37,12 +40,16 @@ pub(super) fn near(
         let held = u32::try_from(ledger.held(key, now)).unwrap_or(u32::MAX);
         let remaining = found.map_or(number, |found| found.remaining).saturating_sub(held);
         let spent = number.saturating_sub(remaining) as f32;
+        // Another member may have reset it.
+        let was_reset = has_buckets && found.is_none() && held == 0 && watched.outlasts(monotonic);
+        let denied_recently = watched.is_denied_recently(monotonic) && !was_reset;
         // A limit of zero has nothing left for anybody, so it shows those who try.
         let is_near = match quota.limit {
             0 => over > 0,
-            _ => spent >= number as f32 * active.responses.near_limit_ratio,
+            _ => denied_recently || spent >= number as f32 * active.responses.near_limit_ratio,
         };
         if is_near {
+            let (domain, entries) = Label::parse(&watched.label).unzip();
             rows.push(NearCounter {
                 key: format_key(key),
                 label: Label::printable(&watched.label),
@@ -52,7 +59,10 @@ pub(super) fn near(
                 reset_after_seconds: found
                     .map_or(0.0, |found| time_format::seconds(found.reset_after)),
                 over,
-                shadow: watched.is_shadow,
+                shadow: watched.is_shadow || active.responses.modes.shadow,
+                denied_recently,
+                domain: domain.map(str::to_owned),
+                entries: entries.into_iter().flatten().map(EntryView::from).collect(),
             });
         }
         // A follower may not have applied the charge yet, and a short window fills again.

@@ -7,6 +7,7 @@ use tollgate_telemetry::time_format::{self, rfc3339_millis};
 
 use super::query::ActivityQuery;
 use crate::api::Api;
+use crate::caller;
 use crate::counter_row::format_key;
 use crate::counters::label_contains;
 
@@ -25,6 +26,8 @@ pub(super) fn add_decisions(
         decisions += u64::from(sample.weight);
         if shown.len() < query.rows {
             shown.push((number, sample));
+        } else {
+            all.cut.insert("decisions".to_owned());
         }
     }
     // Decisions of one millisecond keep their order.
@@ -46,8 +49,12 @@ fn mentions(sample: &DecisionSample, text: &str) -> bool {
     let is_in_subject = match &sample.details.subject {
         Subject::Descriptor { label, .. } => label_contains(label, text),
         Subject::Request { route, line, identity, address } => {
-            [route.as_deref().unwrap_or_default(), line, identity]
-                .iter()
+            let names =
+                identity.iter().flat_map(|one| [one.user.as_deref(), one.client.as_deref()]);
+            [route.as_deref(), Some(line.as_str())]
+                .into_iter()
+                .chain(names)
+                .flatten()
                 .any(|part| part.contains(text))
                 || address.is_some_and(|address| address.to_string().contains(text))
         }
@@ -83,14 +90,17 @@ fn row(sample: &DecisionSample, node: &str) -> DecisionRow {
         Subject::Request { route, line, identity, address } => {
             row.subject = Label::printable(line);
             row.route = route.as_deref().map(str::to_owned);
-            row.identity = (!identity.is_empty()).then(|| Label::printable(identity));
+            let identity = identity.as_deref().filter(|identity| !identity.is_anonymous);
+            let name = identity.and_then(|one| one.user.as_deref().or(one.client.as_deref()));
+            row.identity = name.map(Label::printable);
+            row.caller = identity.map(caller::view);
             row.address = address.map(|address| address.to_string());
         }
     }
     row
 }
 
-/// The newest events that match.
+/// The newest events that match: one more than is shown, which tells that the list is cut.
 pub(super) fn events(api: &Api, collected: &Collected, query: &ActivityQuery) -> Vec<EventRow> {
     let after = query.after.item_of(api.instance).unwrap_or(0);
     let is_match = |event: &&Event| {
@@ -104,5 +114,5 @@ pub(super) fn events(api: &Api, collected: &Collected, query: &ActivityQuery) ->
         text: event.text.clone(),
     };
     let events = collected.events.newer_than(after).map(|(_, event)| event);
-    events.filter(is_match).take(query.rows).map(row).collect()
+    events.filter(is_match).take(query.rows + 1).map(row).collect()
 }

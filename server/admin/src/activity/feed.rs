@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tollgate_api::view::Activity;
+use tollgate_core::escape;
 use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_runtime::drain::DrainSignal;
 use tonic::body::Body;
@@ -194,7 +195,7 @@ impl Answer {
         drop(serde_json::to_writer(&mut event, activity));
         event.extend_from_slice(b"\n\n");
         Self {
-            event: event.into(),
+            event: escape::serialized(&event).into_owned().into(),
             cursor: Cursor::parse(&activity.cursor).unwrap_or_default(),
             state: state.finish(),
             has_decisions: !activity.decisions.is_empty(),

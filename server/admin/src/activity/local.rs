@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_api::view::{
     Activity, EdgeRow, EdgeStatus, KeyHits, LimitTraffic, NodeRow, RouteRow, TrafficRow,
 };
+use tollgate_core::decision::Modes;
 use tollgate_core::plan::Label;
 use tollgate_core::time::Monotonic;
 use tollgate_service::edge_control::KnownEdge;
@@ -41,8 +42,14 @@ pub(super) fn activity(api: &Api, query: &ActivityQuery) -> Activity {
         for topic in &query.topics {
             match topic {
                 Topic::Traffic => all.traffic = traffic(collected),
-                Topic::Limits | Topic::Top => all.limits = limits(collected, query),
-                Topic::Counters => all.counters = counters::near(api, collected, query),
+                Topic::Limits | Topic::Top => {
+                    all.limits = limits(collected, query, api.decider.active().responses.modes);
+                }
+                Topic::Counters => {
+                    all.counters = counters::near(api, collected, query);
+                    all.cut
+                        .extend(collected.watchlist.is_incomplete(now).then(|| "counters".into()));
+                }
                 Topic::Decisions => decisions::add_decisions(&mut all, api, collected, query),
                 Topic::Events => all.events = decisions::events(api, collected, query),
                 _ => {}
@@ -92,7 +99,7 @@ fn traffic(collected: &Collected) -> Vec<TrafficRow> {
     activity::Api::ALL.into_iter().filter_map(row).collect()
 }
 
-fn limits(collected: &Collected, query: &ActivityQuery) -> Vec<LimitTraffic> {
+fn limits(collected: &Collected, query: &ActivityQuery, modes: Modes) -> Vec<LimitTraffic> {
     let mut matching: Vec<_> =
         collected.limits.iter().filter(|(name, _)| name.contains(&query.limit)).collect();
     matching
@@ -104,7 +111,7 @@ fn limits(collected: &Collected, query: &ActivityQuery) -> Vec<LimitTraffic> {
             limit: name.to_owned(),
             hits: limit.hits.total(),
             over: limit.over.total(),
-            shadow: limit.is_shadow,
+            shadow: limit.is_shadow || modes.shadow,
             crossings: limit.crossings.total(),
             top_hits: top(&limit.top_hits),
             top_over: top(&limit.top_over),
@@ -153,15 +160,16 @@ fn seen_on(mut status: EdgeStatus, name: &str) -> EdgeStatus {
     status
 }
 
-/// The configured routes, each with every way to match it.
-pub(super) fn routes(api: &Api) -> Vec<RouteRow> {
+/// Adds the configured routes, each with every way to match it.
+pub(super) fn add_routes(all: &mut Activity, api: &Api) {
     let active = api.decider.active();
-    let routes = active.authorization.table.routes.iter().take(ROUTES_MAX);
+    let routes = active.authorization.table.routes.iter().take(ROUTES_MAX + 1);
     let rows = routes.map(|(matches, route)| RouteRow {
         id: route.id.to_string(),
         path: matches.path.to_string(),
         methods: matches.methods.iter().map(ToString::to_string).collect(),
         action: route.action.describe(),
     });
-    rows.collect()
+    all.routes = rows.collect();
+    merge::truncate(&mut all.routes, ROUTES_MAX, "routes", &mut all.cut);
 }

@@ -1,6 +1,7 @@
 //! Adds up the answers of several nodes, then orders and cuts each list.
 
 use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeSet;
 
 use tollgate_api::view::{
     Activity, BreakerRow, EdgeRow, EdgeStatus, EndpointRow, KeyHits, LimitTraffic, NearCounter,
@@ -18,11 +19,13 @@ pub(super) fn add(all: &mut Activity, other: Activity) {
     all.decisions.extend(other.decisions);
     add_to(&mut all.decisions_not_shown, other.decisions_not_shown);
     all.events.extend(other.events);
+    all.cut.extend(other.cut);
     all.cursor = format!("{}.{}", all.cursor, other.cursor);
     combine(&mut all.traffic, other.traffic, |one, other| one.api.cmp(&other.api), add_traffic);
     combine(&mut all.limits, other.limits, |one, other| one.limit.cmp(&other.limit), add_limit);
     combine(&mut all.counters, other.counters, |one, other| one.key.cmp(&other.key), add_counter);
-    add_upstreams(all, EdgeStatus { endpoints: other.endpoints, breakers: other.breakers });
+    let (endpoints, breakers) = (other.endpoints, other.breakers);
+    add_upstreams(all, EdgeStatus { endpoints, breakers, is_cut: false });
 }
 
 /// Adds the upstreams of one more edge.
@@ -33,6 +36,7 @@ pub(super) fn add_upstreams(all: &mut Activity, status: EdgeStatus) {
     fn breaker(row: &BreakerRow) -> [&str; 3] {
         [&row.route, &row.service, &row.state]
     }
+    all.cut.extend(status.is_cut.then(|| "upstreams".to_owned()));
     let add_endpoint = |sum: &mut EndpointRow, other: &mut EndpointRow| {
         add_to(&mut sum.in_flight, other.in_flight);
         add_to(&mut sum.openings, other.openings);
@@ -63,22 +67,28 @@ pub(super) fn finish(all: &mut Activity, query: &ActivityQuery) {
     }
     sort(&mut all.limits, |a, b| busiest(a.over, a.hits).cmp(&busiest(b.over, b.hits)));
     if !query.shows(Topic::Limits) {
-        all.limits.truncate(query.rows);
+        truncate(&mut all.limits, query.rows, "limits", &mut all.cut);
     }
     for keys in all.limits.iter_mut().flat_map(|limit| [&mut limit.top_hits, &mut limit.top_over]) {
         sort(keys, |one, other| other.hits.cmp(&one.hits));
-        keys.truncate(query.keys);
+        truncate(keys, query.keys, "keys", &mut all.cut);
     }
     sort(&mut all.counters, fullest);
-    all.counters.truncate(query.rows);
+    truncate(&mut all.counters, query.rows, "counters", &mut all.cut);
     cut_decisions(all, query.rows);
     sort(&mut all.events, |one, other| other.at.cmp(&one.at));
-    all.events.truncate(query.rows);
+    truncate(&mut all.events, query.rows, "events", &mut all.cut);
     let mut cursor = Cursor::parse(&all.cursor).unwrap_or_default();
     if all.nodes.iter().any(|node| node.error.is_some()) {
         cursor.keep_missing(&query.after);
     }
     all.cursor = cursor.to_string();
+}
+
+/// Keeps the first `max` rows, and adds the list's name to `cut` if it had more.
+pub(super) fn truncate<T>(rows: &mut Vec<T>, max: usize, name: &str, cut: &mut BTreeSet<String>) {
+    cut.extend((rows.len() > max).then(|| name.to_owned()));
+    rows.truncate(max);
 }
 
 /// A stable sort that is compiled once for each type of row.
@@ -139,12 +149,18 @@ fn add_limit(sum: &mut LimitTraffic, other: &mut LimitTraffic) {
 /// Every member has the same counter; only the denials that each has seen add up.
 fn add_counter(sum: &mut NearCounter, other: &mut NearCounter) {
     sum.remaining = sum.remaining.min(other.remaining);
+    sum.denied_recently |= other.denied_recently;
+    if sum.domain.is_none() {
+        // An older member sends neither.
+        (sum.domain, sum.entries) = (other.domain.take(), std::mem::take(&mut other.entries));
+    }
     add_to(&mut sum.over, other.over);
 }
 
 fn fullest(one: &NearCounter, other: &NearCounter) -> Ordering {
     let left = |row: &NearCounter| f64::from(row.remaining) / f64::from(row.number.max(1));
-    let by_fill = left(one).total_cmp(&left(other));
+    let rank = |row: &NearCounter| (!row.is_over(), row.is_over() && row.shadow);
+    let by_fill = rank(one).cmp(&rank(other)).then(left(one).total_cmp(&left(other)));
     by_fill.then(other.over.cmp(&one.over)).then_with(|| one.label.cmp(&other.label))
 }
 
@@ -172,6 +188,7 @@ fn cut_decisions(all: &mut Activity, rows: usize) {
         let room = &mut room[usize::from(row.verdict == allow)];
         room.checked_sub(1).map(|less| *room = less).is_some()
     });
+    all.cut.extend((before > all.decisions.len()).then(|| "decisions".to_owned()));
     add_to(&mut all.decisions_not_shown, (before - all.decisions.len()) as u64);
 }
 

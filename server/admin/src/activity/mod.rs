@@ -24,6 +24,7 @@ use self::query::ActivityQuery;
 pub(crate) use self::query::Topic;
 use super::api::Api;
 use super::error::ApiError;
+use super::warnings;
 
 impl Api {
     /// Answers other members' queries from now on.
@@ -48,21 +49,37 @@ impl Api {
         Ok(self.gather(&ActivityQuery::parse(query)?).await)
     }
 
-    async fn gather(&self, query: &ActivityQuery) -> Activity {
-        self.feed.was_read.cancel();
+    /// The counters that any member watches, however many they are.
+    pub(super) async fn watched_counters(&self) -> Activity {
+        let (topics, rows, keys) = (vec![Topic::Counters], 1, 1);
+        self.add_up(&ActivityQuery { topics, rows, keys, ..ActivityQuery::default() }).await
+    }
+
+    /// The sum of all members' answers, before its lists are cut.
+    async fn add_up(&self, query: &ActivityQuery) -> Activity {
         let answers = match &self.cluster {
             Some(cluster) => cluster.inspect_peers(query.to_text()).await,
             None => Vec::new(),
         };
         let mut all = local::activity(self, query);
         answers.into_iter().for_each(|answer| merge::add(&mut all, decode(answer)));
+        all
+    }
+
+    async fn gather(&self, query: &ActivityQuery) -> Activity {
+        self.feed.was_read.cancel();
+        let mut all = self.add_up(query).await;
         merge::finish(&mut all, query);
+        // Requests can give a limit a name that is not in the configuration.
+        if all.limits.is_empty() && all.counters.is_empty() && all.decisions.is_empty() {
+            all.warnings.extend(warnings::limit_filter(&self.decider.active(), &query.limit));
+        }
         // Every member has the same records, so one answers for all.
         if query.shows(Topic::Rollouts) {
             all.rollouts = self.rollouts("").map(|found| found.rollouts).unwrap_or_default();
         }
         if query.shows(Topic::Routes) {
-            all.routes = local::routes(self);
+            local::add_routes(&mut all, self);
         }
         all
     }

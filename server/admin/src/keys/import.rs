@@ -1,19 +1,21 @@
 //! Imports external API keys, all or none per call.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tollgate_api::keys::{IMPORTED_MAX, validate_key_text};
 use tollgate_api::view::KeysImported;
+use tollgate_auth::{ApiKey, KeyStatus};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_registry::{ExternalKey, ImportSummary, KeyError};
+use tollgate_registry::{ExternalKey, ImportSummary, KeyError, KeySpec};
 
 use super::quote;
 use super::request::{ImportEntry, ImportKeysRequest, KeyValidator, parse_body};
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::warnings;
 
-/// Warnings in the answer to an import, and refused keys that it explains.
+/// Refused keys that an error explains.
 const MESSAGES_MAX: usize = 20;
 
 /// Clients that one audit event names; an import for more clients has several events. Each name has
@@ -28,12 +30,11 @@ impl Api {
         body: &[u8],
         dry_run: bool,
     ) -> Result<KeysImported, ApiError> {
-        let request = parse_body(body, "an import is {keys: [{key, of: {client, …}}]}")?;
+        let request: ImportKeysRequest =
+            parse_body(body, "an import is {keys: [{key, of: {client, …}}]}")?;
+        let lifetimes: Vec<_> = request.keys.iter().map(|key| key.of.expires_seconds).collect();
         let keys = self.validate_import(request)?;
-        let now = self.wall();
-        let tiers: BTreeSet<_> = keys.iter().filter_map(|key| key.spec.tier.as_deref()).collect();
-        let warnings =
-            tiers.iter().filter_map(|tier| self.tier_warning(tier)).take(MESSAGES_MAX).collect();
+        let (now, warnings) = (self.wall(), self.import_warnings(&keys, &lifetimes));
         let active = self.decider().active();
         let issuing = &active.authorization.issuing;
         let mut imported = self.registry.preview_import(issuing, &keys)?;
@@ -45,6 +46,33 @@ impl Api {
             log(audit::write, actor, &imported);
         }
         Ok(KeysImported { imported: imported.count(), known: imported.existing, warnings, dry_run })
+    }
+
+    /// Warns once of each unknown tier, and of each key whose attributes do not apply as given.
+    fn import_warnings(&self, keys: &[ExternalKey], lifetimes: &[u64]) -> Vec<String> {
+        let active = self.decider().active();
+        let tiers: BTreeSet<_> = keys.iter().filter_map(|key| key.spec.tier.as_deref()).collect();
+        let mut all: Vec<_> =
+            tiers.iter().filter_map(|tier| warnings::tier(&active, tier)).collect();
+        let mut first_uses = BTreeMap::new();
+        for (at, (key, lifetime)) in keys.iter().zip(lifetimes).enumerate() {
+            let first = *first_uses.entry(&key.text).or_insert(at);
+            let warning = match self
+                .registry
+                .key_with_text(&active.authorization.issuing, &key.text)
+            {
+                _ if first < at => Some(format!("skipped: it repeats the key at index {first}")),
+                Some(stored) if differs(&stored, &key.spec) => Some(format!(
+                    "skipped: the key exists as {} with other attributes; change them with \
+                     `tollgate keys update`",
+                    stored.id
+                )),
+                Some(_) => None,
+                None => warnings::lifetime(*lifetime),
+            };
+            all.extend(warning.map(|warning| format!("keys[{at}]: {warning}")));
+        }
+        all
     }
 
     /// Validates all keys of an import.
@@ -60,8 +88,8 @@ impl Api {
         let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
             let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
             let spec = text.and_then(|()| validator.spec(of));
-            let spec = spec.and_then(|spec| match self.registry.owner(issuing, &key) {
-                Some(owner) if owner != spec.client => {
+            let spec = spec.and_then(|spec| match self.registry.key_with_text(issuing, &key) {
+                Some(ApiKey { client: owner, .. }) if owner != spec.client => {
                     Err(ApiError::conflict(format!("is known here as the key of client `{owner}`")))
                 }
                 _ => Ok(spec),
@@ -78,6 +106,16 @@ impl Api {
         }
         ApiError::combine(invalid, MESSAGES_MAX).map_or(Ok(valid), Err)
     }
+}
+
+/// Whether a stored key is not what an import describes. A lifetime counts from each import anew,
+/// so only its presence is compared.
+fn differs(stored: &ApiKey, spec: &KeySpec) -> bool {
+    let KeySpec { name, client: _, user, tier, roles, scopes, numbers, expires } = spec;
+    (name, user, tier) != (&stored.name, &stored.user, &stored.tier)
+        || (roles, scopes, numbers) != (&stored.roles, &stored.scopes, &stored.overrides)
+        || expires.is_some() != stored.expires.is_some()
+        || stored.status != KeyStatus::Active
 }
 
 /// Audits the key count of every client, in as many events as needed.

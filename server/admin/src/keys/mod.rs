@@ -2,7 +2,6 @@
 
 mod import;
 pub(crate) mod request;
-mod warnings;
 
 use std::time::Duration;
 
@@ -26,6 +25,7 @@ use super::api::{Api, ROWS_DEFAULT};
 use super::counters::ROWS_MAX;
 use super::error::ApiError;
 use super::query::Query;
+use super::warnings;
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -101,18 +101,19 @@ impl Api {
     ) -> Result<KeyIssued, ApiError> {
         let (active, now) = (self.decider.active(), self.wall());
         let authorization = &active.authorization;
+        let warnings = self.request_warnings(&request.tier, request.expires_seconds);
         let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
+        let row = |key: &ApiKey| KeyRow { warnings, ..row(key, now) };
         if dry_run {
             // The real key will get another ID.
-            let issued = self.row(&spec.into_key("", now), now);
-            return Ok(self.issued(issued, None));
+            return Ok(self.issued(row(&spec.into_key("", now)), None));
         }
         let IssuedKey { key, text } = Registry::mint_key(&authorization.issuing, spec, now)?;
         let (action, after) = (Action::ApiKeyCreated, describe(&key));
         let unknown = || audit_key(audit::write_unknown, actor, action, &key, [&NOTHING, &after]);
         audit::track(self.registry.add_key(&key), KeyError::may_be_written, unknown).await?;
         audit_key(audit::write, actor, action, &key, [&NOTHING, &after]);
-        Ok(self.issued(self.row(&key, now), Some(text)))
+        Ok(self.issued(row(&key), Some(text)))
     }
 
     /// Gives a key a new secret, or previews that.
@@ -174,6 +175,8 @@ impl Api {
         dry_run: bool,
     ) -> Result<KeyChanged, ApiError> {
         let (active, now) = (self.decider.active(), self.wall());
+        let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
+        let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
         let change =
             KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
         let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
@@ -192,11 +195,10 @@ impl Api {
             (before, after) = changed;
             log(audit::write, &before, &after);
         }
-        Ok(KeyChanged {
-            before: self.row(&before, now),
-            after: Some(self.row(&after, now)),
-            dry_run,
-        })
+        let mut after = self.row(&after, now);
+        warnings.retain(|warning| !after.warnings.contains(warning));
+        after.warnings.extend(warnings);
+        Ok(KeyChanged { before: self.row(&before, now), after: Some(after), dry_run })
     }
 
     /// Deletes a key, or previews that.
@@ -225,8 +227,28 @@ impl Api {
     }
 
     pub(super) fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
-        let warnings = key.tier.iter().filter_map(|tier| self.tier_warning(tier)).collect();
-        KeyRow { warnings, ..row(key, now) }
+        let active = self.decider.active();
+        let authorization = &active.authorization;
+        // Where no tier has quotas, tiers serve policies or upstreams: one warning at creation does.
+        let tier = key.tier.iter().filter(|_| !authorization.tiers.is_empty());
+        let is_ignored = |own: &&QuotaOverride| {
+            !authorization.personal.iter().any(|one| *one.name == *own.limit && one.accepts(own))
+        };
+        let ignored =
+            key.overrides.iter().filter(is_ignored).map(|QuotaOverride { limit, .. }| {
+                format!(
+                    "the key's rate for `{limit}` has no effect: that limit was removed or changed"
+                )
+            });
+        let warnings = tier.filter_map(|tier| warnings::tier(&active, tier)).chain(ignored);
+        KeyRow { warnings: warnings.collect(), ..row(key, now) }
+    }
+
+    /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
+    fn request_warnings(&self, tier: &str, expires_seconds: u64) -> Vec<String> {
+        let tier = Some(tier).filter(|tier| !tier.is_empty());
+        let tier = tier.and_then(|tier| warnings::tier(&self.decider.active(), tier));
+        tier.into_iter().chain(warnings::lifetime(expires_seconds)).collect()
     }
 
     pub(super) fn wall(&self) -> Wall {

@@ -39,7 +39,7 @@ impl OperationBuilder<'_> {
             AdminOp::ListLimits => self
                 .returning::<view::Limits>("listLimits", "Lists the active limits.")
                 .query("domain", "Filters by domain.", &text())
-                .query("path", "Filters by text in the path.", &text()),
+                .query("path", "Filters by the exact path.", &text()),
             AdminOp::FindCounters => find_counters(self),
             AdminOp::TopCounters | AdminOp::ShowCounter | AdminOp::ResetCounter => counters(self),
             AdminOp::ListReservations | AdminOp::Release => reservations(self),
@@ -226,7 +226,12 @@ fn revocations(builder: OperationBuilder<'_>) -> Operation {
             .query("issuer", "Filters by issuer.", &text())
             .query("token", "Filters by `jti`.", &text())
             .query("user", "Filters by `sub`.", &text())
-            .query("limit", "Maximum rows. Default: 100.", &rows()),
+            .query(
+                "after",
+                "The `next` value of the previous page.",
+                &json!({ "type": "string", "pattern": "^([0-9a-fA-F]{64})?$" }),
+            )
+            .query("limit", "Rows per page. Default: 100.", &rows()),
         AdminOp::Revoke => {
             let about = "Revokes one JWT, or all JWTs of a user.";
             builder.with_body::<RevokeRequest, view::RevocationChanged>("revoke", about).dry_run()
@@ -284,7 +289,8 @@ fn usage(builder: OperationBuilder<'_>) -> Operation {
         )
         .query("client", "The client. Default: all clients and users.", &text())
         .query("user", "The user. Cannot be combined with `client`.", &text())
-        .query("tier", "Uses this tier's numbers. Default: the newest API key's tier.", &text());
+        .query("tier", "Uses this tier's numbers. Default: the newest API key's tier.", &text())
+        .query("after", "The `next` value of the previous page of 20,000 rows.", &optional_key());
     with_write_errors(operation)
 }
 
@@ -301,7 +307,11 @@ fn find_counters(builder: OperationBuilder<'_>) -> Operation {
         .returning::<view::Counters>("findCounters", "Searches active counters.")
         .query("domain", "Filters by domain.", &text())
         .query("contains", "Filters by text in the label.", &text())
-        .query("over", "Returns only counters with no hits left.", &boolean())
+        .query(
+            "over",
+            "Returns only counters with no hits left, or a denial in the last 10 s.",
+            &boolean(),
+        )
         .query("after", "The `next` value of the previous page.", &optional_key())
         .query("limit", "Rows per page. Default: 100.", &rows())
 }

@@ -1,9 +1,11 @@
 //! Response types for recent activity. Members and edges of two versions exchange them too, so
 //! every field has a default.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterView, EntryView, RolloutRow, Status};
+use super::{CallerView, ClusterView, EntryView, RolloutRow, Status};
 
 /// The response of `GET /v1/activity`: recent activity of all nodes and their edges. It contains
 /// the lists selected by `show` and omits empty ones.
@@ -23,8 +25,8 @@ pub struct Activity {
     /// node tracks 1,024 limits with 64 keys each. Committed reservations are not included.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<LimitTraffic>,
-    /// Counters at or near their limit, fullest first. A node tracks the last 256 counters that
-    /// were denied or passed `ratelimit.near_limit_ratio`.
+    /// Counters at or near their limit: limited ones first, then the fullest. A node tracks the last
+    /// 1,024 counters that were denied or passed `ratelimit.near_limit_ratio`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub counters: Vec<NearCounter>,
     /// Sampled decisions, newest first. Per API and second, a node samples 16 allowed decisions and
@@ -50,6 +52,13 @@ pub struct Activity {
     /// The routes of the responding node, at most 1,000.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RouteRow>,
+    /// The lists that have more rows than were returned, such as `counters`. `keys` stands for the
+    /// top keys of a limit, and `upstreams` for `endpoints` and `breakers`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub cut: BTreeSet<String>,
+    /// Warnings about the filters, such as a limit that is not configured.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// Pass it as `after` to get only newer decisions and events.
     pub cursor: String,
 }
@@ -182,14 +191,29 @@ pub struct NearCounter {
     pub limit: String,
     /// The hits that the limit allows at once.
     pub number: u32,
-    /// Hits left now. Zero means that the client is being limited.
+    /// Hits left now.
     pub remaining: u32,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
     /// Its hits over the limit in the last minute.
     pub over: u64,
-    /// Whether the limit is in shadow mode, which allows hits over the limit.
+    /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
     pub shadow: bool,
+    /// Whether a request was over the limit in the last 10 seconds, even if hits are left now.
+    pub denied_recently: bool,
+    /// The domain. Absent if `label` is truncated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    /// The descriptor entries. Only with `domain`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub entries: Vec<EntryView>,
+}
+
+impl NearCounter {
+    /// Whether its client is limited, or would be without shadow mode.
+    pub const fn is_over(&self) -> bool {
+        self.remaining == 0 || self.denied_recently
+    }
 }
 
 /// A sampled decision. It never contains credentials or query strings.
@@ -222,6 +246,10 @@ pub struct DecisionRow {
     /// The authenticated user or client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
+    /// The authenticated caller, as `POST /v1/explain/request` takes it. `…` marks a name that is
+    /// cut at 256 bytes, or a list that is cut at 32 items.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<CallerView>,
     /// The client's IP address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
@@ -267,6 +295,8 @@ pub struct EdgeStatus {
     pub endpoints: Vec<EndpointRow>,
     /// The breakers of its routes.
     pub breakers: Vec<BreakerRow>,
+    /// Whether rows were omitted for lack of room.
+    pub is_cut: bool,
 }
 
 /// An endpoint of an upstream. It has one row for each state that edges report for it.

@@ -1,5 +1,7 @@
 //! Types for explaining an authorization decision.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::traffic::ChosenView;
@@ -22,6 +24,38 @@ pub struct ExplainInput {
     pub principal: Option<String>,
     /// The ID of a route, if the proxy's configuration names one.
     pub route: Option<String>,
+    /// Explains the request as if its credentials had proved this identity. Policies see no claims.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<CallerView>,
+}
+
+/// The parts of an identity that select a caller's counters, quotas and permissions.
+// Members exchange it in their activity, and reject unknown fields: send none to older members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub struct CallerView {
+    /// The provider that authenticated the caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
+    /// The user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The application or customer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// The tier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tier: Option<String>,
+    /// The roles.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
+    /// The credential's scopes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scopes: Vec<String>,
+    /// The rates of an API key that override named limits, such as `{"plan": "500/m"}`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, String>,
 }
 
 /// A request header.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{EntryView, LimitRow, ReservationRow};
 
 /// An active counter.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CounterRow {
     /// The counter's key, as 32 hexadecimal digits.
@@ -44,6 +44,18 @@ pub struct CounterRow {
     /// The share of the limit that was spent as of the last charge. It is 100 only if nothing was
     /// left.
     pub fill_percent: u8,
+    /// Whether `reservations` omits some. `GET /v1/reservations?key=KEY` lists all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_reservations: bool,
+    /// Whether `leases` omits some. `leased` and `stranded` cover all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_leases: bool,
+    /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shadow: bool,
+    /// Whether a request was over the limit in the last 10 seconds. Only in a search with `over`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub denied_recently: bool,
 }
 
 /// One lease on a counter.
@@ -64,7 +76,7 @@ pub struct LeaseRow {
 }
 
 /// The response of `GET /v1/counters` and `GET /v1/counters/top`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counters {
     /// The counters: sorted by key for a search, highest first for `top`.
@@ -72,10 +84,16 @@ pub struct Counters {
     /// The value of `after` for the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// Whether `top` omits further counters. It has no pages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
+    /// Warnings about the search, such as a domain that is not configured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response of `DELETE /v1/counters/KEY`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CounterReset"))]
 pub struct Reset {
     /// The counter before the reset.
@@ -86,4 +104,7 @@ pub struct Reset {
     /// The reservations released by `release=true`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub released: Vec<ReservationRow>,
+    /// Whether further reservations hold hits than `released` lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
 }

@@ -136,13 +136,19 @@ pub struct RevocationRow {
 }
 
 /// The response of `GET /v1/revocations`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Revocations {
-    /// The revocations, in no particular order.
+    /// The revocations, sorted by ID.
     pub revocations: Vec<RevocationRow>,
     /// Whether more revocations match than were returned.
     pub is_cut: bool,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Warnings about the filters, such as an issuer that no provider has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response of `POST /v1/revocations` and `DELETE /v1/revocations/ID`.
@@ -154,10 +160,13 @@ pub struct RevocationChanged {
     /// Whether this was a dry run, which changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
+    /// Warnings about a new revocation, such as an issuer that no provider has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response of `GET /v1/usage`: the spent and remaining hits of a client or user.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Usage {
     /// The client, if the query names one.
@@ -168,10 +177,20 @@ pub struct Usage {
     pub tier: Option<String>,
     /// One row for each counter of each named limit that counts by this client or user.
     pub limits: Vec<UsageRow>,
+    /// Whether more rows match than were returned. Absent in responses of older nodes, which return
+    /// at most 1,000 rows for each limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_cut: Option<bool>,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Warnings about the query, such as a tier that is not configured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The usage of one limit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UsageRow {
     /// The limit's name.
@@ -189,4 +208,13 @@ pub struct UsageRow {
     pub remaining: u32,
     /// Time until the limit is fully available again.
     pub reset_after_seconds: f64,
+    /// Hits allowed at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub burst: Option<u32>,
+    /// Hits that reservations and leases hold. They are neither counted nor left.
+    #[serde(default)]
+    pub held: u64,
+    /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shadow: bool,
 }

@@ -18,8 +18,8 @@ pub use self::activity::{
     KeyHits, LimitTraffic, NearCounter, NodeRow, RouteRow, TrafficRow,
 };
 pub use self::authorization::{
-    ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView, MetCounter,
-    ProviderSays,
+    CallerView, ExplainInput, ExplainedRequest, HeaderInput, HeaderView, IdentityView, LegView,
+    MetCounter, ProviderSays,
 };
 pub use self::cluster::{ClusterChanged, ClusterView, GatewayView, GroupView, MemberView};
 pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
@@ -77,11 +77,14 @@ pub struct LimitRow {
 }
 
 /// The response of `GET /v1/limits`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Limits {
     /// The limits, sorted by domain and then in file order.
     pub limits: Vec<LimitRow>,
+    /// Warnings about the filters, such as a domain that is not configured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One `key = value` pair.

@@ -42,7 +42,7 @@ pub struct Reservations {
 }
 
 /// The response of `POST /v1/reservations/release`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReservationsReleased {
     /// The reservations before their release.
@@ -53,4 +53,7 @@ pub struct ReservationsReleased {
     /// Whether more reservations match than one call releases. If so, repeat the call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
+    /// Warnings about a filter that can match nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

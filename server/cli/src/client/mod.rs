@@ -2,6 +2,7 @@
 
 mod connection;
 mod endpoint;
+mod list;
 mod token;
 mod transport;
 mod wait;
@@ -21,6 +22,7 @@ use tollgate_api::view::ErrorBody;
 
 use self::connection::{ConnectionArgs, ConnectionConfig};
 use self::endpoint::Endpoint;
+pub(super) use self::list::ListRequest;
 use self::transport::{AdminRequest, TransportError};
 pub(super) use self::watch::Watch;
 use super::error::{CliError, next};

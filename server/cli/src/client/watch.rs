@@ -6,17 +6,17 @@ use clap::Args;
 use http::Method;
 use serde::de::DeserializeOwned;
 
-use super::AdminClient;
+use super::{AdminClient, Session};
 use crate::duration;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::{Style, print_err, print_out, terminal};
+use crate::output::{JsonOutput, Style, print_err, print_out, terminal};
 
 /// Moves the cursor home and clears the screen.
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 /// Whether a result is shown once, or again and again.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Watch {
     /// Refresh until SIGINT, every 2 s or at an interval from `--watch=100ms` to `--watch=1h`
     ///
@@ -50,24 +50,35 @@ impl AdminClient {
         names: impl Fn(&T) -> Vec<String>,
         table: impl Fn(&T, &Style) -> String,
     ) -> Result<T, CliError> {
+        let print = |response: &JsonOutput, before: &str| {
+            print_out(&format!("{before}{}", self.output.text(response, &names, &table)?))
+        };
+        self.repeat(watch, |node| node.send(Method::GET, target, ""), print)?.read()
+    }
+
+    /// Fetches a result and prints it after the given text. Returns only without `--watch`.
+    pub(super) fn repeat<R>(
+        &self,
+        watch: Watch,
+        fetch: impl Fn(&mut Session) -> Result<R, CliError>,
+        print: impl Fn(&R, &str) -> Result<(), CliError>,
+    ) -> Result<R, CliError> {
         let mut node = self.session()?;
         let mut is_first = true;
         loop {
-            let response = node.send(Method::GET, target, "");
+            let result = fetch(&mut node);
             let Some(every) = watch.watch else {
-                let response = response?;
-                self.print(&response, &names, &table)?;
-                return response.read();
+                let result = result?;
+                return print(&result, "").map(|()| result);
             };
-            match response {
-                Ok(response) => {
-                    let text = self.output.text(&response, &names, &table)?;
+            match result {
+                Ok(result) => {
                     let before = match (terminal::can_redraw(), is_first) {
                         (true, _) => CLEAR,
                         (false, true) => "",
                         (false, false) => self.output.separator(),
                     };
-                    print_out(&format!("{before}{text}"))?;
+                    print(&result, before)?;
                 }
                 // The user may be watching a restart.
                 Err(failure) if failure.exit() == Exit::Unreachable && !is_first => {

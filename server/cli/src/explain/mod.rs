@@ -1,5 +1,6 @@
 //! `tollgate explain`: how a running node would decide a request, and why.
 
+mod caller;
 mod request;
 
 use clap::{ArgGroup, Args};

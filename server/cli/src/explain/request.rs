@@ -9,6 +9,7 @@ use tollgate_api::view::{
 };
 
 use super::super::output::{Style, Tone, human_time, sanitize};
+use super::caller::CallerArgs;
 
 /// An HTTP request to explain.
 #[derive(Clone, Debug, Args)]
@@ -31,6 +32,8 @@ pub(super) struct RequestArgs {
     /// Route ID that the proxy would send; overrides route matching
     #[arg(long, value_name = "ID", requires = "url")]
     route: Option<String>,
+    #[command(flatten)]
+    caller: CallerArgs,
 }
 
 fn header(text: &str) -> Result<HeaderInput, String> {
@@ -48,6 +51,7 @@ impl RequestArgs {
             client_ip: self.client_ip.map(|address| address.to_string()),
             principal: self.principal.clone(),
             route: self.route.clone(),
+            caller: self.caller.view(),
         };
         json!(request).to_string()
     }

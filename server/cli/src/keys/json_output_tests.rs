@@ -53,10 +53,11 @@ fn revocations_and_usage_have_their_fields() {
         created_at: text(),
         ends_at: some(),
     };
-    let all = Revocations { revocations: vec![row], is_cut: true };
-    let expected = "is_cut revocations revocations[].created_at revocations[].ends_at \
+    let all =
+        Revocations { revocations: vec![row], is_cut: true, next: some(), warnings: vec![text()] };
+    let expected = "is_cut next revocations revocations[].created_at revocations[].ends_at \
                     revocations[].id revocations[].issued_before revocations[].issuer revocations[].token \
-                    revocations[].user";
+                    revocations[].user warnings";
     assert_eq!(fields(&all), expected);
     let row = UsageRow {
         limit: text(),
@@ -66,9 +67,21 @@ fn revocations_and_usage_have_their_fields() {
         hits: 1,
         remaining: 1,
         reset_after_seconds: 1.0,
+        burst: Some(1),
+        held: 1,
+        shadow: true,
     };
-    let usage = Usage { client: some(), user: some(), tier: some(), limits: vec![row] };
-    let expected = "client limits limits[].hits limits[].limit limits[].number limits[].of \
-                    limits[].remaining limits[].reset_after_seconds limits[].window_seconds tier user";
+    let usage = Usage {
+        client: some(),
+        user: some(),
+        tier: some(),
+        limits: vec![row],
+        is_cut: Some(true),
+        next: some(),
+        warnings: vec![text()],
+    };
+    let expected = "client is_cut limits limits[].burst limits[].held limits[].hits limits[].limit \
+                    limits[].number limits[].of limits[].remaining limits[].reset_after_seconds \
+                    limits[].shadow limits[].window_seconds next tier user warnings";
     assert_eq!(fields(&usage), expected);
 }

@@ -20,12 +20,12 @@ use self::help::{
     ROTATE_HELP, SHOW_HELP, SUSPEND_HELP, UPDATE_HELP,
 };
 use self::import::ImportKeysArgs;
-use super::client::AdminClient;
+use super::client::{AdminClient, ListRequest, Watch};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::output::{print_err, sanitize};
+use super::output::{print_warnings, sanitize};
 
 /// Arguments of `tollgate keys`.
 #[derive(Debug, Args)]
@@ -66,9 +66,9 @@ enum KeysCommand {
         /// Only keys with this status
         #[arg(long)]
         status: Option<Status>,
-        /// Maximum number of rows, from 1 to 1000
-        #[arg(short, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
-        n: u32,
+        /// Maximum number of rows, from 1 to 1000 [default: all]
+        #[arg(short, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+        n: Option<u32>,
         /// Continue after this ID from the previous page
         #[arg(long, value_name = "ID", default_value = "")]
         after: String,
@@ -204,7 +204,7 @@ impl KeyAttributes {
     }
 }
 
-fn parse_quota(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_quota(text: &str) -> Result<(String, String), String> {
     let (limit, rate) = text.split_once('=').ok_or("expected LIMIT=RATE, such as plan=500/m")?;
     Ok((limit.to_owned(), rate.to_owned()))
 }
@@ -238,13 +238,18 @@ impl KeysArgs {
                 self.issue(&target, &body)?;
             }
             KeysCommand::List { client, contains, status, n, after } => {
-                let [client, contains, after] = [client, contains, after].map(|text| encode(text));
+                let [client, contains] = [client, contains].map(|text| encode(text));
                 let status = status.map_or("", Status::name);
-                let target = format!(
-                    "/v1/keys?client={client}&contains={contains}&status={status}&limit={n}&after={after}"
-                );
+                let request = ListRequest {
+                    target: format!("/v1/keys?client={client}&contains={contains}&status={status}"),
+                    field: "keys",
+                    takes_limit: true,
+                    rows_max: *n,
+                    after: Some(after),
+                    ..ListRequest::default()
+                };
                 let ids = |page: &Keys| page.keys.iter().map(|key| key.id.clone()).collect();
-                admin.print(&admin.get(&target)?, ids, render::list)?;
+                admin.list(Watch::default(), &request, ids, render::list)?;
             }
             KeysCommand::Show { .. } => {
                 let id = |key: &KeyRow| vec![key.id.clone()];
@@ -311,20 +316,15 @@ impl KeysArgs {
 
     fn issue(&self, target: &str, body: &Value) -> Result<(), CliError> {
         let response = self.reach.post(target, &body.to_string())?;
-        warn(&response.read::<KeyIssued>()?.issued);
+        print_warnings(&response.read::<KeyIssued>()?.issued.warnings);
         // Print the key rather than its ID: it cannot be retrieved later.
         let key = |issued: &KeyIssued| issued.key.iter().cloned().collect();
         self.reach.print(&response, key, render::issued)
     }
 
     fn print_change(&self, response: &super::output::JsonOutput) -> Result<(), CliError> {
-        response.read::<KeyChanged>()?.after.iter().for_each(warn);
+        print_warnings(response.read::<KeyChanged>()?.after.iter().flat_map(|key| &key.warnings));
         let id = |changed: &KeyChanged| vec![changed.before.id.clone()];
         self.reach.print(response, id, render::changed)
     }
-}
-
-/// Prints a key's warnings.
-fn warn(key: &KeyRow) {
-    key.warnings.iter().for_each(|warning| print_err(&format!("warning: {}", sanitize(warning))));
 }

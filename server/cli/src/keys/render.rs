@@ -28,9 +28,6 @@ pub(super) fn list(page: &Keys, style: &Style) -> String {
         ]);
     }
     let mut text = table.text(style, "no key fits");
-    if let Some(next) = &page.next {
-        text.push_str(&format!("there are more: go on with --after {}\n", sanitize(next)));
-    }
     if page.end_with_node && !page.keys.is_empty() {
         text.push_str(EPHEMERAL_NOTE);
     }

@@ -5,6 +5,9 @@ use std::fmt;
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_saphyr::DoubleQuoted;
+use tollgate_core::escape;
+use tollgate_core::plan::is_unprintable;
 
 use crate::error::{CliError, next};
 use crate::exit::Cause;
@@ -33,18 +36,64 @@ impl JsonOutput {
         serde_json::from_slice(&self.0).map_err(|error| parse_error(&error))
     }
 
-    /// The raw JSON.
+    /// Appends the items of the list `name` to `items` as JSON, with commas, and returns how many
+    /// there were.
+    pub(crate) fn append_items(&self, name: &str, items: &mut Vec<u8>) -> Result<usize, CliError> {
+        let mut fields = self.fields()?.into_iter();
+        let Some((_, OrderedValue::List(list))) = fields.find(|(field, _)| field == name) else {
+            return Err(parse_error(&format!("it has no list `{name}`")));
+        };
+        for item in &list {
+            items.extend((!items.is_empty()).then_some(b','));
+            write_json(items, item)?;
+        }
+        Ok(list.len())
+    }
+
+    /// The same object with other items in the list `name`, as [`Self::append_items`] wrote them.
+    pub(crate) fn with_items(&self, name: &str, items: &[u8]) -> Result<Self, CliError> {
+        let mut body = vec![b'{'];
+        for (field, value) in self.fields()? {
+            body.extend((body.len() > 1).then_some(b','));
+            write_json(&mut body, &field)?;
+            body.push(b':');
+            match field == name {
+                true => body.extend([b"[", items, b"]"].concat()),
+                false => write_json(&mut body, &value)?,
+            }
+        }
+        body.push(b'}');
+        Ok(Self(body.into()))
+    }
+
+    fn fields(&self) -> Result<Vec<(String, OrderedValue)>, CliError> {
+        match self.read()? {
+            OrderedValue::Fields(fields) => Ok(fields),
+            _ => Err(parse_error(&"it is not an object")),
+        }
+    }
+
+    /// The JSON as it came, except that it is safe for a terminal.
     pub(super) fn json(&self) -> String {
-        String::from_utf8_lossy(&self.0).into_owned()
+        escaped(&self.0)
     }
 
     /// The same fields in the same order, as YAML.
-    pub(super) fn yaml(&self) -> Result<String, CliError> {
+    pub(crate) fn yaml(&self) -> Result<String, CliError> {
         let any: OrderedValue = self.read()?;
         let mut options = serde_saphyr::SerializerOptions::default();
         options.prefer_block_scalars = false; // a client's text stays on one line
-        serde_saphyr::to_string_with_options(&any, options).map_err(|error| parse_error(&error))
+        let yaml = serde_saphyr::to_string_with_options(&any, options);
+        Ok(escaped(yaml.map_err(|error| parse_error(&error))?.as_bytes()))
     }
+}
+
+fn escaped(document: &[u8]) -> String {
+    String::from_utf8_lossy(&escape::serialized(document)).into_owned()
+}
+
+fn write_json(to: &mut Vec<u8>, value: &impl Serialize) -> Result<(), CliError> {
+    serde_json::to_writer(to, value).map_err(|error| parse_error(&error))
 }
 
 fn parse_error(error: &impl fmt::Display) -> CliError {
@@ -69,6 +118,10 @@ impl Serialize for OrderedValue {
             Self::Null => to.serialize_unit(),
             Self::Bool(value) => to.serialize_bool(*value),
             Self::Number(value) => value.serialize(to),
+            // No other style of YAML has escapes.
+            Self::Text(value) if value.contains(is_unprintable) => {
+                DoubleQuoted(value).serialize(to)
+            }
             Self::Text(value) => to.serialize_str(value),
             Self::List(items) => to.collect_seq(items),
             Self::Fields(fields) => to.collect_map(fields.iter().map(|(name, any)| (name, any))),
@@ -156,6 +209,21 @@ mod tests {
             ("# c", "- \"# c\"\n"),
         ] {
             assert_eq!(JsonOutput::from_value(&[text]).unwrap().yaml().unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn escaped_output_keeps_its_values() {
+        let dir = tempfile::tempdir().unwrap();
+        for c in ('\u{1}'..'\u{3000}').filter(|c| is_unprintable(*c)) {
+            let value = serde_json::json!({"list": [format!("é{c}b")]});
+            let output = JsonOutput::from_value(&value).unwrap();
+            for text in [output.json(), output.yaml().unwrap()] {
+                assert!(!text.replace('\n', "").contains(is_unprintable), "{text:?}");
+                let file = dir.path().join("output.yaml");
+                std::fs::write(&file, &text).unwrap();
+                assert_eq!(tollgate_config::read_tree(&file).unwrap(), value, "{text}");
+            }
         }
     }
 

@@ -71,6 +71,17 @@ impl Output {
         matches!(self.output, Format::Table | Format::Wide)
     }
 
+    /// Says that a list is incomplete, unless the result's own fields do.
+    pub(super) fn print_more(self, notice: &str) -> Result<(), CliError> {
+        match self.output {
+            Format::Table | Format::Wide => return print_out(&format!("{notice}\n")),
+            // Standard output has only names, for `xargs`.
+            Format::Name => print_err(notice),
+            Format::Json | Format::Yaml => {}
+        }
+        Ok(())
+    }
+
     /// The separator between two results of one command.
     pub(super) fn separator(self) -> &'static str {
         match self.output {
@@ -134,6 +145,11 @@ impl Style {
     pub(super) fn tone(&self, tone: Tone, text: impl Display) -> String {
         self.paint.apply(tone, &text.to_string())
     }
+}
+
+/// Prints a node's warnings to standard error.
+pub(super) fn print_warnings<'a>(warnings: impl IntoIterator<Item = &'a String>) {
+    warnings.into_iter().for_each(|warning| print_err(&format!("warning: {}", sanitize(warning))));
 }
 
 fn lines(names: &[String]) -> String {

@@ -39,6 +39,10 @@ pub fn authorization(
     let table = Arc::clone(&config.table);
     sources.resume(&table);
     sources.warn_removed_tiers(&config.tiers);
+    let issuer = |provider: &tollgate_config::authorization::Provider| match &provider.kind {
+        ProviderSettings::Token { settings, .. } => Some(settings.issuer.clone()),
+        _ => None,
+    };
     let hash = |route: &Route| (Arc::clone(&route.id), Arc::clone(&route.hash));
     Authorization {
         authorizer,
@@ -49,6 +53,7 @@ pub fn authorization(
         personal: config.named.iter().filter(|limit| limit.is_per_identity()).cloned().collect(),
         named: config.named.clone(),
         tiers: Arc::clone(&config.tiers),
+        issuers: config.providers.iter().filter_map(issuer).collect(),
         issuing: config.issuing.clone(),
         staleness_max: config.staleness_max,
         wrong_keys: config.wrong_keys_max.map(|max| (Arc::clone(&sources.key_throttle), max)),

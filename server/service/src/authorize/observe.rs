@@ -44,8 +44,6 @@ impl AuthzService {
         };
         self.decider.observe(observation, outcome, now, &|| {
             let path = request.target.split(PATH_DELIMITERS).next().unwrap_or_default();
-            let identity = verdict.identity.as_deref();
-            let name = identity.and_then(|one| one.user.as_deref().or(one.client.as_deref()));
             DecisionDetails {
                 reason,
                 limit: tightest.map(|tightest| tightest.outcome),
@@ -53,7 +51,7 @@ impl AuthzService {
                 subject: Subject::Request {
                     route: verdict.route.map(Arc::clone),
                     line: inline_text(&[request.method, " ", request.host, path]),
-                    identity: inline_text(&[name.unwrap_or_default()]),
+                    identity: verdict.identity.clone(),
                     address: request.source,
                 },
             }

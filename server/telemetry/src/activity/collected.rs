@@ -54,14 +54,15 @@ impl Collected {
         self.slot = self.slot.max(slot);
     }
 
-    pub(super) fn add_key(&mut self, sample: &KeySample) {
+    pub(super) fn add_key(&mut self, sample: &KeySample, now: Monotonic) {
         self.dropped += u64::from(!self.limits.add(sample));
         if sample.is_over || sample.is_near {
-            self.changes += u64::from(self.watchlist.add(sample));
+            self.changes += u64::from(self.watchlist.add(sample, now));
         }
     }
 
-    pub(super) fn add_decision(&mut self, sample: DecisionSample) {
+    pub(super) fn add_decision(&mut self, mut sample: DecisionSample) {
+        sample.details.subject.shrink();
         self.newest += 1;
         let is_allowed = sample.verdict == Verdict::Allow;
         if is_allowed { &mut self.allowed } else { &mut self.denied }.push(self.newest, sample);

@@ -7,6 +7,7 @@
 
 mod collected;
 mod events;
+mod first_denials;
 mod history;
 mod limits;
 mod ring;
@@ -31,6 +32,7 @@ use tollgate_core::time::{Monotonic, Wall};
 
 pub use self::collected::Collected;
 pub use self::events::{Event, EventQueue};
+use self::first_denials::FirstDenials;
 use self::history::Reading;
 pub use self::history::{ApiHistory, LATENCY_BOUNDS};
 pub use self::limits::LimitActivity;
@@ -73,6 +75,7 @@ struct Recording {
     apis: [CachePadded<ApiCounters>; Api::ALL.len()],
     /// Thins what the limits' own samplers have picked, and numbers those picks.
     key_sampler: CachePadded<(Sampler, AtomicU64)>,
+    first_denials: CachePadded<FirstDenials>,
     decisions: Queue<DecisionSample>,
     keys: Queue<KeySample>,
     events: EventQueue,
@@ -122,6 +125,7 @@ impl Activity {
             Box::new(Recording {
                 apis: Default::default(),
                 key_sampler: CachePadded::default(),
+                first_denials: CachePadded::default(),
                 decisions: Queue::new(),
                 keys: Queue::new(),
                 events,
@@ -153,8 +157,8 @@ impl Activity {
         }
     }
 
-    /// HOT PATH: counts a charge in its limit's statistics, and records it if it is picked or takes
-    /// its counter to the near-limit threshold.
+    /// HOT PATH: counts a charge in its limit's statistics, and records it if it is picked, takes
+    /// its counter to the near-limit threshold, or is its counter's first denial in this second.
     #[inline]
     pub fn count_charge(&self, limit: &LimitStats, charge: &Charge<'_>) {
         let Charge { operation, outcome, tally, near_limit_ratio, now } = *charge;
@@ -164,15 +168,19 @@ impl Activity {
         let weight = sampler.sample(sequence, now.as_nanos(), || LIMIT_BUDGET);
         let threshold = operation.quota.burst() as f32 * near_limit_ratio;
         let is_near = outcome.after as f32 >= threshold;
-        let is_crossing = is_near && !outcome.over && (outcome.before as f32) < threshold;
-        if weight.is_some() || is_crossing {
-            recording.record_charge(limit, charge, weight.unwrap_or(0), is_near, is_crossing);
+        let is_news = match outcome.over {
+            true => recording.first_denials.insert(operation.key),
+            false => is_near && (outcome.before as f32) < threshold,
+        };
+        if weight.is_some() || is_news {
+            recording.record_charge(limit, charge, weight.unwrap_or(0), is_near, is_news);
         }
     }
 
     /// Collects the samples and notes the APIs' totals. The node calls it once a second.
     pub fn tick(&self, statistics: &Statistics, now: Monotonic) {
         let Some(recording) = self.0.get() else { return };
+        recording.first_denials.clear();
         let less = |ticks: u64| ticks.checked_sub(1);
         let _ = recording.focus.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
@@ -214,12 +222,14 @@ impl Recording {
         charge: &Charge<'_>,
         weight: u32,
         is_near: bool,
-        is_crossing: bool,
+        is_news: bool,
     ) {
         let Charge { operation, outcome, tally, now, .. } = *charge;
         let (sampler, picks) = &*self.key_sampler;
         let sequence = picks.fetch_add(1, Ordering::Relaxed);
-        let Some(thinned) = sampler.sample(sequence, now.as_nanos(), || KEY_BUDGET) else { return };
+        let thinned = sampler.sample(sequence, now.as_nanos(), || KEY_BUDGET);
+        // A first denial that is not picked is watched, but stands for no hits.
+        let Some(thinned) = thinned.or((is_news && outcome.over).then_some(0)) else { return };
         let weight = u64::from(weight) * u64::from(thinned);
         self.keys.push(KeySample {
             limit: Arc::clone(&limit.name),
@@ -228,8 +238,9 @@ impl Recording {
             quota: operation.quota,
             is_overridden: is_overridden(operation),
             hits: tally.total.saturating_mul(weight),
-            crossings: if is_crossing { u64::from(thinned) } else { 0 },
+            crossings: if is_news && !outcome.over { u64::from(thinned) } else { 0 },
             is_over: outcome.over,
+            reset_after: outcome.reset_after,
             is_shadow: operation.limit.is_some_and(|limit| limit.shadow),
             is_near,
         });
@@ -237,7 +248,7 @@ impl Recording {
 
     fn collect(&self, collected: &mut Collected, now: Monotonic) {
         collected.advance(now);
-        self.keys.drain().for_each(|sample| collected.add_key(&sample));
+        self.keys.drain().for_each(|sample| collected.add_key(&sample, now));
         self.decisions.drain().for_each(|sample| collected.add_decision(sample));
         self.events.drain().for_each(|event| collected.add_event(event));
     }

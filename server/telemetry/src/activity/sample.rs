@@ -5,10 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrayvec::ArrayString;
+use tollgate_auth::Identity;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::plan::LABEL_BYTES_MAX;
 use tollgate_core::time::Wall;
+
+/// Bytes of a caller's name that a ring keeps: all that an API key or a counter's label can have.
+const NAME_BYTES_MAX: usize = 256;
+
+/// Roles, and scopes, that a ring keeps of one caller: all that an API key can have.
+const LIST_LEN_MAX: usize = 32;
 
 /// Where a decision was requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,11 +142,38 @@ pub enum Subject {
         route: Option<Arc<str>>,
         /// Its method, host and path, without the query.
         line: ArrayString<160>,
-        /// The authenticated user or client; empty for none.
-        identity: ArrayString<64>,
+        /// The caller, if the request got as far as authentication.
+        identity: Option<Arc<Identity>>,
         /// The client's address.
         address: Option<IpAddr>,
     },
+}
+
+impl Subject {
+    /// Bounds the memory that a ring keeps for the caller, whose token may be large. Claims are
+    /// dropped, and `…` marks a name or a list that is cut.
+    pub(super) fn shrink(&mut self) {
+        let Self::Request { identity: Some(identity), .. } = self else { return };
+        let name = |name: &str| -> Box<str> {
+            let kept = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
+            if kept.len() < name.len() { format!("{kept}…").into() } else { name.into() }
+        };
+        let list = |names: &[Box<str>]| {
+            let cut = (names.len() > LIST_LEN_MAX).then(|| "…".into());
+            names.iter().take(LIST_LEN_MAX).map(|one| name(one)).chain(cut).collect()
+        };
+        *identity = Arc::new(Identity {
+            provider: Arc::clone(&identity.provider),
+            user: identity.user.as_deref().map(name),
+            client: identity.client.as_deref().map(name),
+            tier: identity.tier.as_deref().map(name),
+            roles: list(&identity.roles),
+            scopes: list(&identity.scopes),
+            overrides: identity.overrides.clone(),
+            is_anonymous: identity.is_anonymous,
+            ..Identity::default()
+        });
+    }
 }
 
 /// The parts joined, as far as they fit; `…` marks a cut.
@@ -173,6 +207,8 @@ pub(super) struct KeySample {
     /// The crossings of the near-limit threshold that it stands for.
     pub(super) crossings: u64,
     pub(super) is_over: bool,
+    /// The time until the counter has all its hits again.
+    pub(super) reset_after: Duration,
     pub(super) is_shadow: bool,
     /// Whether the counter has reached the threshold.
     pub(super) is_near: bool,

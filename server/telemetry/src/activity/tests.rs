@@ -85,10 +85,21 @@ fn crossing_is_seen_within_a_flood() {
 }
 
 #[test]
+fn single_denial_is_seen_within_flood() {
+    let (activity, limit) = (enabled(), limit("d.user"));
+    for user in 2..10 {
+        (0..10_000).for_each(|_| charge(&activity, &limit, 1, 10));
+        charge(&activity, &limit, user, 10);
+    }
+    assert_eq!(watched(&activity), Vec::from_iter(1..10));
+}
+
+#[test]
 fn floods_of_limits_stay_bounded() {
     let activity = enabled();
     (0..20_000).for_each(|user| charge(&activity, &limit(&user.to_string()), user, 10));
-    assert_eq!(watched(&activity).len(), 256);
+    assert_eq!(watched(&activity).len(), 1_024);
+    assert_eq!(activity.read(START, |all| all.watchlist.is_incomplete(START)), Some(true));
     assert_eq!(activity.read(START, |collected| collected.limits.iter().count()), Some(1_024));
     assert!(activity.dropped().keys > 0);
 }

@@ -1,0 +1,47 @@
+//! Converts a caller's identity to what operators see of it, and back for `explain`.
+
+use tollgate_api::view::CallerView;
+use tollgate_auth::{Identity, QuotaOverride};
+use tollgate_config::{Rate, excerpt};
+
+use super::error::ApiError;
+
+pub(super) fn view(identity: &Identity) -> CallerView {
+    let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
+    let texts = |texts: &[Box<str>]| texts.iter().map(ToString::to_string).collect();
+    let rate = |QuotaOverride { limit, hits, per }: &QuotaOverride| {
+        (limit.to_string(), Rate { hits: *hits, per: *per }.to_string())
+    };
+    CallerView {
+        provider: Some(identity.provider.to_string()),
+        user: text(&identity.user),
+        client: text(&identity.client),
+        tier: text(&identity.tier),
+        roles: texts(&identity.roles),
+        scopes: texts(&identity.scopes),
+        limits: identity.overrides.iter().map(rate).collect(),
+    }
+}
+
+/// The identity that an operator describes.
+pub(super) fn identity(caller: &CallerView) -> Result<Identity, ApiError> {
+    let text = |text: &Option<String>| text.as_deref().filter(|it| !it.is_empty()).map(Box::from);
+    let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
+    let quota = |(limit, text): (&String, &String)| {
+        let Rate { hits, per } = Rate::parse(text).ok_or_else(|| {
+            let message = format!("expected a rate such as 600/m, found `{}`", excerpt(text));
+            ApiError::bad_request(message).at(&format!("caller.limits.{}", excerpt(limit)))
+        })?;
+        Ok(QuotaOverride { limit: limit.as_str().into(), hits, per })
+    };
+    Ok(Identity {
+        provider: caller.provider.as_deref().unwrap_or_default().into(),
+        user: text(&caller.user),
+        client: text(&caller.client),
+        tier: text(&caller.tier),
+        roles: texts(&caller.roles),
+        scopes: texts(&caller.scopes),
+        overrides: caller.limits.iter().map(quota).collect::<Result<_, ApiError>>()?,
+        ..Identity::default()
+    })
+}

@@ -1,0 +1,184 @@
+//! Fetches a list page by page, prints it as one result, and says so if rows are missing.
+
+use std::collections::BTreeSet;
+
+use http::Method;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tollgate_api::query::encode;
+
+use super::{AdminClient, Session, Watch};
+use crate::error::CliError;
+use crate::output::{JsonOutput, Style, print_out, print_warnings, sanitize};
+
+/// The most rows that a node returns for `limit`.
+const PAGE_ROWS: usize = 1_000;
+
+/// Pages of one list: far more than a node has, and finite if a node never ends the list.
+const PAGES_MAX: usize = 100_000;
+
+/// A request for a list.
+#[derive(Debug, Default)]
+pub(crate) struct ListRequest<'a> {
+    /// The path and a query, without the parameters for paging.
+    pub(crate) target: String,
+    /// The field of the response that has the rows.
+    pub(crate) field: &'a str,
+    /// Whether the endpoint takes the size of a page as `limit`.
+    pub(crate) takes_limit: bool,
+    /// The most rows that the user wants.
+    pub(crate) rows_max: Option<u32>,
+    /// Where the user wants to start.
+    pub(crate) after: Option<&'a str>,
+    /// How to see the missing rows, if the node offers no next page.
+    pub(crate) remedy: &'a str,
+}
+
+/// What a response says about its list. Each endpoint has some of these fields.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct ListState {
+    next: Option<String>,
+    more: bool,
+    is_cut: bool,
+    cut: Vec<String>,
+    warnings: BTreeSet<String>,
+}
+
+impl AdminClient {
+    /// Prints a list, once or repeatedly, with the node's warnings.
+    pub(crate) fn list<T: DeserializeOwned>(
+        &self,
+        watch: Watch,
+        request: &ListRequest<'_>,
+        names: impl Fn(&T) -> Vec<String>,
+        table: impl Fn(&T, &Style) -> String,
+    ) -> Result<JsonOutput, CliError> {
+        let fetch = |node: &mut Session| request.fetch(|target| node.send(Method::GET, target, ""));
+        let print = |(list, state): &(JsonOutput, ListState), before: &str| {
+            print_out(&format!("{before}{}", self.output.text(list, &names, &table)?))?;
+            print_warnings(&state.warnings);
+            state.notice(request.remedy).map_or(Ok(()), |notice| self.print_more(&notice))
+        };
+        Ok(self.repeat(watch, fetch, print)?.0)
+    }
+
+    /// Says that a result is incomplete, in the formats that have no field for it.
+    pub(crate) fn print_more(&self, notice: &str) -> Result<(), CliError> {
+        self.output.print_more(&format!("there are more{}", sanitize(notice)))
+    }
+}
+
+impl ListRequest<'_> {
+    /// The last page with the rows of all pages, and its state with the warnings of all.
+    fn fetch(
+        &self,
+        mut get: impl FnMut(&str) -> Result<JsonOutput, CliError>,
+    ) -> Result<(JsonOutput, ListState), CliError> {
+        let mut wanted = self.rows_max.map_or(usize::MAX, |rows| rows as usize);
+        let mut page = get(&self.target(self.after, wanted))?;
+        let mut state: ListState = page.read()?;
+        if state.next.is_none() {
+            return Ok((page, state));
+        }
+        let mut rows = Vec::new();
+        wanted = wanted.saturating_sub(page.append_items(self.field, &mut rows)?);
+        for _ in 1..PAGES_MAX {
+            let Some(after) = state.next.as_deref().filter(|_| wanted > 0) else { break };
+            page = get(&self.target(Some(after), wanted))?;
+            wanted = wanted.saturating_sub(page.append_items(self.field, &mut rows)?);
+            let earlier = std::mem::replace(&mut state, page.read()?);
+            state.warnings.extend(earlier.warnings);
+        }
+        Ok((page.with_items(self.field, &rows)?, state))
+    }
+
+    /// Older nodes reject `after` where they have no pages, so it is sent only if it is set.
+    fn target(&self, after: Option<&str>, wanted: usize) -> String {
+        let mut target = self.target.clone();
+        if self.takes_limit {
+            target.push_str(&format!("&limit={}", wanted.min(PAGE_ROWS)));
+        }
+        if let Some(after) = after.filter(|after| !after.is_empty()) {
+            target.push_str(&format!("&after={}", encode(after)));
+        }
+        target
+    }
+}
+
+impl ListState {
+    /// What follows "there are more"; `None` if the list is complete.
+    fn notice(&self, remedy: &str) -> Option<String> {
+        match &self.next {
+            Some(next) => Some(format!(": continue with --after {next}")),
+            None if !self.cut.is_empty() => Some(format!(" {}: {remedy}", self.cut.join(", "))),
+            None => (self.more || self.is_cut).then(|| format!(": {remedy}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Fetches from a node that has these pages. Returns the result, its state and the targets.
+    fn fetch(rows_max: Option<u32>, pages: &[Value]) -> (Value, ListState, Vec<String>) {
+        let target = "/l?a=b".to_owned();
+        let request = ListRequest {
+            target,
+            field: "rows",
+            takes_limit: true,
+            rows_max,
+            ..Default::default()
+        };
+        let mut targets = Vec::new();
+        let get = |target: &str| {
+            targets.push(target.to_owned());
+            JsonOutput::from_value(&pages[targets.len() - 1])
+        };
+        let (list, state) = request.fetch(get).unwrap();
+        (list.read().unwrap(), state, targets)
+    }
+
+    fn pages() -> [Value; 4] {
+        [
+            json!({"rows": [1, {"new": "\u{9b}"}], "next": "x", "warnings": ["w"]}),
+            json!({"rows": [], "next": "y"}),
+            json!({"rows": [3], "next": "z"}),
+            json!({"rows": [4], "new": true}),
+        ]
+    }
+
+    #[test]
+    fn pages_are_joined_into_one_result() {
+        let (list, state, targets) = fetch(None, &pages());
+        assert_eq!(list, json!({"rows": [1, {"new": "\u{9b}"}, 3, 4], "new": true}));
+        assert_eq!(targets[..2], ["/l?a=b&limit=1000", "/l?a=b&limit=1000&after=x"]);
+        assert_eq!(
+            (state.notice(""), Vec::from_iter(state.warnings)),
+            (None, vec!["w".to_owned()])
+        );
+    }
+
+    #[test]
+    fn bounded_list_names_its_continuation() {
+        let (list, state, targets) = fetch(Some(3), &pages());
+        assert_eq!(list, json!({"rows": [1, {"new": "\u{9b}"}, 3], "next": "z"}));
+        assert_eq!(targets[2], "/l?a=b&limit=1&after=y");
+        assert_eq!(state.notice("").as_deref(), Some(": continue with --after z"));
+    }
+
+    #[test]
+    fn list_without_pages_says_it_is_cut() {
+        for (page, expected) in [
+            (json!({"is_cut": true}), Some(": filter")),
+            (json!({"more": true}), Some(": filter")),
+            (json!({"cut": ["keys", "limits"]}), Some(" keys, limits: filter")),
+            (json!({"is_cut": false}), None),
+        ] {
+            assert_eq!(fetch(None, &[page]).1.notice("filter").as_deref(), expected);
+        }
+    }
+}
