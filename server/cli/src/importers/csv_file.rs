@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use tollgate_config::{Issue, Issues, Report};
+use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
 
-use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata, validate_all, validate_key};
+use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata, validate_key};
+use super::restriction::{Restriction, Validity};
 
 /// Bytes of a file.
 const BYTES_MAX: u64 = 512 << 20;
@@ -14,15 +15,16 @@ const BYTES_MAX: u64 = 512 << 20;
 /// Digits that a spreadsheet keeps of a number.
 const SIGNIFICANT_DIGITS: usize = 15;
 
-/// Headings that a file may have, in any case and order.
+/// Headings of the columns that are imported, in any case and order.
 const HEADINGS: [&str; 8] =
     ["key", "client", "name", "user", "tier", "roles", "scopes", "expires_seconds"];
 
 /// Reads the keys of a CSV file. Spreadsheets may use `;` or tabs as the delimiter, and add a BOM.
+/// `now` is the Unix time.
 ///
 /// # Errors
 /// Everything that is wrong, by line; never with a key.
-pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile, Report> {
+pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Result<KeyFile, Report> {
     let source = file.display().to_string();
     let text = read_text(file).map_err(|reason| Issue::with_file(&source, reason))?;
     let (delimiter, start) = detect_delimiter(&text);
@@ -41,7 +43,9 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile,
     if let Some(report) = issues.into_report() {
         return Err(report);
     }
-    let (mut keys, mut issues) = (Vec::new(), Issues::default());
+    let (mut imported, mut issues) = (KeyFile::default(), Issues::default());
+    let others = other_columns(&headings);
+    imported.notes.extend(others.iter().map(|column| format!("line {top}: {}", column.note())));
     for record in lines.records() {
         let record = record.map_err(|error| Issue::with_file(&source, error.to_string()))?;
         // Below a table, spreadsheets save rows that were used once.
@@ -49,20 +53,85 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile,
             continue;
         }
         let line = record.position().map_or(0, |at| counter.line(start as u64 + at.byte()));
-        let read = parse_row(&headings, &record);
-        match read.and_then(|key| validate_key(&key, allow_placeholders).map(|()| key)) {
-            Ok(key) => keys.push(KeyEntry { line, ..key }),
-            Err(reason) => {
-                issues.push_with(|| Issue::with_file(&source, format!("line {line}: {reason}")));
-            }
+        let added = parse_row(&headings, &record).and_then(|key| {
+            let key = restrict(KeyEntry { line, ..key }, &others, &record, now, &mut imported)?;
+            key.into_iter().try_for_each(|key| {
+                validate_key(&key, allow_placeholders).map(|()| imported.keys.push(key))
+            })
+        });
+        if let Err(reason) = added {
+            issues.push_with(|| Issue::with_file(&source, format!("line {line}: {reason}")));
         }
-        if keys.len() > KEYS_MAX {
+        if imported.keys.len() > KEYS_MAX {
             break;
         }
     }
-    validate_all(&source, &keys, &mut issues);
-    let notes = mangled_keys_note(&keys).into_iter().collect();
-    issues.into_report().map_or(Ok(KeyFile { keys, notes }), Err)
+    imported.notes.extend(mangled_keys_note(&imported.keys));
+    imported.finish(&source, issues)
+}
+
+/// A column that is none of [`HEADINGS`].
+struct OtherColumn<'a> {
+    index: usize,
+    heading: &'a str,
+    restriction: Option<Restriction>,
+}
+
+impl OtherColumn<'_> {
+    fn note(&self) -> String {
+        let effect = match self.restriction {
+            Some(Restriction::Expiry) => "sets the keys' expiry".to_owned(),
+            Some(_) => "is read only to skip inactive keys".to_owned(),
+            None => match did_you_mean(self.heading, HEADINGS) {
+                Some(help) => format!("is ignored; {help}"),
+                None => "is ignored".to_owned(),
+            },
+        };
+        match self.heading {
+            "" => format!("column {} has no heading and {effect}", self.index + 1),
+            heading => format!("the column `{}` {effect}", excerpt(heading)),
+        }
+    }
+}
+
+fn other_columns(headings: &[String]) -> Vec<OtherColumn<'_>> {
+    let all = headings.iter().map(String::as_str).enumerate();
+    all.filter(|(_, heading)| !HEADINGS.contains(heading))
+        .map(|(index, heading)| OtherColumn {
+            index,
+            heading,
+            restriction: Restriction::of(heading),
+        })
+        .collect()
+}
+
+/// Applies a row's other columns to its key; `None` if they make it inactive.
+fn restrict(
+    mut key: KeyEntry,
+    others: &[OtherColumn<'_>],
+    record: &csv::StringRecord,
+    now: u64,
+    imported: &mut KeyFile,
+) -> Result<Option<KeyEntry>, String> {
+    let mut inactive = None;
+    for OtherColumn { index, heading, restriction } in others {
+        let (value, heading) = (record.get(*index).unwrap_or_default(), excerpt(heading));
+        if value.contains(['\n', '\r']) {
+            let note =
+                format!("`{heading}` spans several lines; an unclosed quote would hide rows");
+            imported.notes.push(key.note(&note));
+        }
+        match restriction.map_or(Ok(Validity::Active), |it| it.validity(value, now)) {
+            Ok(Validity::Active) => {}
+            Ok(Validity::ActiveFor(seconds)) => key.expire_within(seconds),
+            Ok(Validity::Blocked) => inactive = Some(format!("`{heading}` marks it as not active")),
+            Ok(Validity::Expired) => inactive = Some(format!("`{heading}` says it has expired")),
+            Err(reason) => return Err(key.metadata.with_client(&format!("`{heading}` {reason}"))),
+        }
+    }
+    let Some(reason) = inactive else { return Ok(Some(key)) };
+    imported.skip(key, &reason);
+    Ok(None)
 }
 
 /// Reads a file or pipe. A BOM may declare UTF-16, which some spreadsheets write.
@@ -119,21 +188,18 @@ fn headings(line: &csv::StringRecord) -> Vec<String> {
     headings
 }
 
-/// Errors in the headings, without quoting them: if the header row is missing, they are keys.
+/// Errors in the headings, without quoting unknown ones: if the header row is missing, they are keys.
 fn validate_headings(headings: &[String]) -> Vec<String> {
     let mut errors = Vec::new();
     for (index, heading) in headings.iter().enumerate() {
-        let column = index + 1;
-        if !HEADINGS.contains(&heading.as_str()) {
-            let valid = HEADINGS.join(", ");
-            errors.push(format!("value {column} is no heading; there are {valid}"));
-        } else if headings[..index].contains(heading) {
-            errors.push(format!("value {column} is a heading that is there before"));
+        if HEADINGS.contains(&heading.as_str()) && headings[..index].contains(heading) {
+            errors.push(format!("value {} repeats the heading `{heading}`", index + 1));
         }
     }
     for required in ["key", "client"] {
         if !headings.iter().any(|heading| heading == required) {
-            errors.push(format!("a heading `{required}` is missing"));
+            let valid = HEADINGS.join(", ");
+            errors.push(format!("a heading `{required}` is missing; the headings are {valid}"));
         }
     }
     errors
@@ -149,6 +215,7 @@ fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry
         let words =
             || value.split(between).filter(|word| !word.is_empty()).map(str::to_owned).collect();
         match heading.as_str() {
+            other if !HEADINGS.contains(&other) => {}
             // Do not quote the value: it may hold other lines and their keys.
             _ if value.contains(['\n', '\r']) => {
                 error = Some(format!("`{heading}` has a line break: is a quote not closed?"));

@@ -4,11 +4,14 @@ use std::fs;
 
 use super::*;
 
+/// 2023-11-14T22:13:20Z.
+const NOW: u64 = 1_700_000_000;
+
 fn read(text: &[u8]) -> Result<KeyFile, String> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("keys.csv");
     fs::write(&path, text).unwrap();
-    csv_keys(&path, false).map_err(|report| report.to_string())
+    csv_keys(&path, false, NOW).map_err(|report| report.to_string())
 }
 
 /// The keys of a text with their clients.
@@ -43,7 +46,7 @@ fn every_spreadsheet_export_format_is_read() {
             "key\tclient\ttier\tscopes\texpires_seconds\r\nsecret-1\tacme, inc\tpro\ta b\t86400\r\n",
         ),
     ] {
-        let KeyFile { keys, notes } = read(&text).unwrap();
+        let KeyFile { keys, notes, .. } = read(&text).unwrap();
         assert_eq!((keys.len(), notes.len()), (1, 0), "{text:?}");
         assert_eq!((keys[0].key.as_str(), &keys[0].metadata), ("secret-1", &expected), "{text:?}");
     }
@@ -59,7 +62,7 @@ fn pipe_is_read_like_a_file() {
         let path = path.clone();
         move || fs::write(path, "key,client\nsecret-1,a\n")
     });
-    assert_eq!(csv_keys(&path, false).unwrap().keys.len(), 1);
+    assert_eq!(csv_keys(&path, false, NOW).unwrap().keys.len(), 1);
     writer.join().unwrap().unwrap();
 }
 
@@ -104,8 +107,8 @@ fn mangled_numbers_are_reported() {
 #[test]
 fn errors_give_line_without_key() {
     for (text, expected) in [
-        ("key,klient\nsecret-1,a\n", "value 2 is no heading"),
-        ("secret-1,a\nsecret-2,b\n", "value 1 is no heading"),
+        ("key,klient\nsecret-1,a\n", "a heading `client` is missing"),
+        ("secret-1,a\nsecret-2,b\n", "a heading `key` is missing"),
         ("key,client\nsecret-1,a\nsecret-1,b\n", "`a` and `b` have the same key"),
         ("client\na\n", "a heading `key` is missing"),
         ("key,client\nsecret-1,a\nsecret-2,\n", "line 3: has no `client`"),
@@ -171,7 +174,7 @@ fn blank_lines_count_in_errors_too() {
             ("||key,client||secret-1,a|||secret-2,|", "line 8: has no `client`"),
             ("key,client|\"secret-1\",\"a|b\"||secret-2|", "line 5: has another number"),
             ("|key;client|||secret-1;a|secret-1;b|", "line 6: `a` and `b`"),
-            ("||key;klient|secret-1;a|", "line 3: value 2 is no heading"),
+            ("||key;klient|secret-1;a|", "line 3: a heading `client` is missing"),
             ("||client|a|", "line 3: a heading `key` is missing"),
             ("|sep=;||key;client|$KEY;a|", "line 5: `key`"),
         ] {
@@ -180,4 +183,38 @@ fn blank_lines_count_in_errors_too() {
             assert!(report.contains(expected), "{text:?}: {report}");
         }
     }
+}
+
+#[test]
+fn extra_columns_are_notes() {
+    let text = ",key,client,teir,Notes\n0,secret-1,a,gold,1E+3\n1,secret-2,b,,\"two\nlines\"\n";
+    let KeyFile { keys, notes, .. } = read(text.as_bytes()).unwrap();
+    assert_eq!(keys.len(), 2);
+    let expected =
+        ["column 1 has no heading", "did you mean `tier`?", "`notes` is", "line 3: `notes`"];
+    assert_eq!(notes.len(), expected.len(), "{notes:?}");
+    for (note, expected) in notes.iter().zip(expected) {
+        assert!(note.contains(expected), "{note}");
+    }
+}
+
+#[test]
+fn inactive_rows_are_named_and_skipped() {
+    let text = "key,client,status,expires_at
+secret-1,a,active,1700000060
+secret-2,b,revoked,
+secret-3,c,active,2020-01-01
+secret-2,b,active,
+secret-1,a,,
+";
+    let KeyFile { keys, notes, .. } = read(text.as_bytes()).unwrap();
+    let [key] = &keys[..] else { panic!("{keys:?}") };
+    assert_eq!((&*key.key, key.metadata.expires_seconds), ("secret-1", 60));
+    for line in 3..=6 {
+        let start = format!("line {line}: skipped");
+        assert!(notes.iter().any(|note| note.starts_with(&start)), "{notes:?}");
+    }
+    assert!(!notes.concat().contains("secret-"));
+    let report = read(b"key,client,expires_at\nsecret-1,a,1700000060000\n").unwrap_err();
+    assert!(report.contains("line 2: `expires_at` looks like a Unix time in milli"), "{report}");
 }

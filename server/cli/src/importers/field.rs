@@ -21,6 +21,41 @@ impl<'a> Field<'a> {
         self.0.is_some()
     }
 
+    /// Whether it is absent, or has no items or characters.
+    pub(super) fn is_empty(self) -> bool {
+        match self.0 {
+            None | Some(Value::Null) => true,
+            Some(Value::String(text)) => text.is_empty(),
+            Some(Value::Array(items)) => items.is_empty(),
+            Some(Value::Object(fields)) => fields.is_empty(),
+            Some(_) => false,
+        }
+    }
+
+    /// A string, a number or a boolean as text; empty for anything else.
+    pub(super) fn scalar(self) -> String {
+        match self.0 {
+            Some(Value::String(text)) => text.clone(),
+            Some(value @ (Value::Number(_) | Value::Bool(_))) => value.to_string(),
+            _ => String::new(),
+        }
+    }
+
+    /// The names by which it refers to another entity: itself, or its fields that identify one.
+    pub(super) fn references(self) -> Vec<&'a str> {
+        let fields = ["name", "username", "id", "custom_id"].map(|name| self.get(name));
+        [self].into_iter().chain(fields).filter_map(Self::text).collect()
+    }
+
+    /// The names of the fields that are not `known` in either spelling, except null ones and empty
+    /// lists.
+    pub(super) fn others(self, known: &[&str]) -> Vec<&'a str> {
+        let is_known = |name: &str| known.iter().any(|it| *it == name || camel_case(it) == name);
+        let is_set = |it: &Self| !it.is_empty() || it.0.is_some_and(Value::is_object);
+        let others = self.entries().filter(|(name, value)| !is_known(name) && is_set(value));
+        others.map(|(name, _)| name).collect()
+    }
+
     pub(super) fn text(self) -> Option<&'a str> {
         self.0?.as_str()
     }
@@ -56,6 +91,11 @@ impl<'a> Field<'a> {
         let seconds: f64 = self.text()?.strip_suffix('s')?.parse().ok()?;
         (0.0..1e12).contains(&seconds).then_some(seconds.ceil() as u64)
     }
+}
+
+/// A note for each field of `source` that is not `known`.
+pub(super) fn skipped_fields(source: Field<'_>, known: &[&str]) -> impl Iterator<Item = String> {
+    source.others(known).into_iter().map(|name| format!("`{name}` was skipped"))
 }
 
 fn camel_case(name: &str) -> String {

@@ -1,8 +1,9 @@
 //! Envoy's `JwtProvider`.
 
 use serde_json::{Map, Value, json};
+use tollgate_config::LEEWAY_MAX;
 
-use super::Field;
+use super::{Field, skipped_fields};
 
 /// Fields with no equivalent, and what to do instead.
 const UNSUPPORTED: [(&str, &str); 6] = [
@@ -12,6 +13,22 @@ const UNSUPPORTED: [(&str, &str); 6] = [
     ("failed_status_in_metadata", "the metadata's `reason` says why a request was denied"),
     ("subjects", "write a policy: `allow: claims.sub == …`"),
     ("normalize_payload_in_metadata", "scopes are read as a list already"),
+];
+
+/// Fields that are translated.
+const TRANSLATED: [&str; 12] = [
+    "issuer",
+    "audiences",
+    "require_expiration",
+    "max_lifetime",
+    "clock_skew_seconds",
+    "claim_to_headers",
+    "forward",
+    "remote_jwks",
+    "local_jwks",
+    "from_headers",
+    "from_params",
+    "from_cookies",
 ];
 
 /// Turns a provider's name into a valid one.
@@ -48,18 +65,13 @@ pub(super) fn translate(
         note("tokens without `exp` counted for Envoy; here they do not");
     }
     let lifetime = provider.get("max_lifetime").seconds().unwrap_or(0);
-    let leeway = provider.get("clock_skew_seconds").number().unwrap_or(60).min(600);
-    for claim in provider.get("claim_to_headers").list() {
-        let parts = (claim.get("header_name").text(), claim.get("claim_name").text());
-        if let (Some(header), Some(claim)) = parts {
-            headers.insert(header.to_ascii_lowercase(), format!("claims.{claim}").into());
-        }
+    let skew = provider.get("clock_skew_seconds").number().unwrap_or(60);
+    let leeway = skew.min(LEEWAY_MAX.as_secs());
+    if leeway < skew {
+        note(&format!("`clock_skew_seconds` was lowered from {skew} to {leeway}, the maximum"));
     }
-    for (field, instead) in UNSUPPORTED {
-        if provider.get(field).is_present() {
-            note(&format!("`{field}` was not taken over: {instead}"));
-        }
-    }
+    claim_headers(provider, headers, &mut note);
+    note_skipped(provider, &mut note);
     let mut jwt = json!({
         "issuer": issuer,
         "audiences": audiences,
@@ -76,12 +88,60 @@ pub(super) fn translate(
     json!({"jwt": jwt})
 }
 
+fn claim_headers(
+    provider: &Field<'_>,
+    headers: &mut Map<String, Value>,
+    note: &mut dyn FnMut(&str),
+) {
+    for claim in provider.get("claim_to_headers").list() {
+        let parts = (claim.get("header_name").text(), claim.get("claim_name").text());
+        let (Some(header), Some(claim)) = parts else {
+            note(
+                "an entry of `claim_to_headers` was skipped: it needs `header_name` and `claim_name`",
+            );
+            continue;
+        };
+        let source = Value::from(format!("claims.{claim}"));
+        let replaced = headers.insert(header.to_ascii_lowercase(), source.clone());
+        if let Some(replaced) = replaced.filter(|replaced| *replaced != source) {
+            note(&format!("the header `{header}` gets {source} for all providers, not {replaced}"));
+        }
+    }
+}
+
+fn note_skipped(provider: &Field<'_>, note: &mut dyn FnMut(&str)) {
+    for (field, instead) in UNSUPPORTED {
+        if provider.get(field).is_present() {
+            note(&format!("`{field}` was not taken over: {instead}"));
+        }
+    }
+    let known: Vec<_> = TRANSLATED.into_iter().chain(UNSUPPORTED.map(|(field, _)| field)).collect();
+    let remote = provider.get("remote_jwks");
+    for (source, known) in [
+        (*provider, &known[..]),
+        (remote, &["http_uri", "cache_duration"]),
+        (remote.get("http_uri"), &["uri"]),
+        (provider.get("local_jwks"), &["filename", "inline_string"]),
+    ] {
+        skipped_fields(source, known).for_each(|text| note(&text));
+    }
+    for (name, duration) in [("max_lifetime", *provider), ("cache_duration", remote)] {
+        if duration.get(name).is_present() && duration.get(name).seconds().is_none() {
+            note(&format!("`{name}` was skipped: write it in seconds, such as `300s`"));
+        }
+    }
+}
+
 fn keys(provider: &Field<'_>, note: &mut dyn FnMut(&str)) -> Value {
     let (remote, local) = (provider.get("remote_jwks"), provider.get("local_jwks"));
     if let Some(url) = remote.get("http_uri").get("uri").text() {
         let mut keys = json!({"url": url});
         if let Some(seconds) = remote.get("cache_duration").seconds() {
-            keys["refresh"] = format!("{}s", seconds.clamp(10, 86_400)).into();
+            let refresh = seconds.clamp(10, 86_400);
+            if refresh != seconds {
+                note(&format!("`cache_duration` was changed from {seconds}s to {refresh}s"));
+            }
+            keys["refresh"] = format!("{refresh}s").into();
         }
         if url.starts_with("http://") {
             keys["insecure_http"] = true.into();

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Field, jwt_provider};
+use super::{Field, jwt_provider, skipped_fields};
 
 /// Lets everybody pass. Only a route can require it, not a list of requirements.
 const PUBLIC: &str = "none";
@@ -28,6 +28,8 @@ pub(super) fn translate(
     let mut routes = Vec::new();
     for (index, rule) in filter.get("rules").list().enumerate() {
         let id = format!("rule-{}", index + 1);
+        let skipped = skipped_fields(rule, &["match", "requires", "requirement_name"]);
+        requirements.notes.extend(skipped.map(|note| format!("{id}: {note}")));
         let Some(matches) = matches(&id, &rule.get("match"), requirements.notes) else { continue };
         let require = match rule.get("requirement_name").text().map(jwt_provider::sanitize_name) {
             Some(name) if public.contains(&name) => PUBLIC.to_owned(),
@@ -70,17 +72,24 @@ fn matches(id: &str, source: &Field<'_>, notes: &mut Vec<String>) -> Option<Valu
         }
         format!("{}/*", prefix.trim_end_matches('/'))
     } else {
-        note("left out: only `path` and `prefix` can be taken over".to_owned());
+        let effect = "another route decides its requests, and may let them pass without a token";
+        note(format!("left out, because only `path` and `prefix` can be converted: {effect}"));
         return None;
     };
+    let known = ["path", "prefix", "path_separated_prefix", "headers"];
+    skipped_fields(*source, &known).for_each(|text| note(format!("in its match, {text}")));
     let mut matches = json!({"path": path});
     for header in source.get("headers").list() {
         let exact = header.get("string_match").get("exact").text();
-        match (header.get("name").text(), exact.or(header.get("exact_match").text())) {
+        let is_plain = !header.get("invert_match").is_true()
+            && !header.get("string_match").get("ignore_case").is_true();
+        let exact = exact.or(header.get("exact_match").text()).filter(|_| is_plain);
+        match (header.get("name").text(), exact) {
             (Some(":method"), Some(method)) => matches["methods"] = json!([method]),
             (Some(":authority" | "host"), Some(host)) => matches["hosts"] = json!([host]),
             (name, _) => {
-                note(format!("its match of the header {} was not taken over", name.unwrap_or("?")));
+                let name = name.unwrap_or("?");
+                note(format!("its match of the header {name} was skipped, so it matches more"));
             }
         }
     }
@@ -108,6 +117,9 @@ impl Requirements<'_> {
         let lists = [("any", source.get("requires_any")), ("all", source.get("requires_all"))];
         let Some((how, list)) = lists.into_iter().find(|(_, list)| list.is_present()) else {
             // Nothing, or only that it may be missing.
+            let effect = "so tokens are ignored and every request passes";
+            let skipped = skipped_fields(*source, &[]);
+            self.notes.extend(skipped.map(|note| format!("{name}: {note}, {effect}")));
             return PUBLIC.to_owned();
         };
         let (mut each, mut may_be_missing) = (Vec::new(), false);

@@ -1,21 +1,61 @@
 //! API keys issued by other software.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use tollgate_api::keys::{validate_count, validate_field, validate_key_text};
 use tollgate_api::placeholder::Placeholder;
-use tollgate_config::{Issue, Issues, excerpt};
+use tollgate_config::{Issue, Issues, Report, excerpt};
 
 /// Keys of one file.
 pub(super) const KEYS_MAX: usize = 1_000_000;
 
 /// The keys of a file.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct KeyFile {
     pub(crate) keys: Vec<KeyEntry>,
     /// What was not imported.
     pub(crate) notes: Vec<String>,
+    /// The texts of blocked and expired keys.
+    inactive: BTreeSet<String>,
+}
+
+impl KeyFile {
+    /// Notes that a key is not imported, because it did not work in the other system.
+    pub(super) fn skip(&mut self, key: KeyEntry, reason: &str) {
+        self.notes.push(key.note(&format!("skipped: {reason}")));
+        self.inactive.insert(key.key);
+    }
+
+    /// Whether the file has any key, active or not.
+    pub(super) fn has_keys(&self) -> bool {
+        !self.keys.is_empty() || !self.inactive.is_empty()
+    }
+
+    /// Removes the keys that the file has a second time, and returns the file unless it is invalid.
+    pub(super) fn finish(mut self, source: &str, mut issues: Issues) -> Result<Self, Report> {
+        validate_all(source, &self.keys, &mut issues);
+        let mut first_lines = BTreeMap::new();
+        let inactive = std::mem::take(&mut self.inactive);
+        self.keys.retain(|key| {
+            let reason = match first_lines.get(&key.key) {
+                _ if inactive.contains(&key.key) => "another entry blocks the same key".to_owned(),
+                Some(line) => format!("it repeats the key of line {line}"),
+                None => return first_lines.insert(key.key.clone(), key.line).is_none(),
+            };
+            self.notes.push(key.note(&format!("skipped: {reason}")));
+            false
+        });
+        issues.into_report().map_or(Ok(self), Err)
+    }
+}
+
+/// Without the texts of keys.
+impl std::fmt::Debug for KeyFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { keys, notes, .. } = self;
+        f.debug_struct("KeyFile").field("keys", keys).field("notes", notes).finish_non_exhaustive()
+    }
 }
 
 /// One key of a file.
@@ -26,6 +66,19 @@ pub(crate) struct KeyEntry {
     pub(crate) key: String,
     /// Its metadata.
     pub(crate) metadata: KeyMetadata,
+}
+
+impl KeyEntry {
+    /// A note about this key, with its line and client.
+    pub(super) fn note(&self, text: &str) -> String {
+        format!("line {}: {}", self.line, self.metadata.with_client(text))
+    }
+
+    /// Lets the key expire after so many seconds, unless it expires sooner.
+    pub(super) fn expire_within(&mut self, seconds: u64) {
+        let own = &mut self.metadata.expires_seconds;
+        *own = if *own == 0 { seconds } else { seconds.min(*own) };
+    }
 }
 
 /// Without its text.
@@ -58,7 +111,7 @@ impl KeyMetadata {
 }
 
 /// Checks the number of keys, and that no two clients share one.
-pub(super) fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
+fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
     let mut clients = BTreeMap::new();
     for KeyEntry { key, metadata, line } in keys {
         let first = *clients.entry(key).or_insert(&metadata.client);

@@ -5,6 +5,9 @@ use std::fs;
 use super::super::{csv_keys, kong_keys};
 use super::*;
 
+/// 2023-11-14T22:13:20Z.
+const NOW: u64 = 1_700_000_000;
+
 fn file(name: &str, text: &[u8]) -> (tempfile::TempDir, std::path::PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(name);
@@ -30,7 +33,7 @@ acls: [{consumer: beta, group: readers}]
 #[test]
 fn kong_consumers_import_keys_and_groups() {
     let (_dir, path) = file("kong.yaml", KONG.as_bytes());
-    let KeyFile { keys, notes } = kong_keys(&path, false).unwrap();
+    let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
     let found: Vec<_> = keys
         .iter()
         .map(|key| (key.key.as_str(), key.metadata.client.as_str(), &*key.metadata.roles[0]))
@@ -49,7 +52,9 @@ fn kong_consumers_import_keys_and_groups() {
     );
     assert!(!notes.contains("secret-"));
     let (_dir, path) = file("kong.yaml", b"consumers: [{username: a}]");
-    assert!(kong_keys(&path, false).unwrap_err().to_string().contains("there is no key in it"));
+    assert!(
+        kong_keys(&path, false, NOW).unwrap_err().to_string().contains("there is no key in it")
+    );
 }
 
 /// A hexadecimal key may look like a number that is larger than any.
@@ -57,7 +62,7 @@ fn kong_consumers_import_keys_and_groups() {
 fn non_finite_number_key_stays_text() {
     let text = "consumers: [{username: a, keyauth_credentials: [{key: 12345678e9012345}]}]";
     let (_dir, path) = file("kong.yaml", text.as_bytes());
-    assert_eq!(kong_keys(&path, false).unwrap().keys[0].key, "12345678e9012345");
+    assert_eq!(kong_keys(&path, false, NOW).unwrap().keys[0].key, "12345678e9012345");
 }
 
 /// YAML reads unquoted digits as a number. That fails the whole import.
@@ -70,7 +75,7 @@ fn non_string_field_reports_its_line() {
     ] {
         let text = KONG.replace("- username: beta\n", &format!("- {consumer}\n"));
         let (_dir, path) = file("kong.yaml", text.as_bytes());
-        let report = kong_keys(&path, false).unwrap_err().to_string();
+        let report = kong_keys(&path, false, NOW).unwrap_err().to_string();
         assert!(report.contains("kong.yaml:9:") && report.contains(expected), "{report}");
         assert!(!report.contains("234567"), "{report}");
     }
@@ -84,10 +89,106 @@ consumers:
 jwt_secrets: [{consumer: a, key: b}]
 ";
     let (_dir, path) = file("kong.yaml", text.as_bytes());
-    let notes = kong_keys(&path, false).unwrap().notes;
-    let expected =
-        ["groups", "jwt_secrets"].map(|of| format!("`{of}` of consumers were not taken over"));
+    let notes = kong_keys(&path, false, NOW).unwrap().notes;
+    let expected = [
+        "line 3: the consumer field `groups` was skipped",
+        "line 4: the section `jwt_secrets` was skipped",
+    ];
     assert_eq!(notes, expected);
+}
+
+#[test]
+fn blocked_consumer_is_never_imported() {
+    let stop = "name: request-termination";
+    for (in_consumer, at_top, is_blocked) in [
+        (format!("plugins: [{{{stop}}}]"), String::new(), true),
+        (String::new(), format!("plugins: [{{{stop}, consumer: b}}]"), true),
+        (String::new(), format!("plugins: [{{{stop}, consumer: {{id: id-b}}}}]"), true),
+        (
+            String::new(),
+            format!("services: [{{routes: [{{plugins: [{{{stop}, consumer: b}}]}}]}}]"),
+            true,
+        ),
+        (
+            "groups: [{name: g}]".into(),
+            format!("consumer_groups: [{{name: g, plugins: [{{{stop}}}]}}]"),
+            true,
+        ),
+        (
+            "acls: [{group: bad}]".into(),
+            "plugins: [{name: acl, config: {deny: [bad]}}]".into(),
+            true,
+        ),
+        ("enabled: false".into(), String::new(), true),
+        ("status: 3".into(), String::new(), true),
+        ("status: 0".into(), String::new(), false),
+        (format!("plugins: [{{{stop}, enabled: false}}]"), String::new(), false),
+        (format!("plugins: [{{{stop}, config: {{trigger: debug}}}}]"), String::new(), false),
+        (String::new(), format!("routes: [{{plugins: [{{{stop}}}]}}]"), false),
+        (
+            "acls: [{group: bad}]".into(),
+            "plugins: [{name: acl, route: r, config: {deny: [bad]}}]".into(),
+            false,
+        ),
+    ] {
+        let text = format!(
+            "consumers:
+- {{username: a, keyauth_credentials: [{{key: secret-1}}]}}
+- {{username: b, id: id-b, keyauth_credentials: [{{key: secret-2}}], {in_consumer}}}
+{at_top}"
+        );
+        let (_dir, path) = file("kong.yaml", text.as_bytes());
+        let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
+        assert_eq!(keys.len(), if is_blocked { 1 } else { 2 }, "{text}");
+        assert_eq!(keys[0].metadata.client, "a");
+        let is_named = |note: &String| note.starts_with("line 3: skipped") && note.contains("`b`");
+        assert_eq!(notes.iter().any(is_named), is_blocked, "{notes:?}");
+        assert_eq!(
+            notes.concat().contains("request-termination"),
+            text.contains(stop),
+            "{notes:?}"
+        );
+    }
+}
+
+#[test]
+fn ttl_keeps_the_time_of_expiry() {
+    let read = |fields: &str| {
+        let text = format!(
+            "consumers: [{{username: a, keyauth_credentials: [{{key: secret-1, {fields}}}]}}]"
+        );
+        let (_dir, path) = file("kong.yaml", text.as_bytes());
+        let found = kong_keys(&path, false, NOW).map_err(|report| report.to_string())?;
+        Ok::<_, String>(found.keys.first().map(|key| key.metadata.expires_seconds))
+    };
+    for (fields, expected) in [
+        ("ttl: 0", Some(0)),
+        ("ttl: 100, created_at: 1699999960", Some(60)),
+        ("ttl: 100, created_at: 1600000000", None),
+        ("ttl: 1700000060", Some(60)),
+        ("ttl: 1600000000", None),
+        ("ttl: -5", None),
+    ] {
+        assert_eq!(read(fields), Ok(expected), "{fields}");
+    }
+    assert!(read("ttl: 1700000060000").unwrap_err().contains("milliseconds"));
+    assert!(read("ttl: 1h").unwrap_err().contains("not a whole number"));
+}
+
+#[test]
+fn top_level_entities_find_their_consumer() {
+    let text = "
+consumers: [{username: a, id: id-a}, {username: idle}]
+keyauth_credentials: [{key: secret-1, consumer: {username: a}, tags: [old]}]
+acls: [{group: admin, consumer: {id: id-a}}, {group: 7, consumer: a}, {group: x, consumer: gone}]
+plugins: [{name: rate-limiting, consumer: a}]
+";
+    let (_dir, path) = file("kong.yaml", text.as_bytes());
+    let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
+    assert_eq!(keys[0].metadata.roles, ["admin", "7"]);
+    for part in ["`gone`", "line 5: the plugin `rate-limiting` of `a`", "`idle`", "`tags`"] {
+        assert!(notes.concat().contains(part), "{part}: {notes:#?}");
+    }
 }
 
 /// Supabase's file, decK's, and a spreadsheet that nobody has filled in.
@@ -106,22 +207,22 @@ fn a_placeholder_never_becomes_a_key() {
         ("'$a8f3kd93jd83kd'", "has a placeholder"),
     ] {
         let (_dir, path) = file("kong.yaml", kong(key).as_bytes());
-        let report = kong_keys(&path, false).unwrap_err().to_string();
+        let report = kong_keys(&path, false, NOW).unwrap_err().to_string();
         assert!(report.contains("kong.yaml:4:") && report.contains(excerpt), "{report}");
         assert!(!report.contains("a8f3"), "it may be a secret: {report}");
-        let literal = kong_keys(&path, true).map(|found| found.keys.len());
+        let literal = kong_keys(&path, true, NOW).map(|found| found.keys.len());
         assert!(literal == Ok(1) || key.contains(' '), "{key}: {literal:?}");
 
         let key = key.trim_matches('\'').replace('"', "\"\"");
         let lines = format!("client,key\nb,k-0123456789\na,\"{key}\"\n");
         let (_dir, path) = file("keys.csv", lines.as_bytes());
-        let report = csv_keys(&path, false).unwrap_err().to_string();
+        let report = csv_keys(&path, false, NOW).unwrap_err().to_string();
         assert!(report.contains("line 3: `key`") && report.contains(excerpt), "{report}");
     }
     for line in ["$CLIENT,k-0123456789,", "a,k-0123456789,${TIER}"] {
         let (_dir, path) = file("keys.csv", format!("client,key,tier\n{line}\n").as_bytes());
-        let report = csv_keys(&path, false).unwrap_err().to_string();
+        let report = csv_keys(&path, false, NOW).unwrap_err().to_string();
         assert!(report.contains("line 2: `") && report.contains('$'), "{report}");
-        assert_eq!(csv_keys(&path, true).unwrap().keys.len(), 1);
+        assert_eq!(csv_keys(&path, true, NOW).unwrap().keys.len(), 1);
     }
 }

@@ -1,164 +1,306 @@
 //! API keys of Kong's declarative configuration.
+//!
+//! An entity is either nested in its owner, or stands at the top level and refers to the owner.
 
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
-use tollgate_config::{Document, Issue, Issues, KeyPath, Report, read_document};
+use tollgate_config::{Document, Issue, Issues, KeyPath, Report, excerpt, read_document};
 
 use super::Field;
-use super::keys::{KeyEntry, KeyFile, KeyMetadata, validate_all, validate_key};
+use super::keys::{KeyEntry, KeyFile, KeyMetadata, validate_key};
+use super::kong_plugins::{Plugin, Scope, plugins};
+use super::restriction::{Restriction, UNIX_SECONDS_MIN, Validity, unix_seconds};
 
-/// Consumer fields that are not imported, noted once per file.
-const UNSUPPORTED: [&str; 6] = [
-    "groups",
-    "basicauth_credentials",
-    "hmacauth_credentials",
-    "jwt_secrets",
-    "mtls_auth_credentials",
-    "oauth2_credentials",
+/// The fields that are imported, reported one by one, or only Kong's bookkeeping.
+const FILE_FIELDS: [&str; 8] = [
+    "_format_version",
+    "_transform",
+    "_comment",
+    "_info",
+    "consumers",
+    "keyauth_credentials",
+    "acls",
+    "plugins",
 ];
+const CONSUMER_FIELDS: [&str; 8] = [
+    "id",
+    "created_at",
+    "updated_at",
+    "username",
+    "custom_id",
+    "keyauth_credentials",
+    "acls",
+    "plugins",
+];
+const KEY_FIELDS: [&str; 6] = ["id", "created_at", "updated_at", "consumer", "key", "ttl"];
 
-/// The keys of Kong's consumers. Their ACL groups are roles here.
+/// The keys of Kong's consumers. Their ACL groups are roles here. `now` is the Unix time.
 ///
 /// # Errors
 /// The file is unreadable, has no keys or has an invalid one. Errors never include a key.
-pub(crate) fn kong_keys(file: &Path, allow_placeholders: bool) -> Result<KeyFile, Report> {
+pub(crate) fn kong_keys(
+    file: &Path,
+    allow_placeholders: bool,
+    now: u64,
+) -> Result<KeyFile, Report> {
     let document = read_document(file)?;
     let tree = document.root.to_json();
     let root = Field::new(&tree);
-    let issues = Issues::default();
-    let mut imported = KeyFile::default();
     let mut reader = KongReader {
         document: &document,
-        takes_placeholders: allow_placeholders,
-        issues,
-        imported: &mut imported,
+        allow_placeholders,
+        now,
+        consumers: Vec::new(),
+        by_name: HashMap::new(),
+        skipped: BTreeMap::new(),
+        issues: Issues::default(),
+        imported: KeyFile::default(),
     };
-    let consumers = KeyPath::Root.key("consumers");
-    for (index, consumer) in root.get("consumers").list().enumerate() {
-        let metadata = consumer_metadata(&consumer, &root);
-        let key_path = consumers.index(index);
-        let keys = key_path.key("keyauth_credentials");
-        for (index, key) in consumer.get("keyauth_credentials").list().enumerate() {
-            reader.add(&keys.index(index), &key, &metadata);
-        }
-        for plugin in consumer.get("plugins").list() {
-            reader.note_plugin(&plugin, &metadata.client);
-        }
-    }
-    // Kong also accepts them at the top level.
-    let keys = KeyPath::Root.key("keyauth_credentials");
-    for (index, key) in root.get("keyauth_credentials").list().enumerate() {
-        let owner = key.get("consumer");
-        let named = ["username", "id"].into_iter().find_map(|field| owner.get(field).text());
-        let name = owner.text().or(named).unwrap_or_default();
-        let consumer = root.get("consumers").list().find(|one| has_name(one, name));
-        match consumer {
-            Some(consumer) => {
-                reader.add(&keys.index(index), &key, &consumer_metadata(&consumer, &root));
-            }
-            None => {
-                let note = format!("a key of `{name}`, who is no consumer, was left out");
-                reader.imported.notes.push(note);
-            }
-        }
-    }
-    let mut issues = reader.issues;
-    imported.notes.extend(unsupported_notes(&root));
-    let source = file.display().to_string();
-    if imported.keys.is_empty() && issues.as_slice().is_empty() {
-        let message = "there is no key in it: `consumers` with `keyauth_credentials`";
-        issues.push(Issue::with_file(&source, message));
-    }
-    validate_all(&source, &imported.keys, &mut issues);
-    issues.into_report().map_or(Ok(imported), Err)
+    reader.note_others("section", &KeyPath::Root, root, &FILE_FIELDS);
+    reader.each(&KeyPath::Root, root, "consumers", KongReader::add_consumer);
+    reader.each_owned(root, "acls", KongReader::add_acl);
+    plugins(&document, root).iter().for_each(|plugin| reader.apply(plugin));
+    reader.each_owned(root, "keyauth_credentials", KongReader::add_key);
+    reader.finish(&file.display().to_string())
 }
 
-fn unsupported_notes(root: &Field<'_>) -> Vec<String> {
-    let note = |field: &&str| {
-        let consumers = root.get("consumers").list();
-        let count = consumers.filter(|one| one.get(field).list().next().is_some()).count();
-        let top_level = root.get(field).list().count();
-        (count + top_level > 0).then(|| format!("`{field}` of consumers were not taken over"))
-    };
-    UNSUPPORTED.iter().filter_map(note).collect()
-}
-
-fn has_name(consumer: &Field<'_>, name: &str) -> bool {
-    ["username", "id"].iter().any(|field| consumer.get(field).text() == Some(name))
-}
-
-fn consumer_metadata(consumer: &Field<'_>, root: &Field<'_>) -> KeyMetadata {
-    let text = |field| consumer.get(field).text().unwrap_or_default().to_owned();
-    let (username, custom_id) = (text("username"), text("custom_id"));
-    let nested = consumer.get("acls").list().filter_map(|acl| acl.get("group").text());
-    let top_level = root
-        .get("acls")
-        .list()
-        .filter(|acl| acl.get("consumer").text().is_some_and(|name| has_name(consumer, name)));
-    let top_level = top_level.filter_map(|acl| acl.get("group").text());
-    let roles = nested.chain(top_level).map(str::to_owned).collect();
-    let (client, name) = match (username.as_str(), custom_id.as_str()) {
-        ("", _) => (custom_id, String::new()),
-        _ => (username, custom_id),
-    };
-    KeyMetadata { client, name, roles, ..KeyMetadata::default() }
+struct Consumer<'a> {
+    line: u32,
+    metadata: KeyMetadata,
+    /// The consumer groups that it is in.
+    groups: Vec<&'a str>,
+    /// Why Kong rejects its requests.
+    blocked: Option<String>,
+    has_keys: bool,
 }
 
 /// Collects the keys of a file.
 struct KongReader<'a> {
     document: &'a Document,
-    takes_placeholders: bool,
+    allow_placeholders: bool,
+    now: u64,
+    consumers: Vec<Consumer<'a>>,
+    /// The index of each consumer, by the names with which other entities refer to it.
+    by_name: HashMap<&'a str, usize>,
+    /// The first line and the count of each skipped field, by its description.
+    skipped: BTreeMap<String, (u32, usize)>,
     issues: Issues,
-    imported: &'a mut KeyFile,
+    imported: KeyFile,
 }
 
-impl KongReader<'_> {
-    fn add(&mut self, key_path: &KeyPath<'_>, key: &Field<'_>, metadata: &KeyMetadata) {
-        let client = &metadata.client;
-        let key_path = key_path.key("key");
-        let position = self.document.locate(&key_path);
-        let text = key.get("key");
-        if !text.is_present() {
-            let line = position.line;
-            let note = format!("line {line}: a key of `{client}` without a text was left out");
-            self.imported.notes.push(note);
-            return;
+impl<'a> KongReader<'a> {
+    /// Visits the items of the list `name` in `parent`.
+    fn each(
+        &mut self,
+        path: &KeyPath<'_>,
+        parent: Field<'a>,
+        name: &str,
+        mut visit: impl FnMut(&mut Self, &KeyPath<'_>, Field<'a>),
+    ) {
+        let (path, list) = (path.key(name), parent.get(name));
+        if !list.is_empty() && list.list().next().is_none() {
+            self.note(&path, &format!("`{name}` was skipped: it is not a list"));
         }
-        // A non-string may have been altered by parsing: `0123` and `1e10` are numbers.
-        let text =
-            text.text().ok_or_else(|| metadata.with_client("is no text: write it in quotes"));
-        let validated = text.and_then(|text| {
-            let key = KeyEntry {
-                line: position.line.into(),
-                key: text.to_owned(),
-                metadata: metadata.clone(),
-            };
-            validate_key(&key, self.takes_placeholders).map(|()| key)
-        });
-        let no_owner = "its consumer has no `username` that is a text: whose key is it?";
-        let validated = if client.is_empty() { Err(no_owner.to_owned()) } else { validated };
-        let mut entry = match validated {
-            Ok(key) => key,
-            Err(reason) => {
-                self.issues.push_with(|| self.document.issue_at(position, &key_path, reason));
-                return;
-            }
-        };
-        let ttl = key.get("ttl");
-        if ttl.is_present() {
-            // Zero is never.
-            entry.metadata.expires_seconds = ttl.number().unwrap_or(1);
-            self.imported.notes.push(format!("a key of {client} has a `ttl`, which begins anew"));
-        }
-        self.imported.keys.push(entry);
+        list.list().enumerate().for_each(|(index, item)| visit(self, &path.index(index), item));
     }
 
-    fn note_plugin(&mut self, plugin: &Field<'_>, client: &str) {
-        if let Some(name) = plugin.get("name").text() {
-            self.imported.notes.push(format!(
-                "the plugin {name} of {client} was not taken over: numbers of one client are \
-                 `tollgate keys update ID --limit LIMIT=RATE`"
-            ));
+    /// Visits the entities of one kind that belong to a consumer, each with its consumer's index.
+    fn each_owned(
+        &mut self,
+        root: Field<'a>,
+        name: &str,
+        visit: fn(&mut Self, &KeyPath<'_>, Field<'a>, usize),
+    ) {
+        let consumers = KeyPath::Root.key("consumers");
+        for (owner, consumer) in root.get("consumers").list().enumerate() {
+            let nested = |this: &mut Self, path: &KeyPath<'_>, item| visit(this, path, item, owner);
+            self.each(&consumers.index(owner), consumer, name, nested);
         }
+        self.each(&KeyPath::Root, root, name, |this, path, item| {
+            let names = item.get("consumer").references();
+            match names.iter().find_map(|name| this.by_name.get(name).copied()) {
+                Some(owner) => visit(this, path, item, owner),
+                None => {
+                    let owner = excerpt(names.first().unwrap_or(&""));
+                    let reason = format!("its consumer `{owner}` is not in the file");
+                    this.note(path, &format!("an entry of `{name}` was skipped: {reason}"));
+                }
+            }
+        });
+    }
+
+    fn add_consumer(&mut self, path: &KeyPath<'_>, consumer: Field<'a>) {
+        let [username, id, custom_id] = ["username", "id", "custom_id"].map(|it| consumer.get(it));
+        let index = self.consumers.len();
+        self.by_name.extend([username, id].iter().filter_map(|name| Some((name.text()?, index))));
+        match custom_id.text() {
+            Some(name) => drop(self.by_name.entry(name).or_insert(index)),
+            None if custom_id.is_present() => {
+                self.note(path, "`custom_id` was skipped: write it in quotes");
+            }
+            None => {}
+        }
+        let text = |field: Field<'_>| field.text().unwrap_or_default().to_owned();
+        let (client, name) = match text(username) {
+            username if username.is_empty() => (text(custom_id), username),
+            username => (username, text(custom_id)),
+        };
+        self.note_others("consumer field", path, consumer, &CONSUMER_FIELDS);
+        self.consumers.push(Consumer {
+            line: self.document.locate(path).line,
+            metadata: KeyMetadata { client, name, ..KeyMetadata::default() },
+            groups: consumer.get("groups").list().flat_map(Field::references).collect(),
+            blocked: self.blocking_field(consumer),
+            has_keys: false,
+        });
+    }
+
+    /// Kong's own entities have few such fields, but files that tools write for it have others.
+    fn blocking_field(&self, entity: Field<'_>) -> Option<String> {
+        let (name, _) = entity.entries().find(|(name, value)| {
+            // Kong Enterprise numbers the status of a developer, and 0 is approved.
+            let is_approved = *name == "status" && value.number() == Some(0);
+            let validity = Restriction::of(name).map(|it| it.validity(&value.scalar(), self.now));
+            !is_approved && matches!(validity, Some(Ok(Validity::Blocked | Validity::Expired)))
+        })?;
+        Some(format!("`{}` marks it as not active", excerpt(name)))
+    }
+
+    fn add_acl(&mut self, path: &KeyPath<'_>, acl: Field<'a>, owner: usize) {
+        match acl.get("group").scalar() {
+            group if group.is_empty() => self.note(path, "an ACL without a `group` was skipped"),
+            group => self.consumers[owner].metadata.roles.push(group),
+        }
+    }
+
+    /// Notes a plugin, and marks the consumers that it blocks.
+    fn apply(&mut self, plugin: &Plugin<'a>) {
+        let (line, name) = (plugin.line, excerpt(plugin.name));
+        let (of, members) = match &plugin.scope {
+            Scope::Everybody => (String::new(), 0..self.consumers.len()),
+            Scope::Group(names) => {
+                let group = excerpt(names.first().unwrap_or(&""));
+                (format!(" of the group `{group}`"), 0..self.consumers.len())
+            }
+            Scope::Consumer(names) => match names.iter().find_map(|it| self.by_name.get(it)) {
+                Some(&at) => {
+                    (format!(" of `{}`", excerpt(&self.consumers[at].metadata.client)), at..at + 1)
+                }
+                None => (" of an unknown consumer".to_owned(), 0..0),
+            },
+            Scope::Nested(at) => {
+                (format!(" of `{}`", excerpt(&self.consumers[*at].metadata.client)), *at..at + 1)
+            }
+        };
+        for consumer in self.consumers[members].iter_mut().filter(|_| plugin.may_block()) {
+            if plugin.blocks(&consumer.groups, &consumer.metadata.roles) {
+                consumer.blocked = Some(format!("the plugin `{name}` in line {line} blocks it"));
+            }
+        }
+        let help = plugin.help();
+        self.imported.notes.push(format!("line {line}: the plugin `{name}`{of} was skipped{help}"));
+    }
+
+    fn add_key(&mut self, path: &KeyPath<'_>, key: Field<'a>, owner: usize) {
+        self.note_others("key field", path, key, &KEY_FIELDS);
+        self.consumers[owner].has_keys = true;
+        let path = path.key("key");
+        let position = self.document.locate(&path);
+        let entry = KeyEntry {
+            line: position.line.into(),
+            key: key.get("key").scalar(),
+            metadata: self.consumers[owner].metadata.clone(),
+        };
+        match self.consumers[owner].blocked.clone().or_else(|| self.blocking_field(key)) {
+            _ if !key.get("key").is_present() => {
+                self.imported.notes.push(entry.note("skipped: it has no `key`"));
+            }
+            Some(reason) => self.imported.skip(entry, &reason),
+            None => {
+                if let Err(reason) = self.add_active(key, entry) {
+                    self.issues.push_with(|| self.document.issue_at(position, &path, reason));
+                }
+            }
+        }
+    }
+
+    fn add_active(&mut self, key: Field<'_>, mut entry: KeyEntry) -> Result<(), String> {
+        if entry.metadata.client.is_empty() {
+            return Err(
+                "its consumer has no `username` that is a text: whose key is it?".to_owned()
+            );
+        }
+        // A non-string may have been altered by parsing: `0123` and `1e10` are numbers.
+        if key.get("key").text().is_none() {
+            return Err(entry.metadata.with_client("is no text: write it in quotes"));
+        }
+        let validity = self.validity(key, &entry);
+        match validity.map_err(|reason| entry.metadata.with_client(&reason))? {
+            Validity::Active => {}
+            Validity::ActiveFor(seconds) => entry.expire_within(seconds),
+            Validity::Blocked | Validity::Expired => {
+                self.imported.skip(entry, "its `ttl` has expired");
+                return Ok(());
+            }
+        }
+        validate_key(&entry, self.allow_placeholders)?;
+        self.imported.keys.push(entry);
+        Ok(())
+    }
+
+    /// What a key's `ttl` leaves of its life. Kong's own export has the time of the expiry there.
+    fn validity(&mut self, key: Field<'_>, entry: &KeyEntry) -> Result<Validity, String> {
+        let time = |name: &str| {
+            unix_seconds(&key.get(name).scalar()).map_err(|reason| format!("`{name}` {reason}"))
+        };
+        let expiry = match key.get("ttl").number() {
+            None if !key.get("ttl").is_present() => return Ok(Validity::Active),
+            None if key.get("ttl").scalar().starts_with('-') => return Ok(Validity::Expired),
+            None => return Err("`ttl` is not a whole number of seconds".to_owned()),
+            Some(0) => return Ok(Validity::Active),
+            Some(UNIX_SECONDS_MIN..) => time("ttl")?,
+            Some(ttl) if key.get("created_at").is_present() => time("created_at")? + ttl,
+            Some(ttl) => {
+                let note = "the key has no `created_at`, so its `ttl` counts from now";
+                self.imported.notes.push(entry.note(note));
+                self.now + ttl
+            }
+        };
+        Ok(Validity::until(expiry, self.now))
+    }
+
+    /// Counts the fields of an entity that are not `known`, for one note about each name.
+    fn note_others(&mut self, kind: &str, path: &KeyPath<'_>, entity: Field<'_>, known: &[&str]) {
+        for name in entity.others(known) {
+            let first = || (self.document.locate(&path.key(name)).line, 0);
+            self.skipped
+                .entry(format!("the {kind} `{}`", excerpt(name)))
+                .or_insert_with(first)
+                .1 += 1;
+        }
+    }
+
+    fn note(&mut self, path: &KeyPath<'_>, text: &str) {
+        self.imported.notes.push(format!("line {}: {text}", self.document.locate(path).line));
+    }
+
+    fn finish(self, source: &str) -> Result<KeyFile, Report> {
+        let Self { consumers, skipped, mut issues, mut imported, .. } = self;
+        for Consumer { line, metadata, .. } in consumers.iter().filter(|one| !one.has_keys) {
+            let client = excerpt(&metadata.client);
+            imported
+                .notes
+                .push(format!("line {line}: the consumer `{client}` was skipped: no key"));
+        }
+        for (field, (line, count)) in skipped {
+            let others = if count > 1 { format!(", {count} times in all") } else { String::new() };
+            imported.notes.push(format!("line {line}: {field} was skipped{others}"));
+        }
+        if !imported.has_keys() && issues.as_slice().is_empty() {
+            let message = "there is no key in it: `consumers` with `keyauth_credentials`";
+            issues.push(Issue::with_file(source, message));
+        }
+        imported.finish(source, issues)
     }
 }

@@ -88,6 +88,36 @@ fn empty_requirements_import_as_optional() {
 }
 
 #[test]
+fn every_skipped_setting_is_named() {
+    let text = "
+filters:
+- providers:
+    p:
+      issuer: https://idp.example.com
+      clockSkewSeconds: 900
+      jwt_cache_config: {}
+      claim_to_headers: [{header_name: a, claim_name: a}, {header_name: a, claim_name: b}]
+      remote_jwks: {http_uri: {uri: 'https://a/'}, cache_duration: {seconds: 5}, async_fetch: {}}
+  bypass_cors_preflight: true
+  rules:
+  - match: {path: /a, case_sensitive: false, query_parameters: [{name: q}]}
+    requires: {allow_missing_or_failed: {}}
+  - match: {path: /b, headers: [{name: ':method', exact_match: OPTIONS, invert_match: true}]}
+    requires: {provider_name: p}
+- {providers: {}, rules: []}
+routes: [{typed_per_filter_config: {envoy.filters.http.jwt_authn: {requirement_name: x}}}]
+";
+    let ImportedConfig { yaml, notes } = imported(text).unwrap();
+    assert!(!yaml.contains("OPTIONS"), "an inverted match became its opposite: {yaml}");
+    let names = "clock_skew_seconds jwt_cache_config claims.b cache_duration async_fetch :method \
+                 bypass_cors_preflight case_sensitive query_parameters allow_missing_or_failed \
+                 typed_per_filter_config filters";
+    for name in names.split(' ') {
+        assert!(notes.iter().any(|note| note.contains(name)), "{name}: {notes:#?}");
+    }
+}
+
+#[test]
 fn missing_filter_is_reported() {
     let report = imported("static_resources: {listeners: []}").unwrap_err();
     assert!(report.to_string().contains("no jwt_authn"), "{report}");

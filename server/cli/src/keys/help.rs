@@ -92,12 +92,21 @@ A CSV file has a header line with `key` and `client`, and optionally `name`,
 or scopes with spaces, commas or semicolons. The file may use commas, semicolons
 or tabs as delimiters, in UTF-8 or UTF-16.
 
+Other columns are ignored with a note, unless they restrict a key. A row is
+skipped if a column such as `status`, `enabled`, `revoked` or `deleted_at` marks
+it as inactive. A column such as `expires_at` or `valid_until` sets the expiry,
+as a date (UTC unless it has an offset) or a Unix time in seconds.
+
 In a spreadsheet, format the key column as text: a number loses its leading
 zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
 
 From Kong's declarative configuration, the command imports consumers with their
-`keyauth_credentials`, and ACL groups as roles. It lists the settings that it
-skips.
+`keyauth_credentials`, and ACL groups as roles. It skips the keys of a consumer
+that `request-termination` or a global ACL `deny` blocks. A `ttl` counts from
+the key's `created_at`, or else from now; a Unix time in it is the expiry.
+
+Expired keys are skipped. Notes on standard error name each skipped key and
+setting. An import never changes or blocks a key that the node already has.
 
 Placeholders such as `$KEY`, `${KEY}`, `{{ KEY }}`, `%KEY%`, `<your-key>` and
 `changeme` are errors without `--allow-placeholders`. A key assigned to two

@@ -7,12 +7,14 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use tollgate_api::keys::IMPORTED_MAX;
 use tollgate_api::view::KeysImported;
+use tollgate_core::time::{Clock as _, NANOS_PER_SECOND};
+use tollgate_runtime::clock::SystemClock;
 
 use crate::client::AdminClient;
 use crate::error::CliError;
 use crate::exit::Cause;
 use crate::importers::{self, KeyFile};
-use crate::output::{JsonOutput, Style, print_err, sanitize};
+use crate::output::{JsonOutput, Style, print_err, print_warnings, sanitize};
 
 /// The format of a file of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -69,11 +71,12 @@ pub(super) fn import(client: &AdminClient, import: &ImportKeysArgs) -> Result<()
         );
         CliError::new(Cause::Usage, what, HELP_COMMAND)
     })?;
+    let now = SystemClock::start().wall().as_nanos() / NANOS_PER_SECOND;
     let read = match format {
-        FileFormat::Csv => importers::csv_keys(file, *allow_placeholders),
-        FileFormat::Kong => importers::kong_keys(file, *allow_placeholders),
+        FileFormat::Csv => importers::csv_keys(file, *allow_placeholders, now),
+        FileFormat::Kong => importers::kong_keys(file, *allow_placeholders, now),
     };
-    let KeyFile { keys, notes } = read.map_err(|report| {
+    let KeyFile { keys, notes, .. } = read.map_err(|report| {
         print_err(&report.to_string());
         CliError::new(Cause::Configuration, "nothing was imported", HELP_COMMAND)
     })?;
@@ -90,7 +93,7 @@ pub(super) fn import(client: &AdminClient, import: &ImportKeysArgs) -> Result<()
         }
     };
     let all = uploader.send(*dry_run, progress)?;
-    all.warnings.iter().for_each(|warning| print_err(&format!("warning: {}", sanitize(warning))));
+    print_warnings(&all.warnings);
     let none = |_: &KeysImported| Vec::new();
     client.print(&JsonOutput::from_value(&all)?, none, summary)
 }
@@ -112,14 +115,14 @@ impl Uploader<'_> {
         let mut all = KeysImported { dry_run, ..KeysImported::default() };
         let mut warnings = BTreeSet::new();
         for batch in self.keys.chunks(BATCH_SIZE) {
-            let part = self.send_batch(batch, dry_run).map_err(|failure| match all.imported {
-                0 => failure,
-                _ if dry_run => failure,
-                count => failure.map_message(|what| unfinished(what, count, self.keys.len())),
+            let part = self.send_batch(batch, dry_run).map_err(|failure| match dry_run {
+                true => failure,
+                false => failure.map_message(|what| unfinished(what, &all, self.keys)),
             })?;
             all.imported += part.imported;
             all.known += part.known;
-            warnings.extend(part.warnings);
+            let locate = |warning: &String| with_positions(warning, &self.import.file, batch);
+            warnings.extend(part.warnings.iter().map(locate));
             progress(&all);
         }
         all.warnings = warnings.into_iter().collect();
@@ -152,14 +155,17 @@ impl Uploader<'_> {
     }
 }
 
-/// The error message for a partial import.
-fn unfinished(what: &str, count: usize, all: usize) -> String {
+/// The error message for a partial import. A call that got no answer may have been applied.
+fn unfinished(what: &str, done: &KeysImported, keys: &[importers::KeyEntry]) -> String {
+    let (KeysImported { imported, known, .. }, all) = (done, keys.len());
+    let line = keys.get(imported + known).map_or(0, |key| key.line);
     format!(
-        "{what}; {count} of {all} keys were imported before that: import the file again to add the rest"
+        "{what}; {imported} of {all} keys were imported and {known} known before that; those from \
+         line {line} on are not confirmed: import the file again to add them"
     )
 }
 
-/// Rewrites a node's error with the keys' lines in the file and their clients.
+/// Rewrites a node's error or warning with the keys' lines in the file and their clients.
 fn with_positions(what: &str, file: &Path, sent: &[importers::KeyEntry]) -> String {
     let Some(parts) = what.strip_prefix("keys[") else { return what.to_owned() };
     let file = sanitize(&file.display().to_string());
@@ -200,5 +206,8 @@ mod tests {
         for other in ["no node answers", "keys[7]: is wrong"] {
             assert_eq!(locate(other), other);
         }
+        let done = KeysImported { imported: 1, ..KeysImported::default() };
+        let message = unfinished("no answer", &done, &sent);
+        assert!(message.contains("1 of 2 keys were imported") && message.contains("line 5 on"));
     }
 }

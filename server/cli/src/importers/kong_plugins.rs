@@ -1,0 +1,119 @@
+//! Finds the plugins in Kong's declarative configuration, and tells which consumers they block.
+
+use tollgate_config::{Document, KeyPath};
+
+use super::Field;
+
+const TERMINATION: &str = "request-termination";
+
+/// A plugin, wherever the file has it.
+pub(super) struct Plugin<'a> {
+    pub(super) name: &'a str,
+    pub(super) line: u32,
+    pub(super) scope: Scope<'a>,
+    /// Whether it covers every route of the file.
+    is_global: bool,
+    source: Field<'a>,
+}
+
+/// The consumers that a plugin applies to.
+#[derive(Clone)]
+pub(super) enum Scope<'a> {
+    Everybody,
+    /// The consumer at this index, in which the plugin is nested.
+    Nested(usize),
+    /// The consumer with one of these names.
+    Consumer(Vec<&'a str>),
+    /// The members of the consumer group with one of these names.
+    Group(Vec<&'a str>),
+}
+
+/// The plugins at the top level, and those in consumers, consumer groups, services and routes.
+pub(super) fn plugins<'a>(document: &Document, root: Field<'a>) -> Vec<Plugin<'a>> {
+    let mut all = Vec::new();
+    let is_only = |section: &str| root.get(section).list().count() == 1;
+    let mut add = |path: &KeyPath<'_>, owner: Field<'a>, scope: Scope<'a>, is_global: bool| {
+        for (index, source) in owner.get("plugins").list().enumerate() {
+            let has = |field| source.get(field).is_present();
+            let scope = match &scope {
+                Scope::Nested(_) => scope.clone(),
+                _ if has("consumer") => Scope::Consumer(source.get("consumer").references()),
+                _ if has("consumer_group") => {
+                    Scope::Group(group_names(root, source.get("consumer_group")))
+                }
+                _ => scope.clone(),
+            };
+            all.push(Plugin {
+                name: source.get("name").text().unwrap_or_default(),
+                line: document.locate(&path.key("plugins").index(index)).line,
+                scope,
+                is_global: is_global && !has("route") && (!has("service") || is_only("services")),
+                source,
+            });
+        }
+    };
+    add(&KeyPath::Root, root, Scope::Everybody, true);
+    for section in ["consumers", "consumer_groups", "services", "routes"] {
+        let path = KeyPath::Root.key(section);
+        for (index, entity) in root.get(section).list().enumerate() {
+            let (path, everybody) = (path.index(index), Scope::Everybody);
+            match section {
+                "consumers" => add(&path, entity, Scope::Nested(index), true),
+                "consumer_groups" => add(&path, entity, Scope::Group(entity.references()), true),
+                _ => add(&path, entity, everybody, section == "services" && is_only(section)),
+            }
+            for (index, route) in entity.get("routes").list().enumerate() {
+                add(&path.key("routes").index(index), route, Scope::Everybody, false);
+            }
+        }
+    }
+    all
+}
+
+/// All names of the group that a plugin refers to, since its members may use another one.
+fn group_names<'a>(root: Field<'a>, reference: Field<'a>) -> Vec<&'a str> {
+    let (given, groups) = (reference.references(), root.get("consumer_groups").list());
+    let mut groups = groups.map(Field::references);
+    groups.find(|names| names.iter().any(|name| given.contains(name))).unwrap_or(given)
+}
+
+impl Plugin<'_> {
+    /// Whether it is of a kind that blocks consumers.
+    pub(super) fn may_block(&self) -> bool {
+        [TERMINATION, "acl"].contains(&self.name) && self.source.get("enabled").scalar() != "false"
+    }
+
+    /// Whether it rejects a consumer in its scope that has these consumer groups and ACL groups.
+    ///
+    /// A termination blocks a consumer even if it covers only some routes, because the imported key
+    /// would open them. One for everybody takes routes out of service, and says nothing about keys.
+    pub(super) fn blocks(&self, groups: &[&str], acls: &[String]) -> bool {
+        let config = self.source.get("config");
+        match &self.scope {
+            Scope::Group(names) if !names.iter().any(|name| groups.contains(name)) => false,
+            Scope::Everybody if self.name == TERMINATION => false,
+            // With a trigger, it acts only on requests that ask for it.
+            _ if self.name == TERMINATION => config.get("trigger").is_empty(),
+            _ => {
+                let denied = ["deny", "blacklist"].into_iter().flat_map(|it| config.get(it).list());
+                let includes_groups = config.get("include_consumer_groups").is_true();
+                let mut denied = denied.map(Field::scalar);
+                let is_member = |group: String| {
+                    acls.contains(&group) || (includes_groups && groups.contains(&&*group))
+                };
+                self.is_global && denied.any(is_member)
+            }
+        }
+    }
+
+    /// What replaces it, as the end of a sentence.
+    pub(super) fn help(&self) -> &'static str {
+        match (self.name, &self.scope) {
+            (name, Scope::Nested(_) | Scope::Consumer(_)) if name.starts_with("rate-limiting") => {
+                "; set a client's own quota with `tollgate keys update ID --limit LIMIT=RATE`"
+            }
+            ("acl", _) => "; restrict routes by `identity.roles` in their `allow`",
+            _ => "",
+        }
+    }
+}

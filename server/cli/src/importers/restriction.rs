@@ -1,0 +1,184 @@
+//! Reads the fields with which other systems block a key or end its life.
+//!
+//! They have no counterpart in an import, but ignoring one would turn a blocked or expired key into
+//! an active one. Fields are recognized by name, in any case and with any separators.
+
+use time::format_description::well_known::Iso8601;
+use time::{Date, OffsetDateTime, PrimitiveDateTime};
+
+/// Flags that must be true.
+const ENABLING: [&str; 6] = ["active", "enabled", "enable", "valid", "approved", "activated"];
+
+/// Flags that must be false. With a suffix such as `_at`, they are times that must be absent.
+const BLOCKING: [&str; 13] = [
+    "blocked",
+    "disabled",
+    "inactive",
+    "suspended",
+    "revoked",
+    "deleted",
+    "expired",
+    "banned",
+    "locked",
+    "deactivated",
+    "archived",
+    "cancelled",
+    "canceled",
+];
+
+/// Further values of a status that block a key.
+const BLOCKING_STATES: [&str; 4] = ["pending", "rejected", "terminated", "closed"];
+
+const TRUE: [&str; 7] = ["true", "t", "yes", "y", "1", "on", "ok"];
+const FALSE: [&str; 6] = ["false", "f", "no", "n", "0", "off"];
+
+/// How exports write an absent value.
+const ABSENT: [&str; 7] = ["", "null", "nil", "none", "\\n", "n/a", "-"];
+
+/// September 2001. A smaller number is not a Unix time.
+pub(super) const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
+
+/// The year 5138. A larger number is a Unix time in milliseconds or a finer unit.
+const UNIX_SECONDS_MAX: u64 = 100_000_000_000;
+
+/// What a field says about a key's use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Restriction {
+    /// The key works only if the field is true or names an active state.
+    Enabling,
+    /// The key works only if the field is false or absent.
+    Blocking,
+    /// The field may be about something else, so only a known blocking state counts.
+    PossibleState,
+    /// The field is the time at which the key expires.
+    Expiry,
+}
+
+/// Whether a key works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Validity {
+    Active,
+    /// For this many more seconds, at least one.
+    ActiveFor(u64),
+    Blocked,
+    Expired,
+}
+
+impl Restriction {
+    /// The restriction that a field of this name stands for.
+    pub(super) fn of(field: &str) -> Option<Self> {
+        let name = field.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "");
+        let prefixes = ["api", "key", "account", "client", "consumer", "user", "is"];
+        let name = prefixes.iter().fold(&*name, |name, it| name.strip_prefix(it).unwrap_or(name));
+        let is_blocking = |word: &&str| {
+            let suffix = name.strip_prefix(word);
+            suffix.is_some_and(|suffix| ["", "at", "on", "date", "since"].contains(&suffix))
+        };
+        let is_expiry = |word: &&str| name.contains(word);
+        if name == "status" || ENABLING.contains(&name) {
+            Some(Self::Enabling)
+        } else if BLOCKING.iter().any(is_blocking) && name != "expiredat" {
+            Some(Self::Blocking)
+        } else if ["expir", "validuntil", "validto", "notafter"].iter().any(is_expiry) {
+            Some(Self::Expiry)
+        } else {
+            (name.ends_with("status") || name.ends_with("state")).then_some(Self::PossibleState)
+        }
+    }
+
+    /// What a value means at the Unix time `now`. A flag that is not understood blocks the key.
+    ///
+    /// # Errors
+    /// Why an expiry cannot be read, without the value.
+    pub(super) fn validity(self, value: &str, now: u64) -> Result<Validity, &'static str> {
+        let value = value.trim();
+        let word = &*value.to_ascii_lowercase();
+        let is_in = |lists: &[&[&str]]| lists.iter().any(|list| list.contains(&word));
+        let is_blocked = match self {
+            _ if ABSENT.contains(&word) => false,
+            Self::Enabling => !is_in(&[&TRUE, &ENABLING]),
+            Self::Blocking => !FALSE.contains(&word),
+            Self::PossibleState => is_in(&[&BLOCKING, &BLOCKING_STATES]),
+            // Tyk writes both numbers for a key that never expires.
+            Self::Expiry if ["0", "-1", "never"].contains(&word) => false,
+            Self::Expiry => return Ok(Validity::until(unix_seconds(value)?, now)),
+        };
+        Ok(if is_blocked { Validity::Blocked } else { Validity::Active })
+    }
+}
+
+impl Validity {
+    /// The validity of a key that expires at a Unix time.
+    pub(super) fn until(expiry: u64, now: u64) -> Self {
+        match expiry.saturating_sub(now) {
+            0 => Self::Expired,
+            left => Self::ActiveFor(left),
+        }
+    }
+}
+
+/// Parses a Unix time in seconds, or a date of ISO 8601 with an optional time and offset.
+pub(super) fn unix_seconds(text: &str) -> Result<u64, &'static str> {
+    const UNREADABLE: &str = "is neither a date such as 2030-12-31 nor a Unix time in seconds";
+
+    if let Ok(number) = text.parse::<u64>() {
+        return match number {
+            ..UNIX_SECONDS_MIN => Err(UNREADABLE),
+            UNIX_SECONDS_MIN..UNIX_SECONDS_MAX => Ok(number),
+            _ => Err("looks like a Unix time in milliseconds; convert it to seconds"),
+        };
+    }
+    // Databases and spreadsheets put a space before the time.
+    let text = text.trim_end_matches(" UTC").replacen(' ', "T", 1);
+    let format = &Iso8601::DEFAULT;
+    let time = OffsetDateTime::parse(&text, format)
+        .or_else(|_| PrimitiveDateTime::parse(&text, format).map(PrimitiveDateTime::assume_utc))
+        .or_else(|_| Date::parse(&text, format).map(|date| date.midnight().assume_utc()));
+    let seconds = time.map_err(|_| UNREADABLE)?.unix_timestamp();
+    Ok(u64::try_from(seconds).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Validity::{Active, ActiveFor, Blocked, Expired};
+    use super::*;
+
+    /// 2023-11-14T22:13:20Z.
+    const NOW: u64 = 1_700_000_000;
+
+    #[test]
+    fn fields_of_other_systems_are_understood() {
+        for (field, value, expected) in [
+            ("Status", "Active", Active),
+            ("status", "", Active),
+            ("key_status", "on hold", Blocked),
+            ("isActive", "FALSE", Blocked),
+            ("enabled", "t", Active),
+            ("is_inactive", "true", Blocked),
+            ("revoked_at", "2020-01-01", Blocked),
+            ("deleted_at", "NULL", Active),
+            ("state", "CA", Active),
+            ("billing_state", "suspended", Blocked),
+            ("expires", "-1", Active),
+            ("expires", "1700000060", ActiveFor(60)),
+            ("Expiry Date", "2023-11-14", Expired),
+            ("valid_until", "2023-11-14 22:14:20", ActiveFor(60)),
+            ("expires_at", "2023-11-14 23:14:20.5+01", ActiveFor(60)),
+            ("expired_at", "2023-11-14T22:13:20Z", Expired),
+        ] {
+            let validity = Restriction::of(field).unwrap().validity(value, NOW);
+            assert_eq!(validity, Ok(expected), "{field}: {value}");
+        }
+        for field in ["email", "last_active", "created_at", "issuer", "blocked_by"] {
+            assert_eq!(Restriction::of(field), None, "{field}");
+        }
+    }
+
+    #[test]
+    fn unreadable_expiry_is_an_error() {
+        assert!(unix_seconds("1700000000000").unwrap_err().contains("milliseconds"));
+        for text in ["30", "12/31/2030", "soon"] {
+            assert!(unix_seconds(text).unwrap_err().contains("neither a date"), "{text}");
+        }
+    }
+}
