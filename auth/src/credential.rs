@@ -31,7 +31,8 @@ impl CredentialSource {
         Self::Header { name: "authorization".into(), scheme: Some("Bearer".into()) }
     }
 
-    /// Extracts the credential, if present.
+    /// Extracts the credential, if present. An empty value, as a logout or an unset variable leaves
+    /// it, is no credential, and neither is a scheme by itself.
     ///
     /// # Errors
     /// [`CredentialError::Malformed`] if there are several, or it cannot be read in one way.
@@ -41,9 +42,11 @@ impl CredentialSource {
     ) -> Result<Option<Cow<'a, str>>, CredentialError> {
         match self {
             Self::Header { name, scheme } => {
-                let value = at_most_one(request.headers.all(name))?;
-                let Some(value) = value else { return Ok(None) };
-                let value = value.trim_ascii();
+                let bare = scheme.as_deref().unwrap_or_default().as_bytes();
+                let values = request.headers.all(name).map(<[u8]>::trim_ascii);
+                let values =
+                    values.filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case(bare));
+                let Some(value) = at_most_one(values)? else { return Ok(None) };
                 let Some(scheme) = scheme else { return parse_header(value).map(Some) };
                 let found = strip_scheme(value, scheme);
                 if found.is_none() && has_folded_scheme(value, scheme) {
@@ -54,9 +57,10 @@ impl CredentialSource {
             Self::Query(name) => at_most_one(parameters(request, name).map(|(_, value)| value))?
                 .map(parse_query)
                 .transpose(),
-            Self::Cookie(name) => at_most_one(cookies::values_of(&request.headers, name))?
-                .map(parse_header)
-                .transpose(),
+            Self::Cookie(name) => {
+                let values = cookies::values_of(&request.headers, name);
+                at_most_one(values.filter(|value| !value.is_empty()))?.map(parse_header).transpose()
+            }
         }
     }
 
@@ -92,13 +96,14 @@ pub enum Carrier<'a> {
     Cookie(&'a str),
 }
 
-/// Parameters with this name in any percent-encoding, since upstreams decode names.
+/// Non-empty parameters with this name in any percent-encoding, since upstreams decode names.
 fn parameters<'a, 'n>(
     request: &AuthRequest<'a>,
     name: &'n str,
 ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'n> {
     let query = request.target.split_once('?').map_or("", |(_, query)| query);
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    let pairs = pairs.filter(|(_, value)| !value.is_empty());
     pairs.filter(|(key, _)| percent_encoding::percent_decode_str(key).eq(name.bytes()))
 }
 
@@ -142,129 +147,5 @@ fn parse_query(value: &str) -> Result<Cow<'_, str>, CredentialError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Headers;
-
-    fn request<'a>(
-        lines: &[(&'a str, &'a str)],
-        is_merged: bool,
-        target: &'a str,
-    ) -> AuthRequest<'a> {
-        let lines = lines.iter().map(|(name, value)| (*name, value.as_bytes())).collect();
-        let headers = if is_merged { Headers::merged(lines) } else { Headers::by_line(lines) };
-        let (method, scheme, host) = ("GET", "https", "api.shop");
-        let context = Vec::new();
-        AuthRequest {
-            method,
-            scheme,
-            host,
-            target,
-            headers,
-            source: None,
-            principal: None,
-            context,
-            normalized: None,
-        }
-    }
-
-    fn extract(
-        source: &CredentialSource,
-        lines: &[(&str, &str)],
-    ) -> Result<Option<String>, CredentialError> {
-        let found = source.find(&request(lines, true, "/"));
-        found.map(|found| found.map(Cow::into_owned))
-    }
-
-    #[test]
-    fn scheme_is_matched_case_insensitively() {
-        for value in ["Bearer abc", "bearer abc", "BEARER   abc", " Bearer abc "] {
-            let found = extract(&CredentialSource::bearer(), &[("authorization", value)]);
-            assert_eq!(found, Ok(Some("abc".to_owned())), "{value}");
-        }
-        for value in ["Basic abc", "Bearerabc", "abc", ""] {
-            assert_eq!(
-                extract(&CredentialSource::bearer(), &[("authorization", value)]),
-                Ok(None),
-                "{value}"
-            );
-        }
-        // A bare scheme still counts as presented.
-        let empty = extract(&CredentialSource::bearer(), &[("authorization", "Bearer")]);
-        assert_eq!(empty, Ok(Some(String::new())));
-    }
-
-    /// E4.
-    #[test]
-    fn duplicate_credentials_are_refused() {
-        let key = CredentialSource::Header { name: "x-api-key".into(), scheme: None };
-        for (source, lines) in [
-            (
-                CredentialSource::bearer(),
-                &[("authorization", "Bearer a"), ("authorization", "Bearer b")][..],
-            ),
-            (CredentialSource::bearer(), &[("authorization", "Bearer a,Bearer b")]),
-            (CredentialSource::bearer(), &[("authorization", "Bearer a, Basic b")]),
-            (CredentialSource::bearer(), &[("authorization", "Basic a,Bearer b")]),
-            (
-                CredentialSource::bearer(),
-                &[("authorization", "Basic a"), ("authorization", "Bearer b")],
-            ),
-            (key.clone(), &[("x-api-key", "a"), ("x-api-key", "b")]),
-            (key, &[("x-api-key", "a,b")]),
-        ] {
-            assert_eq!(extract(&source, lines), Err(MULTIPLE), "{lines:?}");
-        }
-        // Other schemes have commas of their own (RFC 7616 §3.4).
-        let digest = [("authorization", r#"Digest username="a", realm="Bearer b", nc=1"#)];
-        assert_eq!(extract(&CredentialSource::bearer(), &digest), Ok(None));
-    }
-
-    /// E17.
-    #[test]
-    fn cookie_name_must_be_unique() {
-        let source = CredentialSource::Cookie("sid".into());
-        for (value, sid) in [
-            ("sid=abc", Ok(Some("abc"))),
-            ("a=1; sid=abc; b=2", Ok(Some("abc"))),
-            ("a=1,sid=abc", Ok(Some("abc"))),
-            ("sid=\"abc\"", Ok(Some("abc"))),
-            ("xsid=abc; sids=1", Ok(None)),
-            ("sid=abc; sid=def", Err(MULTIPLE)),
-            ("sid=abc,sid=def", Err(MULTIPLE)),
-            ("sid=a b", Err(CredentialError::Malformed("unreadable_credential"))),
-        ] {
-            let sid = sid.map(|sid| sid.map(str::to_owned));
-            assert_eq!(extract(&source, &[("cookie", value)]), sid, "{value}");
-        }
-    }
-
-    #[test]
-    fn parameter_is_decoded_and_unique() {
-        let source = CredentialSource::Query("key".into());
-        for (target, key) in [
-            ("/?key=a%2Bb", Ok(Some("a+b"))),
-            ("/?x=1&key=ab&y", Ok(Some("ab"))),
-            ("/?keys=ab", Ok(None)),
-            ("/", Ok(None)),
-            ("/?%6bey=ab", Ok(Some("ab"))),
-            ("/?key=a&key=b", Err(MULTIPLE)),
-            ("/?key=a&%6Bey=b", Err(MULTIPLE)),
-            ("/?key=%ff", Err(CredentialError::Malformed("unreadable_credential"))),
-        ] {
-            let found = source.find(&request(&[], false, target));
-            assert_eq!(found, key.map(|key| key.map(Into::into)), "{target}");
-        }
-    }
-
-    /// E7.
-    #[test]
-    fn non_utf8_credential_is_malformed() {
-        let headers = Headers::by_line(vec![("authorization", b"Bearer \xff\xfe")]);
-        let request = AuthRequest { headers, ..request(&[], false, "/") };
-        assert!(matches!(
-            CredentialSource::bearer().find(&request),
-            Err(CredentialError::Malformed(_))
-        ));
-    }
-}
+#[path = "credential_tests.rs"]
+mod tests;

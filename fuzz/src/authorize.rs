@@ -79,8 +79,9 @@ fn is_allowed(route: &str, attributes: &AttributeContext, http: &HttpAttributes)
         headers.iter().any(|(key, value)| *key == name && is_in(value))
     };
     let has_bearer = headers.iter().any(|(name, value)| {
-        let scheme = value.trim_ascii().split(|byte| *byte == b' ').next().unwrap_or_default();
-        *name == "authorization" && scheme.eq_ignore_ascii_case(b"bearer")
+        let mut words = value.trim_ascii().split(|byte| *byte == b' ');
+        let is_bearer = words.next().is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer"));
+        *name == "authorization" && is_bearer && words.next().is_some()
     });
     let principal = attributes.source.as_ref().map_or("", |source| &*source.principal);
     match route {

@@ -71,7 +71,7 @@ async fn rotation_works_and_refetch_is_throttled() -> anyhow::Result<()> {
         ensure!(metrics.contains(&format!("# HELP {name} ")), "{name} is not described");
     }
     ensure!(metrics.contains("tollgate_auth_keys_usable"));
-    // An issuer that fails, or publishes nothing, changes nothing.
+    // An issuer that fails changes nothing.
     server.set_response(500, &json!({}));
     ensure!(status(&node, &new).await? == 200);
     Ok(())

@@ -18,7 +18,7 @@ mod source;
 pub(crate) mod testing;
 
 pub use self::fetch::{
-    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, HttpFetcher, Proxies, Resolve,
+    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, Freshness, HttpFetcher, Proxies, Resolve,
     SystemResolver,
 };
 pub use self::key::{Key, Thumbprint};

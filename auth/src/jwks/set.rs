@@ -17,7 +17,8 @@ const CANDIDATES_MAX: usize = 8;
 pub enum KeyOrigin {
     /// The configuration or a file that it names. It may have secrets, and those have to be usable.
     Local,
-    /// A remote server. Secrets are skipped.
+    /// A remote server. Secrets are skipped, and a set without a usable key is valid: that is how
+    /// an issuer withdraws its last key.
     Fetched,
 }
 
@@ -67,9 +68,9 @@ pub struct SkippedKey {
     pub reason: KeyError,
 }
 
-/// A non-empty set of verification keys. Several may share a `kid`, as during rotation (RFC 7517
+/// A set of verification keys. Several may share a `kid`, as during rotation (RFC 7517
 /// §4.5 only recommends uniqueness).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct KeySet {
     keys: Vec<Key>,
     skipped: Vec<SkippedKey>,
@@ -112,6 +113,9 @@ impl KeySet {
                     skipped.push(SkippedKey { kid, reason });
                 }
             }
+        }
+        if origin == KeyOrigin::Fetched && keys.is_empty() {
+            return Ok(Self { keys, skipped });
         }
         Self::new(keys, skipped)
     }

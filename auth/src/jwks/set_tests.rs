@@ -149,10 +149,10 @@ fn fetched_set_skips_unusable_keys() {
     let expected = ["symmetric", "purpose", "purpose", "algorithm", "exposed", "malformed"];
     assert_eq!(reasons[..6], expected);
     assert_eq!(reasons[6..], ["malformed", "curve", "type", "malformed"]);
-    let error = fetched(&odd).unwrap_err();
-    assert!(matches!(error, KeySetError::Empty { skipped: 10, .. }), "{error}");
-    let text = error.to_string();
-    assert!(text.contains(r#"("oct")"#) && text.contains("secrets are not fetched"), "{text}");
+    let none = fetched(&odd).unwrap();
+    assert_eq!((none.keys().len(), none.skipped().len()), (0, 10));
+    let error = local(&odd[1..]).unwrap_err();
+    assert!(matches!(error, KeySetError::Empty { skipped: 9, .. }), "{error}");
 
     // A configured set is usually a copy of a published one, but secrets must be usable.
     let set = local(&[&odd[1..4], &[with(&good, "kid", "other")]].concat()).unwrap();

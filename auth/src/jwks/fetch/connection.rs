@@ -1,7 +1,5 @@
 //! An HTTP/1.1 connection to an external server, for sequential requests.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Request, Response, StatusCode, Uri};
@@ -12,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{FetchError, FetchRequest, FetchResponse};
+use super::{FetchError, FetchRequest, FetchResponse, Freshness};
 
 /// What is read of a response before its body.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
@@ -100,11 +98,11 @@ async fn read_response(
     fetch: FetchRequest<'_>,
 ) -> Result<FetchResponse, FetchError> {
     let headers = response.headers();
-    let max_age = max_age(headers);
+    let freshness = Freshness::from_headers(headers);
     match response.status() {
         StatusCode::OK => {}
         StatusCode::NOT_MODIFIED if fetch.etag.is_some() => {
-            return Ok(FetchResponse { body: None, etag: fetch.etag.map(Box::from), max_age });
+            return Ok(FetchResponse { body: None, etag: fetch.etag.map(Box::from), freshness });
         }
         other => return Err(FetchError::Status(other.as_u16())),
     }
@@ -118,16 +116,7 @@ async fn read_response(
         Ok(error) => FetchError::Http(*error),
         Err(_) => FetchError::TooLarge(fetch.bytes_max),
     })?;
-    Ok(FetchResponse { body: Some(body.to_bytes()), etag, max_age })
-}
-
-/// `max-age` of `Cache-Control`, in whole seconds.
-fn max_age(headers: &HeaderMap) -> Option<Duration> {
-    let directives = text(headers, &header::CACHE_CONTROL)?.split(',');
-    let seconds = directives
-        .filter_map(|directive| directive.trim().split_once('='))
-        .find(|(name, _)| name.eq_ignore_ascii_case("max-age"))?;
-    seconds.1.trim_matches('"').parse().map(|seconds: u32| Duration::from_secs(seconds.into())).ok()
+    Ok(FetchResponse { body: Some(body.to_bytes()), etag, freshness })
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {

@@ -164,7 +164,8 @@ async fn fetch_verifies_the_server_certificate() {
     let response = server.get("https://idp.test/keys").await.unwrap();
     assert_eq!(response.body.unwrap(), "{}");
     assert_eq!(response.etag.as_deref(), Some("\"2\""));
-    assert_eq!(response.max_age, Some(Duration::from_secs(60)));
+    let fresh_for = response.freshness.remaining(std::time::UNIX_EPOCH);
+    assert_eq!(fresh_for, Some(Duration::from_secs(60)));
 
     let other = server.get("https://other.test/keys").await;
     assert!(matches!(other, Err(FetchError::Tls(_))), "{other:?}");

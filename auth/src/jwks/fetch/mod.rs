@@ -1,6 +1,7 @@
 //! Fetching of JWKS and discovery documents.
 
 mod connection;
+mod freshness;
 mod http_fetcher;
 #[cfg(test)]
 mod http_fetcher_tests;
@@ -12,12 +13,12 @@ mod tunnel;
 
 use std::io;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::Uri;
 
+pub use self::freshness::Freshness;
 pub use self::http_fetcher::{FetchPolicy, HttpFetcher, Resolve, SystemResolver};
 pub use self::proxy::Proxies;
 use super::KeySetError;
@@ -49,8 +50,8 @@ pub struct FetchResponse {
     pub body: Option<Bytes>,
     /// Its entity tag.
     pub etag: Option<Box<str>>,
-    /// The server's `max-age` (RFC 9111 §5.2.2.1).
-    pub max_age: Option<Duration>,
+    /// Its cache headers.
+    pub freshness: Freshness,
 }
 
 /// Why fetching a key set failed.

@@ -1,7 +1,7 @@
 //! Remote JWKS, which the issuer may rotate at any time.
 //!
 //! One task per source fetches; verifiers read its latest result and may request a refresh. The
-//! last good set stays until it is replaced or too stale to trust.
+//! last valid set stays until it is replaced, even by an empty one, or is too stale to trust.
 
 mod clock;
 mod negative_cache;
@@ -36,7 +36,7 @@ pub struct Settings {
     pub provider: Arc<str>,
     /// Where to fetch from.
     pub source: JwksLocation,
-    /// Refresh interval, unless the server's `max-age` is shorter; 10 s to 24 h.
+    /// Refresh interval, unless the response is fresh for less; 10 s to 24 h.
     pub refresh: Duration,
     /// Minimum time between fetches; 1 s to [`Self::refresh`].
     pub min_refetch: Duration,

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::super::fetch::{Fetch, FetchError, FetchRequest, FetchResponse};
+use super::super::fetch::{Fetch, FetchError, FetchRequest, FetchResponse, Freshness};
 use super::super::{KeyOrigin, KeySet};
 use super::{CachedKeys, FetchStatus, JwksLocation, Settings, clock, telemetry};
 use crate::Issuer;
@@ -40,6 +40,7 @@ struct Document {
     url: Uri,
     etag: Option<Box<str>>,
     digest: Box<[u8]>,
+    freshness: Freshness,
 }
 
 impl RefreshTask {
@@ -66,7 +67,7 @@ impl RefreshTask {
             };
             let is_ok = result.is_ok();
             let wait = match result {
-                Ok(max_age) => self.refresh_delay(max_age),
+                Ok(fresh_for) => self.refresh_delay(fresh_for),
                 Err(error) => self.retry_delay(&error),
             };
             self.status_tx.send_replace(FetchStatus { started: Some(started), is_ok });
@@ -125,14 +126,14 @@ impl RefreshTask {
             .map_err(|_| FetchError::Discovery("has a `jwks_uri` that is no URL"))
     }
 
-    /// Publishes a valid response; returns its `max-age`.
+    /// Publishes a valid response; returns how long it is fresh.
     fn publish(
         &mut self,
         started: Instant,
         url: Uri,
         response: FetchResponse,
-    ) -> Result<Option<Duration>, FetchError> {
-        let FetchResponse { body, etag, max_age } = response;
+    ) -> Result<Duration, FetchError> {
+        let FetchResponse { body, etag, freshness } = response;
         let digest = body.as_ref().map(|body| Box::from(digest(&SHA256, body).as_ref()));
         let is_unchanged =
             |document: &Document| digest.as_ref().is_none_or(|new| *new == document.digest);
@@ -148,28 +149,41 @@ impl RefreshTask {
                 Arc::new(keys)
             }
         };
-        if let Some(digest) = digest {
-            self.document = Some(Document { url, etag, digest });
-        }
-        let expires_at = started + self.settings.refresh + self.settings.stale_if_error;
+        self.document = match digest {
+            Some(digest) => Some(Document { url, etag, digest, freshness }),
+            None => self.document.take().map(|stored| Document {
+                freshness: stored.freshness.revalidated(freshness),
+                ..stored
+            }),
+        };
+        let Settings { refresh, min_refetch, timeout, stale_if_error, .. } = self.settings;
+        let remaining = match &self.document {
+            // Every token is rejected until the issuer publishes a key.
+            _ if keys.keys().is_empty() => Some(Duration::ZERO),
+            document => document.as_ref().and_then(|it| it.freshness.remaining(clock::wall())),
+        };
+        let fresh_for = remaining.map_or(refresh, |remaining| remaining.min(refresh));
+        // The keys outlast this fetch and the next one, so that a working server leaves no gap.
+        let replaced_within = fresh_for.max(min_refetch) + 2 * timeout;
+        let expires_at = started + replaced_within.min(refresh) + stale_if_error;
         self.cached.store(Some(Arc::new(CachedKeys { keys, expires_at })));
-        Ok(max_age)
+        Ok(fresh_for)
     }
 
     /// Refreshes ahead of expiry, with jitter between nodes.
-    fn refresh_delay(&mut self, max_age: Option<Duration>) -> Duration {
+    fn refresh_delay(&mut self, fresh_for: Duration) -> Duration {
         telemetry::record_success(&self.settings.provider, self.failures);
         self.failures = 0;
-        let Settings { refresh, min_refetch, .. } = self.settings;
-        let fresh = max_age.map_or(refresh, |max_age| max_age.min(refresh));
-        fresh.mul_f64(0.8 * jitter()).max(min_refetch)
+        fresh_for.mul_f64(0.8 * jitter()).max(self.settings.min_refetch)
     }
 
     /// Exponential backoff, capped at `refresh`, or at `min_refetch` while there are no keys.
     fn retry_delay(&mut self, error: &FetchError) -> Duration {
         let Settings { refresh, min_refetch, .. } = self.settings;
         let cached = self.cached.load();
-        let has_keys = cached.as_ref().is_some_and(|last| clock::now() < last.expires_at);
+        let has_keys = cached.as_ref().is_some_and(|last| {
+            clock::now() < last.expires_at && !last.keys.keys().is_empty()
+        });
         let (first, longest) =
             if has_keys { (min_refetch, refresh) } else { (FIRST_RETRY, min_refetch) };
         let doubled = first.saturating_mul(1 << self.failures.min(16)).min(longest);

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::super::fetch::{FetchRequest, FetchResponse};
+use super::super::fetch::{FetchRequest, FetchResponse, Freshness};
 use super::super::testing::jwks;
 use super::*;
 
@@ -21,7 +21,8 @@ struct IdpState {
     /// `None` is status 500.
     body: Option<String>,
     etag: Option<Box<str>>,
-    max_age: Option<Duration>,
+    /// Sent with a document, but not with 304.
+    freshness: Freshness,
     delay: Duration,
     /// Time, URL and entity tag of each fetch.
     fetches: Vec<(Instant, String, Option<String>)>,
@@ -34,6 +35,11 @@ impl Idp {
 
     fn serve(&self, body: Option<String>) {
         self.0.lock().body = body;
+    }
+
+    fn set_max_age(&self, seconds: u32) {
+        let line = (http::header::CACHE_CONTROL, format!("max-age={seconds}").parse().unwrap());
+        self.0.lock().freshness = Freshness::from_headers(&[line].into_iter().collect());
     }
 
     fn fetches(&self) -> usize {
@@ -63,7 +69,7 @@ impl Fetch for Idp {
         let response = state.body.as_ref().map(|body| FetchResponse {
             body: (!is_same).then(|| Bytes::from(body.clone())),
             etag: state.etag.clone(),
-            max_age: state.max_age,
+            freshness: if is_same { Freshness::default() } else { state.freshness.clone() },
         });
         let delay = state.delay;
         async move {
@@ -183,16 +189,46 @@ async fn keys_survive_day_long_outage() {
 async fn bad_set_never_replaces_good() {
     let idp = Idp::new(jwks(&["a"]));
     let remote = idp.remote().await;
-    let secret =
-        r#"{"keys": [{"kty": "oct", "k": "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc"}]}"#;
     let many = jwks(&["b"; 101]);
-    for bad in ["", "{}", r#"{"keys": []}"#, secret, &many, &" ".repeat(256 * 1024 + 1)] {
+    for bad in ["", "{}", r#"{"keys": null}"#, &many, &" ".repeat(256 * 1024 + 1)] {
         let fetches = idp.fetches();
         idp.serve(Some(bad.to_owned()));
         advance(400 * SECOND).await;
         assert!(idp.fetches() > fetches);
         assert!(remote.current().unwrap().has_kid("a"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_set_withdraws_the_keys() {
+    for empty in [r#"{"keys": []}"#, r#"{"keys": [{"kty": "oct", "k": "Bw"}, {"kty": "AKP"}]}"#] {
+        let idp = Idp::new(jwks(&["a"]));
+        let remote = idp.remote().await;
+        idp.serve(Some(empty.to_owned()));
+        advance(300 * SECOND).await;
+        assert!(remote.refresh_for_kid("a").await.unwrap().keys().is_empty());
+        idp.serve(None);
+        advance(HOUR).await;
+        assert!(remote.current().unwrap().keys().is_empty(), "an outage restores nothing");
+        idp.serve(Some(jwks(&["b"])));
+        advance(12 * SECOND).await;
+        assert!(remote.current().unwrap().has_kid("b"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifetime_governs_revalidation_and_staleness() {
+    let idp = Idp::new(jwks(&["a"]));
+    idp.set_max_age(0);
+    idp.0.lock().etag = Some("\"1\"".into());
+    let remote = idp.remote().await;
+    advance(55 * SECOND).await;
+    assert_eq!(idp.fetches(), 6, "a 304 without cache headers keeps the lifetime");
+    idp.serve(None);
+    advance(24 * HOUR).await;
+    assert!(remote.current().is_ok());
+    advance(20 * SECOND).await;
+    assert!(remote.current().is_err(), "`stale` begins when the response expires");
 }
 
 /// E8.
@@ -235,7 +271,7 @@ async fn unchanged_set_is_reused() {
 async fn max_age_is_clamped_to_bounds() {
     for (max_age, expected) in [(60, 43..=53), (0, 10..=10), (86_400, 216..=264)] {
         let idp = Idp::new(jwks(&["a"]));
-        idp.0.lock().max_age = Some(max_age * SECOND);
+        idp.set_max_age(max_age);
         let _remote = idp.remote().await;
         advance(300 * SECOND).await;
         let fetches = idp.0.lock().fetches.clone();

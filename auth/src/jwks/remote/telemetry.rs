@@ -35,6 +35,14 @@ pub(super) fn record_change(
     let (usable, left_out) = (keys.keys().len(), keys.skipped().len());
     // Event: A provider's JWKS was loaded or has changed.
     tracing::info!(event = "auth_keys_changed", %provider, usable, left_out);
+    if usable == 0 {
+        // Event: A fetched JWKS has no usable key, so all JWTs of the provider are rejected.
+        // Action: Check the issuer's keys, `keys.url` and the event `auth_key_left_out`.
+        tracing::warn!(
+            event = "auth_keys_withdrawn", %provider, left_out,
+            "the JWKS has no usable key; all tokens of this provider are rejected"
+        );
+    }
     gauge!(USABLE, "provider" => Arc::clone(provider)).set(usable as f64);
     for reason in KeyError::NAMES {
         let count = keys.skipped().iter().filter(|key| key.reason.name() == reason).count();

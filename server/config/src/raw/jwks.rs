@@ -31,9 +31,15 @@ pub(crate) struct RawKeys {
     pub(crate) secret: String,
     /// Interval between JWKS fetches, unless the server's cache headers set a shorter one. An
     /// unknown `kid` also triggers a fetch. Default: 5m. Range: 10s to 1d.
+    ///
+    /// Tollgate reads `Cache-Control`, `Expires`, `Date` and `Age` (RFC 9111). The shorter of
+    /// `max-age` and `s-maxage` counts. With `no-cache` or `no-store`, it fetches every 10s.
     pub(crate) refresh: HumanDuration,
     /// Time for which a fetched JWKS stays in use while its server is unreachable. Default: 1d.
     /// Range: 0s to 30d.
+    ///
+    /// This time also applies after an invalid response, and overrides `no-cache` and
+    /// `must-revalidate`.
     pub(crate) stale: HumanDuration,
     /// Timeout for a whole fetch, including discovery. Default: 5s. Range: 100ms to 30s.
     pub(crate) timeout: HumanDuration,

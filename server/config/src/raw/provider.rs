@@ -85,7 +85,8 @@ pub(crate) struct RawJwt {
     ///
     /// If `kid` is missing or ambiguous, Tollgate tries up to 8 keys that fit the algorithm. It
     /// skips encryption keys, unknown key types and RSA keys under 2048 bits, and logs
-    /// `auth_key_left_out`. A fetched JWKS without a usable key does not replace the previous one.
+    /// `auth_key_left_out`. A fetched JWKS without a usable key withdraws all keys, and so does an
+    /// empty JWKS in `file`.
     ///
     /// Fetches use `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`; the lower-case variables take
     /// precedence. The proxy URL may contain credentials. Loopback addresses also use the proxy

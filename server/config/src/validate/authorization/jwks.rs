@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tollgate_auth::Issuer;
 use tollgate_auth::jwks::{
-    FetchError, FetchPolicy, JwksLocation, KeyOrigin, KeySet, Settings, StaticKeys,
+    FetchError, FetchPolicy, JwksLocation, KeyOrigin, KeySet, KeySetError, Settings, StaticKeys,
 };
 use tollgate_listen::tls::ClientTls;
 use tollgate_runtime::files::open_regular;
@@ -66,11 +66,11 @@ impl Validator<'_> {
         let read = match *key {
             "file" => {
                 let path = base_dir.join(text);
-                let read = read(&path).and_then(|bytes| parse_keys(&bytes));
+                let read = read(&path).and_then(|bytes| self.file_keys(&key_path.key(key), &bytes));
                 self.key_files.push(path);
                 read
             }
-            "inline" => parse_keys(text.as_bytes()),
+            "inline" => parse_keys(text.as_bytes()).map_err(|error| error.to_string()),
             _ => resolve_secret(text, base_dir)
                 .and_then(|bytes| KeySet::from_secret(&bytes).map_err(|error| error.to_string())),
         };
@@ -80,6 +80,19 @@ impl Validator<'_> {
                 self.issues.push(self.document.issue(&key_path.key(key), message));
                 None
             }
+        }
+    }
+
+    /// The keys of a file. An empty JWKS is valid, because a failed reload would keep the keys that
+    /// it withdraws.
+    fn file_keys(&mut self, key_path: &KeyPath<'_>, bytes: &[u8]) -> Result<KeySet, String> {
+        match parse_keys(bytes) {
+            Err(KeySetError::Empty { skipped: 0, .. }) if is_json(bytes) => {
+                let message = "the JWKS is empty, so all tokens of this provider are rejected";
+                self.warn(key_path, message, "add the issuer's public keys to the file");
+                Ok(KeySet::default())
+            }
+            parsed => parsed.map_err(|error| error.to_string()),
         }
     }
 
@@ -134,11 +147,12 @@ impl Validator<'_> {
 }
 
 /// Parses a JWKS, or else PEM.
-fn parse_keys(bytes: &[u8]) -> Result<KeySet, String> {
-    let is_json = bytes.trim_ascii_start().starts_with(b"{");
-    let keys =
-        if is_json { KeySet::parse(bytes, KeyOrigin::Local) } else { KeySet::from_pem(bytes) };
-    keys.map_err(|error| error.to_string())
+fn parse_keys(bytes: &[u8]) -> Result<KeySet, KeySetError> {
+    if is_json(bytes) { KeySet::parse(bytes, KeyOrigin::Local) } else { KeySet::from_pem(bytes) }
+}
+
+fn is_json(bytes: &[u8]) -> bool {
+    bytes.trim_ascii_start().starts_with(b"{")
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
