@@ -1,10 +1,10 @@
 //! The authenticated identity.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A token's claims, as JSON.
-pub type Claims = serde_json::Map<String, serde_json::Value>;
+use crate::claim::{Claims, ValueError};
 
 /// The sender of a request, as authenticated by a provider.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,12 +29,50 @@ pub struct Identity {
     pub is_anonymous: bool,
     /// All JWT claims; `None` for other credentials.
     pub claims: Option<Arc<Claims>>,
+    /// Fields that are empty because their claim has an unusable value.
+    pub unusable: Vec<UnusableClaim>,
 }
 
 impl Identity {
     /// The identity of an allowed request without credentials.
     pub fn anonymous(tier: Option<Box<str>>) -> Self {
         Self { provider: "anonymous".into(), tier, is_anonymous: true, ..Self::default() }
+    }
+
+    /// Whether this field is unknown rather than absent.
+    pub(crate) fn is_unusable(&self, field: IdentityField) -> bool {
+        self.unusable.iter().any(|unusable| unusable.field == field)
+    }
+}
+
+/// A field of [`Identity`] that is read from a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(missing_docs, reason = "`Identity` describes them")]
+pub enum IdentityField {
+    User,
+    Email,
+    Client,
+    Tier,
+    Roles,
+    Scopes,
+}
+
+/// A claim whose value does not fit the field that it is mapped to.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct UnusableClaim {
+    /// The field.
+    pub field: IdentityField,
+    /// The claim's path, as configured.
+    pub path: Box<str>,
+    /// What is wrong with the value.
+    pub error: ValueError,
+}
+
+impl fmt::Display for UnusableClaim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { field, path, error } = self;
+        let field = format!("{field:?}").to_ascii_lowercase();
+        write!(f, "`identity.{field}` has no value because the claim `{path}` {error}")
     }
 }
 

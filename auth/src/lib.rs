@@ -9,6 +9,7 @@ mod api_key;
 mod authn_result;
 mod authorizer;
 mod certificate;
+mod claim;
 mod cookies;
 mod credential;
 mod denial;
@@ -37,12 +38,13 @@ pub use self::authorizer::{
     RouteAccess, RouteLimit, Rule, Tier, Verdict,
 };
 pub use self::certificate::{
-    CertificateSettings, CertificateSource, Certificates, NamePart, TrustedNameError, XfccElement,
-    XfccKey,
+    CertificateSettings, CertificateSource, Certificates, Fingerprint, NamePart, TrustedNameError,
+    XfccElement, XfccKey,
 };
+pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{Denial, DenialKind};
-pub use self::identity::{Claims, Identity, QuotaOverride};
+pub use self::identity::{Identity, IdentityField, QuotaOverride, UnusableClaim};
 pub use self::issuer::Issuer;
 pub use self::policy::{Policy, PolicyContext, PolicyError, PolicyResult};
 pub use self::request::{AuthRequest, Headers, NormalizedTarget};

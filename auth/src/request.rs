@@ -24,6 +24,9 @@ pub struct AuthRequest<'a> {
     pub source: Option<IpAddr>,
     /// The client certificate's identity, verified by the proxy: a URI, a DNS name or a subject.
     pub principal: Option<&'a str>,
+    /// The certificate of the client's connection, in a form that
+    /// [`Fingerprint::parse`](crate::Fingerprint::parse) reads. Only bound tokens need it.
+    pub certificate: Option<&'a str>,
     /// Route context set by the proxy's operator, never by the client; unordered.
     pub context: Vec<(&'a str, &'a str)>,
     /// The host and the path, if the proxy is this process's edge and has normalized them.

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use crate::{AuthnResult, CredentialError, Identity};
+use crate::{AuthnResult, CredentialError, Identity, IdentityField};
 
 /// The authentication that a route requires. Providers are referenced by index.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,8 +22,8 @@ pub enum Requirement {
     Provider(usize),
     /// One of these.
     Any(Vec<Requirement>),
-    /// All of these. The first supplies the identity; the others fill in a missing user, email and
-    /// client.
+    /// All of these. The first supplies the identity; the others fill in a missing user, email,
+    /// client and claims.
     All(Vec<Requirement>),
     /// The inner requirement, or this identity if no credential is presented.
     Optional(Box<Requirement>, Arc<Identity>),
@@ -132,6 +132,20 @@ fn merge_identities(each: &[AuthnOutcome]) -> Arc<Identity> {
             merged.overrides.clone_from(&other.overrides);
         }
         fill(&mut merged.client, &other.client);
+        if merged.claims.is_none() {
+            merged.claims.clone_from(&other.claims);
+        }
+        let is_needed = |field| match field {
+            IdentityField::User => merged.user.is_none(),
+            IdentityField::Email => merged.email.is_none(),
+            IdentityField::Client => merged.client.is_none(),
+            IdentityField::Tier => {
+                first.client.is_none() && other.client.is_some() && merged.tier.is_none()
+            }
+            IdentityField::Roles | IdentityField::Scopes => false,
+        };
+        let unusable = other.unusable.iter().filter(|unusable| is_needed(unusable.field));
+        merged.unusable.extend(unusable.cloned());
     }
     Arc::new(merged)
 }
@@ -210,6 +224,27 @@ mod tests {
             (merged.client.as_deref(), merged.tier.as_deref()),
             (Some("billing"), Some("gold"))
         );
+    }
+
+    #[test]
+    fn all_keeps_a_later_tokens_claims() {
+        let unusable = |field| crate::UnusableClaim {
+            field,
+            path: "c".into(),
+            error: crate::ValueError::Object,
+        };
+        let token = Identity {
+            claims: Some(Arc::default()),
+            unusable: vec![unusable(IdentityField::User), unusable(IdentityField::Client)],
+            ..Identity::default()
+        };
+        let results = [verified("a"), AuthnResult::Verified(Arc::new(token))];
+        let AuthnResult::Verified(merged) = resolve(&Requirement::All(providers(2)), &results)
+        else {
+            panic!("both are valid");
+        };
+        assert!(merged.claims.is_some());
+        assert_eq!(merged.unusable, [unusable(IdentityField::Client)]);
     }
 
     #[test]

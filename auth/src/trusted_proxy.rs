@@ -74,6 +74,7 @@ mod tests {
             headers: crate::Headers::default(),
             source: source.parse().ok(),
             principal,
+            certificate: None,
             context: Vec::new(),
             normalized: None,
         }

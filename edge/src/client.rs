@@ -21,6 +21,8 @@ pub struct Downstream {
     pub port: u16,
     /// The principal of its verified client certificate, if any.
     pub principal: Option<Arc<str>>,
+    /// The SHA-256 fingerprint of that certificate, in hexadecimal.
+    pub certificate: Option<Arc<str>>,
     /// The hosts that it may request; `None` means all.
     pub names: Option<CertificateHosts>,
     /// Proxies whose requests say whom they come from, on the address that it connected to;

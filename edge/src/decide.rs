@@ -57,6 +57,8 @@ pub struct DecisionRequest<'a> {
     pub client: Option<IpAddr>,
     /// Whom the client's certificate belongs to.
     pub principal: Option<&'a str>,
+    /// The SHA-256 fingerprint of that certificate, in hexadecimal.
+    pub certificate: Option<&'a str>,
     /// Identity attributes that the route needs, such as `identity.user` and `claims.org.id`.
     pub identity: &'a [Arc<str>],
     /// Its trace, if it is sampled. `headers` then name the edge's span as the parent.

@@ -7,7 +7,7 @@ use tollgate_core::path::{PathOptions, normalize};
 use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 
-use crate::template::{Piece, Scope, TemplateError, TextTemplate};
+use crate::template::{Piece, Scope, TemplateError, TextTemplate, split_outside_claims};
 
 /// A path and query with placeholders for request values and earlier legs' responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,9 +64,13 @@ impl LegTarget {
                 .map_or_else(|| part.to_owned(), |name| format!("{{:{name}}}"));
             TextTemplate::parse(&part, pattern, Scope::Leg(legs)).map_err(LegTargetError::Template)
         };
-        let (path, query) = text.split_once('?').unwrap_or((text, ""));
+        let path = split_outside_claims(text, '?').first().copied().unwrap_or_default();
+        let query = text.get(path.len() + 1..).unwrap_or_default();
         let path = path.strip_prefix('/').ok_or(LegTargetError::Path)?;
-        let path = path.split('/').map(parse).collect::<Result<Vec<_>, _>>()?;
+        let path = split_outside_claims(path, '/')
+            .into_iter()
+            .map(parse)
+            .collect::<Result<Vec<_>, _>>()?;
         let fixed = path.iter().map(|part| format!("/{}", part.fixed().unwrap_or("x")));
         let fixed: String = fixed.collect();
         if !normalize(&fixed, PathOptions::ALL)
@@ -74,7 +78,8 @@ impl LegTarget {
         {
             return Err(LegTargetError::Path);
         }
-        let parameters = query.split('&').filter(|parameter| !parameter.is_empty());
+        let parameters =
+            split_outside_claims(query, '&').into_iter().filter(|parameter| !parameter.is_empty());
         let parameters = parameters.map(|parameter| {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             Ok((decode(name).into(), parse(value)?.percent_decoded()))
@@ -101,6 +106,21 @@ impl LegTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn claim_names_may_contain_delimiters() {
+        let pattern = PathPattern::parse("/").unwrap();
+        for name in [
+            "claims.https://example.com/id",
+            "claims['https://a/?b=c&d']",
+            r#"claims.a["}\"{/"].b"#,
+        ] {
+            let text = format!("/a/{{{name}}}/b?c={{{name}}}&d={{{{claims&e=?");
+            let target = LegTarget::parse(&text, &pattern, &[]).unwrap();
+            assert_eq!((target.path.len(), target.query.len()), (3, 3), "{name}");
+            assert!(target.identity().map(|found| &**found).eq([name; 2]), "{name}");
+        }
+    }
 
     #[test]
     fn fixed_query_text_is_decoded_once() {

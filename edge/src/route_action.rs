@@ -138,6 +138,7 @@ impl<D: Decide> Edge<D> {
             headers,
             client: ctx.client,
             principal: ctx.downstream.principal.as_deref(),
+            certificate: ctx.downstream.certificate.as_deref(),
             identity: &ctx.route.identity,
             trace,
         };

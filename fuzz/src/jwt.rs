@@ -79,7 +79,7 @@ fn assert_valid(header: &[u8], payload: &[u8], claims: &Value) {
         assert!(read.is_ok(), "{read:?}");
         read.unwrap_or_default()
     });
-    assert_eq!(&payload, claims);
+    assert!(is_same(&payload, claims), "{payload} was read as {claims}");
     assert_eq!((&header["alg"], &payload["iss"]), (&"HS256".into(), &ISSUER.into()));
     assert!(["crit", "b64", "zip"].iter().all(|name| header.get(name).is_none()), "{header}");
     let audience = &payload["aud"];
@@ -88,4 +88,21 @@ fn assert_valid(header: &[u8], payload: &[u8], claims: &Value) {
     let expires_at = payload["exp"].as_f64().unwrap_or_default();
     assert!(expires_at + LEEWAY > NOW as f64, "{payload}");
     assert!(payload["sub"].as_str().is_some_and(|user| !user.is_empty()), "{payload}");
+}
+
+/// Whether both parsers agree. The plain one rounds the huge integers that ours keeps as text.
+fn is_same(plain: &Value, ours: &Value) -> bool {
+    match (plain, ours) {
+        (Value::Number(_), Value::String(digits)) => {
+            plain.is_f64() && serde_json::from_str(digits).is_ok_and(|it: Value| it == *plain)
+        }
+        (Value::Array(plain), Value::Array(ours)) => {
+            plain.len() == ours.len() && plain.iter().zip(ours).all(|(a, b)| is_same(a, b))
+        }
+        (Value::Object(plain), Value::Object(ours)) => {
+            plain.keys().eq(ours.keys())
+                && plain.values().zip(ours.values()).all(|(a, b)| is_same(a, b))
+        }
+        _ => plain == ours,
+    }
 }

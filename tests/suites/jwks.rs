@@ -76,3 +76,23 @@ async fn rotation_works_and_refetch_is_throttled() -> anyhow::Result<()> {
     ensure!(status(&node, &new).await? == 200);
     Ok(())
 }
+
+#[tokio::test]
+async fn empty_file_withdraws_cached_tokens() -> anyhow::Result<()> {
+    let issuer = Issuer::new("k1")?;
+    let sections = format!(
+        "providers: {{corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}}}
+routes: [{{id: all, require: corp}}]"
+    );
+    let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
+    let node =
+        node.http("forward_auth: {proxies: [127.0.0.1]}").sections(&sections).start().await?;
+    let token = issuer.token("ann", &json!({}))?;
+    ensure!(status(&node, &token).await? == 200);
+    std::fs::write(node.dir().join("keys.json"), r#"{"keys": []}"#)?;
+    wait::until("the withdrawal", TIMEOUT, async || match status(&node, &token).await {
+        Ok(401) => Probe::Ready(()),
+        other => Probe::NotYet(format!("{other:?}")),
+    })
+    .await
+}

@@ -7,7 +7,7 @@ use tollgate_core::name_set::NameSet;
 
 use super::route_limit::RouteLimit;
 use super::rule::Rule;
-use crate::{AuthRequest, Carrier, HeaderMutations, Identity, cookies};
+use crate::{AuthRequest, Carrier, HeaderMutations, HeaderSource, Identity, cookies};
 
 /// An allowed request.
 #[derive(Debug)]
@@ -58,6 +58,15 @@ impl<'a> Authorized<'a> {
         let mutations =
             self.rule.header_policy.mutations(&self.identity, &request.headers, &headers);
         HeaderMutations { cookies, ..mutations }
+    }
+
+    /// One sentence for each header, and each of these template variables, that gets no value.
+    pub fn omissions(&self, variables: &[Arc<str>]) -> Vec<String> {
+        let sources = variables.iter().filter_map(|name| HeaderSource::parse(name).ok());
+        let causes = sources.filter_map(|source| source.explain_absence(&self.identity));
+        let of_templates =
+            causes.map(|cause| format!("a placeholder has no value because {cause}"));
+        self.rule.header_policy.omissions(&self.identity).chain(of_templates).collect()
     }
 
     /// Credential headers as the upstream should see them, for proxies that drop a header they are

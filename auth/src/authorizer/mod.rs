@@ -17,6 +17,7 @@ mod rule;
 mod strip_tests;
 #[cfg(test)]
 mod tests;
+mod unusable;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -261,12 +262,14 @@ impl Authorizer {
         };
         let mut results = match providers {
             // Most routes have one provider.
-            [only] if let Ok(Ok(one)) = resolve(only) => vec![one.authenticate(request, now).await],
+            [only] if let Ok(Ok(one)) = resolve(only) => {
+                vec![one.authenticate(request, &newer.providers, now).await]
+            }
             all => {
                 let resolved = all.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
                 let run = async |provider: Result<&'a Provider, &'a Provider>| match provider {
-                    Ok(provider) => provider.authenticate(request, now).await,
-                    Err(removed) => removed.authenticate(request, now).await.into_refused(),
+                    Ok(provider) => provider.authenticate(request, &newer.providers, now).await,
+                    Err(removed) => removed.authenticate(request, &[], now).await.into_refused(),
                 };
                 join_all(resolved.into_iter().map(run)).await
             }
@@ -331,7 +334,13 @@ impl Authorizer {
                 .map_or_else(missing, |one: &AuthnAttempt<'_>| one.outcome.clone())
         });
         let denied = match outcome.result {
-            AuthnResult::Verified(identity) => return Ok((identity, carriers_to_strip(&results))),
+            AuthnResult::Verified(identity) => match unusable::find_needed(&identity, &rule.limits)
+            {
+                None => return Ok((identity, carriers_to_strip(&results))),
+                Some(claim) => Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(
+                    Arc::new(claim.clone()),
+                ))),
+            },
             AuthnResult::Missing => Denial {
                 challenges: rule.challenges(None),
                 ..Denial::new(DenialKind::Unauthenticated, NO_CREDENTIALS)

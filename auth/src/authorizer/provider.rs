@@ -9,7 +9,7 @@ use crate::api_key::KeyLookup;
 use crate::jwt::{self, Token};
 use crate::{
     ApiKeys, AuthRequest, AuthnOutcome, AuthnResult, Carrier, Certificates, CredentialError,
-    CredentialSource, TrustedProxy,
+    CredentialSource, Fingerprint, TrustedProxy,
 };
 
 /// An authentication provider.
@@ -96,10 +96,12 @@ impl<'a> AuthnAttempt<'a> {
 }
 
 impl Provider {
-    /// Authenticates a request.
+    /// Authenticates a request. The certificate providers among `all` declare the proxies that may
+    /// report the certificate for a bound token.
     pub(super) async fn authenticate<'a>(
         &'a self,
         request: &AuthRequest<'a>,
+        all: &[Self],
         now: Wall,
     ) -> AuthnAttempt<'a> {
         match &self.kind {
@@ -119,7 +121,7 @@ impl Provider {
             ProviderKind::Token { sources, is_forwarded, verifier } => match find(sources, request)
             {
                 Ok(found) => {
-                    let (result, is_foreign) = verify(verifier, &found.0, now).await;
+                    let (result, is_foreign) = verify(verifier, &found.0, request, all, now).await;
                     AuthnAttempt {
                         is_forwarded: *is_forwarded,
                         ..AuthnAttempt::with_credential(found, result, is_foreign)
@@ -188,20 +190,56 @@ fn find<'a>(
 }
 
 /// Verifies a token; also returns whether it belongs to another issuer.
-async fn verify(verifier: &jwt::Verifier, text: &str, now: Wall) -> (AuthnResult, bool) {
+async fn verify(
+    verifier: &jwt::Verifier,
+    text: &str,
+    request: &AuthRequest<'_>,
+    providers: &[Provider],
+    now: Wall,
+) -> (AuthnResult, bool) {
     let token = match Token::new(text.as_bytes()) {
         Ok(token) => token,
         Err(error) => return (AuthnResult::Invalid(error.into()), false),
     };
     let result = match verifier.verify(&token, now).await {
         jwt::Verification::Verified(verified) => {
-            AuthnResult::Verified(Arc::clone(verified.identity()))
+            match verified.bound_to().map(|bound| check_binding(bound, request, providers)) {
+                None | Some(Ok(())) => AuthnResult::Verified(Arc::clone(verified.identity())),
+                Some(Err(error)) => AuthnResult::Invalid(error.into()),
+            }
         }
         jwt::Verification::Refused(error) => AuthnResult::Invalid(error.into()),
         jwt::Verification::Unavailable(unavailable) => AuthnResult::Unavailable(unavailable),
         jwt::Verification::Foreign => return (AuthnResult::Missing, true),
     };
     (result, false)
+}
+
+/// Checks that the client has the certificate to which its token is bound (RFC 8705 §3). A trusted
+/// proxy's header takes precedence, because the connection's certificate is then the proxy's own.
+fn check_binding(
+    bound_to: &[u8],
+    request: &AuthRequest<'_>,
+    providers: &[Provider],
+) -> Result<(), jwt::JwtError> {
+    let mut presented = Vec::new();
+    for provider in providers {
+        if let ProviderKind::Certificate { certificates, trusted_proxies } = &provider.kind
+            && trusted_proxies.iter().any(|proxy| proxy.is_sender(request))
+        {
+            presented.extend(certificates.forwarded_fingerprint(&request.headers));
+        }
+    }
+    if presented.is_empty() {
+        presented.extend(request.certificate.and_then(Fingerprint::parse));
+    }
+    if presented.is_empty() {
+        Err(jwt::JwtError::NoCertificate)
+    } else if presented.iter().all(|fingerprint| fingerprint.as_bytes() == bound_to) {
+        Ok(())
+    } else {
+        Err(jwt::JwtError::OtherCertificate)
+    }
 }
 
 /// Assigns a credential that several providers examined to the one with the most favourable result;

@@ -24,6 +24,7 @@ fn request<'a>(principal: Option<&'a str>, lines: Vec<(&'a str, &'a [u8])>) -> A
         headers: Headers::by_line(lines),
         source: None,
         principal,
+        certificate: None,
         context: Vec::new(),
         normalized: None,
     }
@@ -149,6 +150,8 @@ fn client_cert_uses_first_name() {
         (header(vec![dns("e"), dns("d")]), "certificate_not_trusted"),
         (header(vec![]), "certificate_without_name"),
         (header(vec![dns("d")]).replace(':', ""), "certificate_not_base64"),
+        (String::new(), ""),
+        ("::".to_owned(), ""),
         (":AAAA:".to_owned(), "certificate_not_x509"),
     ] {
         let line = ("client-cert", value.as_bytes());

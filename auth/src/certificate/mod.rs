@@ -7,12 +7,14 @@
 #[cfg(test)]
 mod certificate_tests;
 mod client_cert;
+mod fingerprint;
 mod trusted_name;
 mod xfcc;
 
 use std::str;
 use std::sync::Arc;
 
+pub use self::fingerprint::Fingerprint;
 use self::trusted_name::TrustedName;
 pub use self::trusted_name::TrustedNameError;
 pub use self::xfcc::{XfccElement, XfccKey};
@@ -150,6 +152,22 @@ impl Certificates {
         }
     }
 
+    /// The fingerprint of the certificate in its header, whatever its name is. Call only if the
+    /// reporting peer is trusted.
+    pub(crate) fn forwarded_fingerprint(&self, headers: &Headers<'_>) -> Option<Fingerprint> {
+        match self.settings.source {
+            CertificateSource::Principal => None,
+            CertificateSource::Xfcc => {
+                Fingerprint::from_xfcc(header_text(headers.all(XFCC).last()?).ok()?)
+            }
+            CertificateSource::ClientCert => {
+                // A comma would join a client's own line with the proxy's.
+                let text = client_cert_header(headers).ok()?.filter(|text| !text.contains(','));
+                Fingerprint::from_certificate(text?)
+            }
+        }
+    }
+
     fn identify_xfcc(&self, headers: &Headers<'_>) -> Result<Option<Identity>, CredentialError> {
         // Lines of one name are one list (RFC 9110 §5.3): the last element is in the last line.
         let Some(line) = headers.all(XFCC).last() else { return Ok(None) };
@@ -163,13 +181,8 @@ impl Certificates {
         &self,
         headers: &Headers<'_>,
     ) -> Result<Option<Identity>, CredentialError> {
-        let mut lines = headers.all(CLIENT_CERT);
-        let Some(line) = lines.next() else { return Ok(None) };
-        if lines.next().is_some() {
-            // Error: The request has several `Client-Cert` headers.
-            return Err(CredentialError::Malformed("certificate_repeated"));
-        }
-        self.identity_for(&client_cert::principal(header_text(line)?)?).map(Some)
+        let Some(text) = client_cert_header(headers)? else { return Ok(None) };
+        self.identity_for(&client_cert::principal(text)?).map(Some)
     }
 
     fn identity_for(&self, name: &str) -> Result<Identity, CredentialError> {
@@ -198,6 +211,17 @@ impl Certificates {
             ..Identity::default()
         })
     }
+}
+
+/// The value of `Client-Cert`. Proxies leave it empty for a client without a certificate.
+fn client_cert_header<'a>(headers: &Headers<'a>) -> Result<Option<&'a str>, CredentialError> {
+    let mut lines = headers.all(CLIENT_CERT);
+    let Some(line) = lines.next() else { return Ok(None) };
+    if lines.next().is_some() {
+        // Error: The request has several `Client-Cert` headers.
+        return Err(CredentialError::Malformed("certificate_repeated"));
+    }
+    Ok(Some(header_text(line)?).filter(|text| !matches!(text.trim(), "" | "::")))
 }
 
 fn header_text(line: &[u8]) -> Result<&str, CredentialError> {

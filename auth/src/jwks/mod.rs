@@ -18,8 +18,8 @@ mod source;
 pub(crate) mod testing;
 
 pub use self::fetch::{
-    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, Freshness, HttpFetcher, Proxies, Resolve,
-    SystemResolver,
+    Fetch, FetchError, FetchPolicy, FetchRequest, FetchResponse, Freshness, HttpFetcher, Proxies,
+    Resolve, SystemResolver,
 };
 pub use self::key::{Key, Thumbprint};
 pub use self::material::KeyError;

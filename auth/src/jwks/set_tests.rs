@@ -151,8 +151,8 @@ fn fetched_set_skips_unusable_keys() {
     assert_eq!(reasons[6..], ["malformed", "curve", "type", "malformed"]);
     let none = fetched(&odd).unwrap();
     assert_eq!((none.keys().len(), none.skipped().len()), (0, 10));
-    let error = local(&odd[1..]).unwrap_err();
-    assert!(matches!(error, KeySetError::Empty { skipped: 9, .. }), "{error}");
+    let error = local(&odd[1..4]).unwrap_err();
+    assert!(matches!(error, KeySetError::Empty { skipped: 3, .. }), "{error}");
 
     // A configured set is usually a copy of a published one, but secrets must be usable.
     let set = local(&[&odd[1..4], &[with(&good, "kid", "other")]].concat()).unwrap();

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::{Claims, Identity};
+use crate::claim::{self, ValueError};
+use crate::{Claims, Identity, IdentityField, UnusableClaim};
 
-/// The source of each [`Identity`] field: claim names or dotted paths (`realm_access.roles`). The
-/// first usable value wins.
+/// The source of each [`Identity`] field, as paths of claims. The first claim that is present
+/// counts.
 ///
-/// A usable value is a non-empty string or, for multi-valued fields, a list of them. Nothing is
-/// coerced: a user `null` or `[object]` would be shared by everybody.
+/// If its value is unusable, the field stays empty and [`Identity::unusable`] says why. The next
+/// claim is not tried, because it would name somebody else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimMapping {
     /// By default `sub`.
@@ -44,132 +45,74 @@ impl Default for ClaimMapping {
 impl ClaimMapping {
     /// Builds the identity from `claims`.
     pub(super) fn identity(&self, provider: &Arc<str>, claims: Arc<Claims>) -> Identity {
-        let text = |paths| first(&claims, paths, |value| Some(usable(value)?.into()));
+        let mut reader = Reader { claims: &claims, unusable: Vec::new() };
+        let email = |value: &Value| match key(value)? {
+            Some(_) if !is_email_trusted(&claims) => Err(ValueError::Unverified),
+            email => Ok(email),
+        };
+        let roles = |value: &Value| claim::list(value).map(Some);
         Identity {
             provider: Arc::clone(provider),
-            user: text(&self.user),
-            email: text(&self.email).filter(|_| is_email_trusted(&claims)),
-            client: text(&self.client),
-            tier: text(&self.tier),
-            roles: first(&claims, &self.roles, texts).unwrap_or_default(),
-            scopes: first(&claims, &self.scopes, scopes).unwrap_or_default(),
+            user: reader.read(IdentityField::User, &self.user, key),
+            email: reader.read(IdentityField::Email, &self.email, email),
+            client: reader.read(IdentityField::Client, &self.client, key),
+            tier: reader.read(IdentityField::Tier, &self.tier, tier),
+            roles: reader.read(IdentityField::Roles, &self.roles, roles).unwrap_or_default(),
+            scopes: reader.read(IdentityField::Scopes, &self.scopes, scopes).unwrap_or_default(),
             overrides: Vec::new(),
             is_anonymous: false,
+            unusable: reader.unusable,
             claims: Some(claims),
         }
     }
 }
 
-/// An unverified email address is arbitrary user input (OpenID Connect Core §5.7).
-fn is_email_trusted(claims: &Claims) -> bool {
-    let verified = claims.get("email_verified");
-    !verified.is_some_and(|value| *value == Value::Bool(false) || value.as_str() == Some("false"))
+/// Reads fields and collects those that are unusable.
+struct Reader<'c> {
+    claims: &'c Claims,
+    unusable: Vec<UnusableClaim>,
 }
 
-fn first<T>(claims: &Claims, paths: &[Box<str>], read: impl Fn(&Value) -> Option<T>) -> Option<T> {
-    paths.iter().find_map(|path| read(find(claims, path)?))
-}
-
-/// The value at a path. Names may have dots themselves (`https://example.com/roles`), so the
-/// longest name that is there counts.
-fn find<'c>(claims: &'c Claims, path: &str) -> Option<&'c Value> {
-    claims.get(path).or_else(|| {
-        path.rmatch_indices('.').find_map(|(at, _)| {
-            let inner = claims.get(&path[..at])?.as_object()?;
-            find(inner, &path[at + 1..])
-        })
-    })
-}
-
-fn usable(value: &Value) -> Option<&str> {
-    value.as_str().filter(|text| !text.is_empty())
-}
-
-/// One text, or a list of nothing else.
-fn texts(value: &Value) -> Option<Vec<Box<str>>> {
-    match value {
-        Value::Array(list) => list.iter().map(|text| Some(usable(text)?.into())).collect(),
-        one => Some(vec![usable(one)?.into()]),
+impl Reader<'_> {
+    fn read<T>(
+        &mut self,
+        field: IdentityField,
+        paths: &[Box<str>],
+        convert: impl Fn(&Value) -> Result<Option<T>, ValueError>,
+    ) -> Option<T> {
+        let (path, converted) = paths.iter().find_map(|path| {
+            let value = claim::find(self.claims, path).filter(|value| !claim::is_absent(value))?;
+            Some((path, convert(value).transpose()?))
+        })?;
+        let unusable = |error| UnusableClaim { field, path: path.clone(), error };
+        converted.map_err(|error| self.unusable.push(unusable(error))).ok()
     }
 }
 
-fn scopes(value: &Value) -> Option<Vec<Box<str>>> {
+/// An unverified email address is arbitrary user input (OpenID Connect Core §5.7).
+fn is_email_trusted(claims: &Claims) -> bool {
+    let verified = claims.get("email_verified").filter(|value| !claim::is_absent(value));
+    verified.is_none_or(|value| {
+        claim::scalar(value).is_some_and(|text| text.eq_ignore_ascii_case("true") || text == "1")
+    })
+}
+
+fn key(value: &Value) -> Result<Option<Box<str>>, ValueError> {
+    Ok(claim::key_text(value)?.map(Box::from))
+}
+
+/// Many clients share a tier, so a flag can select one.
+fn tier(value: &Value) -> Result<Option<Box<str>>, ValueError> {
+    if value.is_boolean() { Ok(claim::scalar(value).map(Box::from)) } else { key(value) }
+}
+
+fn scopes(value: &Value) -> Result<Option<Vec<Box<str>>>, ValueError> {
     match value {
-        Value::String(text) => Some(text.split_ascii_whitespace().map(Into::into).collect()),
-        list => texts(list),
+        Value::String(text) => Ok(Some(text.split_ascii_whitespace().map(Into::into).collect())),
+        list => claim::list(list).map(Some),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn identity(mapping: &ClaimMapping, claims: Value) -> Identity {
-        let Value::Object(claims) = claims else { panic!("an object") };
-        mapping.identity(&"idp".into(), Arc::new(claims))
-    }
-
-    fn list(texts: &[&str]) -> Vec<Box<str>> {
-        texts.iter().map(|text| (*text).into()).collect()
-    }
-
-    #[test]
-    fn default_mapping_reads_standard_claims() {
-        let claims = json!({
-            "sub": "u1", "email": "u@example.com", "client_id": "app", "tier": "gold",
-            "roles": ["admin", "writer"], "scope": "read  write",
-        });
-        let found = identity(&ClaimMapping::default(), claims);
-        assert_eq!(found.user.as_deref(), Some("u1"));
-        assert_eq!(found.email.as_deref(), Some("u@example.com"));
-        assert_eq!(found.client.as_deref(), Some("app"));
-        assert_eq!(found.tier.as_deref(), Some("gold"));
-        assert_eq!(found.roles, list(&["admin", "writer"]));
-        assert_eq!(found.scopes, list(&["read", "write"]));
-        assert!(!found.is_anonymous);
-    }
-
-    #[test]
-    fn paths_resolve_nested_and_dotted_names() {
-        let mapping = ClaimMapping {
-            roles: list(&["realm_access.roles"]),
-            tier: list(&["https://example.com/plan.name"]),
-            client: list(&["absent", "a.b.c"]),
-            ..ClaimMapping::default()
-        };
-        let claims = json!({
-            "realm_access": {"roles": ["x"]},
-            "https://example.com/plan": {"name": "free"},
-            "a": {"b": {"c": "short"}}, "a.b": {"c": "long"},
-        });
-        let found = identity(&mapping, claims);
-        assert_eq!(found.roles, list(&["x"]));
-        assert_eq!(found.tier.as_deref(), Some("free"));
-        assert_eq!(found.client.as_deref(), Some("long"));
-    }
-
-    #[test]
-    fn non_string_claims_are_absent() {
-        for value in [json!(null), json!(7), json!(true), json!({"a": "b"}), json!(""), json!([1])]
-        {
-            let claims = json!({"sub": value, "roles": value, "scope": value, "tier": [value]});
-            let found = identity(&ClaimMapping::default(), claims);
-            assert_eq!((found.user, found.tier), (None, None), "{value}");
-            assert!(found.roles.is_empty() && found.scopes.is_empty(), "{value}");
-        }
-        let mixed = identity(&ClaimMapping::default(), json!({"roles": ["admin", 1]}));
-        assert!(mixed.roles.is_empty());
-    }
-
-    #[test]
-    fn unverified_email_is_absent() {
-        for verified in [json!(false), json!("false")] {
-            let claims = json!({"email": "ceo@example.com", "email_verified": verified});
-            assert_eq!(identity(&ClaimMapping::default(), claims).email, None);
-        }
-        let claims = json!({"email": "u@example.com", "email_verified": true});
-        assert!(identity(&ClaimMapping::default(), claims).email.is_some());
-    }
-}
+#[path = "claim_mapping_tests.rs"]
+mod tests;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::{JwtError, RevocationKey, Settings};
-use crate::Claims;
+use super::{JwtError, RevocationKey, Settings, binding};
+use crate::{Claims, claim};
 
 /// Seconds since the epoch that [`Wall`] can represent: until the year 2554.
 const SECONDS_MAX: u64 = u64::MAX / NANOS_PER_SECOND;
@@ -30,6 +30,8 @@ pub(super) struct RegisteredClaims {
     pub(super) subject: Option<Box<str>>,
     pub(super) id: Option<Box<str>>,
     pub(super) validity: Validity,
+    /// The client certificate that must accompany the token.
+    pub(super) bound_to: Option<binding::CertificateDigest>,
 }
 
 /// A token's validity period.
@@ -43,11 +45,8 @@ pub(super) struct Validity {
 impl RegisteredClaims {
     /// Parses the claims and checks that the token is for this provider.
     pub(super) fn parse(claims: &Claims, settings: &Settings) -> Result<Self, JwtError> {
-        let is_present = |name: &str| match claims.get(name) {
-            None | Some(Value::Null) => false,
-            Some(Value::String(text)) => !text.is_empty(),
-            Some(_) => true,
-        };
+        let is_present =
+            |path: &str| claim::find(claims, path).is_some_and(|value| !claim::is_absent(value));
         if let Some(name) = settings.required.iter().find(|name| !is_present(name)) {
             return Err(JwtError::Missing(Arc::clone(name)));
         }
@@ -67,6 +66,7 @@ impl RegisteredClaims {
                 not_before: time(claims, "nbf")?,
                 issued_at: time(claims, "iat")?,
             },
+            bound_to: if settings.is_binding_checked { binding::parse(claims)? } else { None },
         })
     }
 
@@ -126,7 +126,10 @@ fn validate_tenant(
     if issuer_tenant.is_none() && tenants.is_empty() {
         return Ok(());
     }
-    let tenant = text(claims, name)?.ok_or_else(|| JwtError::Missing(name.as_ref().into()))?;
+    let value = claim::find(claims, name).ok_or_else(|| JwtError::Missing(name.as_ref().into()))?;
+    let tenant = claim::key_text(value).ok().filter(|_| !value.is_array());
+    let tenant =
+        &*tenant.ok_or_else(|| JwtError::Member(name.as_ref().into()))?.unwrap_or_default();
     let is_listed = tenants.is_empty() || tenants.iter().any(|one| is_same(one, tenant));
     if issuer_tenant.is_none_or(|issuer_tenant| is_same(issuer_tenant, tenant)) && is_listed {
         Ok(())

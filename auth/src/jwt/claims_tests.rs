@@ -242,6 +242,35 @@ fn tenant_claim_must_match_issuer() {
 }
 
 #[test]
+fn tenant_and_required_claims_take_paths() {
+    let settings = || Settings {
+        tenants: vec!["42".into()],
+        tenant_claim: "claims['https://example.com/org'].id".into(),
+        required: vec!["https://example.com/org.plan".into()],
+        ..test_settings()
+    };
+    let case = |org| verify(settings(), &with(&claims(), "https://example.com/org", org));
+    assert_eq!(case(json!({"id": 42, "plan": false})), Ok(()));
+    assert!(matches!(case(json!({"id": 43, "plan": 0})), Err(JwtError::Tenant(_))));
+    assert!(matches!(case(json!({"id": 42, "plan": ""})), Err(JwtError::Missing(_))));
+}
+
+#[test]
+fn revocation_matches_the_mapped_user() {
+    let mapping = super::ClaimMapping { user: vec!["uid".into()], ..Default::default() };
+    let token = SECRET.token(&with(&claims(), "uid", json!(42)));
+    for (user, is_revoked) in [("u1", true), ("42", true), ("43", false)] {
+        let settings = Settings { mapping: mapping.clone(), ..test_settings() };
+        let idp = Idp::with(&[&SECRET], settings, &Default::default());
+        assert!(idp.verify(&token).is_ok());
+        let (issuer, issued_before) = (ISSUER.into(), super::test_issuer::at(NOW));
+        let revocation = super::Revocation::User { issuer, user: user.into(), issued_before };
+        idp.revocations.replace(vec![revocation]).unwrap();
+        assert_eq!(idp.verify(&token).err(), is_revoked.then_some(JwtError::Revoked), "{user}");
+    }
+}
+
+#[test]
 fn guids_match_case_insensitively() {
     let guid = "3f2504e0-4f89-41d3-9a0c-0305e82c3301";
     let (upper, mixed) = (guid.to_ascii_uppercase(), guid.replace('f', "F"));

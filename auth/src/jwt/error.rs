@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::UnusableClaim;
+
 /// Why a token is invalid. Displays as a reason code for logs and metrics; [`Self::detail`] has
 /// more for operators. Neither contains token data except claim names.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -63,6 +65,16 @@ pub enum JwtError {
     UnknownKey,
     /// The JWT's signature does not match any key of the provider.
     Signature,
+    /// The JWT's `cnf` has a binding that Tollgate cannot verify, such as DPoP's `jkt`. See
+    /// `token_binding`.
+    UnsupportedBinding,
+    /// The JWT is bound to a client certificate, and the request has none.
+    NoCertificate,
+    /// The JWT is bound to another client certificate than the request's.
+    OtherCertificate,
+    /// A limit of the route depends on the user, client or tier, and the JWT's claim for it has an
+    /// unusable value, such as an object.
+    UnusableClaim(Arc<UnusableClaim>),
 }
 
 impl JwtError {
@@ -93,6 +105,10 @@ impl JwtError {
             Self::Revoked => "revoked",
             Self::UnknownKey => "unknown_key",
             Self::Signature => "signature",
+            Self::UnsupportedBinding => "unsupported_binding",
+            Self::NoCertificate => "binding_without_certificate",
+            Self::OtherCertificate => "binding_mismatch",
+            Self::UnusableClaim(_) => "unusable_claim",
         }
     }
 
@@ -137,6 +153,18 @@ impl JwtError {
             Self::Revoked => "it was revoked: `tollgate revocations list`",
             Self::UnknownKey => "the provider's key set has no key for its `kid` and `alg`",
             Self::Signature => "no key of the provider has signed it",
+            Self::UnsupportedBinding => {
+                "`cnf` has a binding other than `x5t#S256`, which cannot be verified; \
+                 `token_binding: ignore` accepts it as a bearer token"
+            }
+            Self::NoCertificate => {
+                "`cnf` binds it to a client certificate, but the request has none; check that the \
+                 edge has `tls.client_ca` or that the proxy passes the certificate on"
+            }
+            Self::OtherCertificate => "`cnf` binds it to another client certificate",
+            Self::UnusableClaim(claim) => {
+                return format!("{claim}, and a limit of the route depends on it").into();
+            }
         };
         text.into()
     }

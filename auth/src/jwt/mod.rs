@@ -11,12 +11,14 @@
 //! read differently is refused. The libraries that parse keys and check signatures do not validate
 //! tokens; see docs/adr/identity.md.
 
+mod binding;
 mod cache;
 mod claim_mapping;
 mod claims;
 mod error;
 mod header;
 mod jws;
+mod number_literals;
 mod revocations;
 mod settings;
 mod strict_json;

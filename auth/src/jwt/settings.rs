@@ -37,6 +37,8 @@ pub struct Settings {
     pub required: Vec<Arc<str>>,
     /// Whether to accept no token while revocations are stale.
     pub is_revocation_strict: bool,
+    /// Whether to enforce `cnf`; otherwise bound tokens pass as bearer tokens.
+    pub is_binding_checked: bool,
     /// Maps claims to the identity.
     pub mapping: ClaimMapping,
 }
@@ -58,6 +60,7 @@ impl Default for Settings {
             max_lifetime: Some(Duration::from_hours(36)),
             required: ["exp", "iss", "aud", "sub"].map(Into::into).into(),
             is_revocation_strict: false,
+            is_binding_checked: true,
             mapping: ClaimMapping::default(),
         }
     }

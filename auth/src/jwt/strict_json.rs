@@ -2,7 +2,8 @@
 //!
 //! Duplicate members are refused at any depth: parsers that resolve `{"sub":"a","sub":"b"}`
 //! differently see different users (RFC 8725 §2.4). Memory use is bounded during parsing and
-//! reported afterwards.
+//! reported afterwards. An integer beyond 64 bits becomes a string of its digits: rounding it would
+//! give different users the same ID.
 
 use std::fmt;
 
@@ -11,6 +12,7 @@ use serde_json::Value;
 use serde_json::map::Entry;
 
 use super::JwtError;
+use super::number_literals::NumberLiterals;
 use crate::Claims;
 
 /// Maximum nesting depth; each level uses stack.
@@ -28,7 +30,7 @@ const ELEMENT_BYTES: usize = 48;
 
 /// Parses exactly one JSON object; also returns its approximate size in memory.
 pub(super) fn parse_object(text: &[u8]) -> Result<(Claims, usize), JwtError> {
-    let mut state = ParseState { bytes: 0, error: None };
+    let mut state = ParseState { bytes: 0, error: None, numbers: NumberLiterals::new(text) };
     let mut json = serde_json::Deserializer::from_slice(text);
     let value = ValueSeed { state: &mut state, depth: 0 }.deserialize(&mut json);
     match value.and_then(|value| json.end().map(|()| value)) {
@@ -39,13 +41,14 @@ pub(super) fn parse_object(text: &[u8]) -> Result<(Claims, usize), JwtError> {
 }
 
 /// How far a document has been read.
-struct ParseState {
+struct ParseState<'t> {
+    numbers: NumberLiterals<'t>,
     bytes: usize,
     /// Our typed error, since the parser's errors are only text.
     error: Option<JwtError>,
 }
 
-impl ParseState {
+impl ParseState<'_> {
     fn account<E: Error>(&mut self, bytes: usize) -> Result<(), E> {
         self.bytes += bytes;
         if self.bytes > BYTES_MAX { Err(self.refuse(JwtError::TooLarge)) } else { Ok(()) }
@@ -59,12 +62,12 @@ impl ParseState {
 }
 
 /// Parses one value at nesting level `depth`.
-struct ValueSeed<'r> {
-    state: &'r mut ParseState,
+struct ValueSeed<'r, 't> {
+    state: &'r mut ParseState<'t>,
     depth: usize,
 }
 
-impl ValueSeed<'_> {
+impl<'t> ValueSeed<'_, 't> {
     /// Goes into an object or an array.
     fn enter<E: Error>(&mut self) -> Result<(), E> {
         self.depth += 1;
@@ -72,12 +75,12 @@ impl ValueSeed<'_> {
     }
 
     /// A value in this one.
-    fn child(&mut self) -> ValueSeed<'_> {
+    fn child(&mut self) -> ValueSeed<'_, 't> {
         ValueSeed { state: self.state, depth: self.depth }
     }
 }
 
-impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
+impl<'de> DeserializeSeed<'de> for ValueSeed<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Value, D::Error> {
@@ -85,7 +88,7 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for ValueSeed<'_> {
+impl<'de> Visitor<'de> for ValueSeed<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -101,15 +104,20 @@ impl<'de> Visitor<'de> for ValueSeed<'_> {
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
+        self.state.numbers.skip();
         Ok(value.into())
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
+        self.state.numbers.skip();
         Ok(value.into())
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
+        match self.state.numbers.next_if_integer() {
+            Some(digits) => self.visit_str(digits),
+            None => Ok(value.into()),
+        }
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
@@ -157,6 +165,17 @@ mod tests {
         let (members, _) = parse_object(text.as_bytes()).unwrap();
         let plain: Value = serde_json::from_str(text).unwrap();
         assert_eq!(Value::Object(members), plain);
+    }
+
+    #[test]
+    fn huge_integers_keep_their_digits() {
+        let text =
+            r#"{"1\"2\\":[3,true,-0,1e2,18446744073709551617],"b":4,"c":-9223372036854775809}"#;
+        let (members, _) = parse_object(text.as_bytes()).unwrap();
+        let expected = serde_json::json!({
+            "1\"2\\": [3, true, -0.0, 100.0, "18446744073709551617"], "b": 4, "c": "-9223372036854775809",
+        });
+        assert_eq!(Value::Object(members), expected);
     }
 
     /// J9.

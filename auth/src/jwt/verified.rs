@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tollgate_core::time::Wall;
 
+use super::binding::CertificateDigest;
 use super::claims::{RegisteredClaims, Validity};
 use super::jws::Signer;
 use super::{RevocationKey, Settings};
@@ -18,6 +19,8 @@ pub struct VerifiedToken {
     identity: Arc<Identity>,
     registered: RegisteredClaims,
     signer: Signer,
+    /// Whether the identity's user comes from another claim than `sub`.
+    has_other_user: bool,
     bytes: usize,
 }
 
@@ -35,6 +38,7 @@ impl VerifiedToken {
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();
         Self {
+            has_other_user: identity.user.is_some() && identity.user != registered.subject,
             identity: Arc::new(identity),
             registered,
             signer,
@@ -80,6 +84,18 @@ impl VerifiedToken {
     /// The claims that revocations match.
     pub fn revocation_key(&self) -> RevocationKey<'_> {
         self.registered.revocation_key()
+    }
+
+    /// The same with the identity's user, if that is not `sub`. Operators see that name in logs and
+    /// counters, and revoke by it.
+    pub(super) fn other_revocation_key(&self) -> Option<RevocationKey<'_>> {
+        let user = self.identity.user.as_deref();
+        self.has_other_user.then(|| RevocationKey { user, id: None, ..self.revocation_key() })
+    }
+
+    /// The client certificate that each request with this token must present.
+    pub(crate) fn bound_to(&self) -> Option<&CertificateDigest> {
+        self.registered.bound_to.as_ref()
     }
 
     pub(super) fn validity(&self) -> &Validity {

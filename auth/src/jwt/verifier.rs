@@ -13,7 +13,8 @@ use crate::jwks::KeyStore;
 
 /// Verifies the tokens of one issuer.
 ///
-/// The result does not depend on the request, so it holds for every route.
+/// The result does not depend on the request, so it holds for every route. The caller checks a
+/// token's binding against each request's certificate.
 pub struct Verifier {
     settings: Settings,
     keys: Arc<dyn KeyStore>,
@@ -98,6 +99,7 @@ impl Verifier {
         };
         let is_valid = token.validity().validate(now, &self.settings).is_ok()
             && !self.revocations.is_revoked(token.revocation_key())
+            && !self.is_other_user_revoked(&token)
             && token.signer().is_in(&keys);
         if !is_valid {
             self.cache.remove(cache_key);
@@ -127,11 +129,18 @@ impl Verifier {
             self.find_signer(&signed, registered.tenant.as_deref(), cache_key, now).await?;
         let verified =
             Arc::new(VerifiedToken::new(&self.settings, claims, bytes, registered, signer));
+        if self.is_other_user_revoked(&verified) {
+            return Err(JwtError::Revoked.into());
+        }
         if let Some(cache_key) = cache_key {
             let expiry = verified.validity().expiry(self.settings.leeway);
             self.cache.insert(cache_key, Arc::clone(&verified), now, expiry);
         }
         Ok(verified)
+    }
+
+    fn is_other_user_revoked(&self, token: &VerifiedToken) -> bool {
+        token.other_revocation_key().is_some_and(|key| self.revocations.is_revoked(key))
     }
 
     /// Finds the signing key, refreshing the set if the key is missing. Unknown keys are not

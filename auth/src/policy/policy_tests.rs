@@ -24,6 +24,7 @@ pub(super) fn request() -> AuthRequest<'static> {
         ]),
         source: Some(IpAddr::from([10, 0, 0, 7])),
         principal: None,
+        certificate: None,
         context: vec![("env", "prod")],
         normalized: None,
     }
@@ -64,6 +65,31 @@ pub(super) fn compile_error(source: &str) -> String {
         Ok(_) => panic!("{source} is a policy"),
         Err(error) => error.to_string(),
     }
+}
+
+#[test]
+fn claims_of_every_type_are_readable() {
+    let claims = json!({
+        "https://example.com/roles": ["a"], "a b:é": {"c.d": 1.0}, "n": 1e3, "big": u64::MAX,
+        "blank": "", "none": null,
+    });
+    let error = crate::ValueError::Object;
+    let roles =
+        crate::UnusableClaim { field: crate::IdentityField::Roles, path: "r".into(), error };
+    let claims = claims.as_object().cloned().map(Arc::new);
+    let identity = Identity { claims, unusable: vec![roles], ..Identity::default() };
+    let evaluate = |source| evaluate_with(&Policy::compile(source).unwrap(), &request(), &identity);
+    for source in [
+        "claims['https://example.com/roles'][0] == 'a' && 'https://example.com/roles' in claims",
+        r#"claims["a b:é"]["c.d"] == 1"#,
+        "claims.n == 1000 && claims.n > 999 && string(claims.n) == '1000'",
+        "claims.n in [1000]",
+        "claims.big == 18446744073709551615u && claims.big > 1",
+        "claims.blank == '' && claims.none == null",
+    ] {
+        assert_eq!(evaluate(source), PolicyResult::Allow, "{source}");
+    }
+    assert_eq!(evaluate("!('banned' in identity.roles)"), PolicyResult::Error("missing"));
 }
 
 #[test]

@@ -121,6 +121,7 @@ impl<'p> SampleRequests<'p> {
             headers: Headers::default(),
             source: Some(Ipv4Addr::LOCALHOST.into()),
             principal: None,
+            certificate: None,
             context: Vec::new(),
             normalized: None,
         }

@@ -13,6 +13,7 @@ use super::binding::BoundExpr;
 use super::cel_env::{Meter, Opaque, STEP_BYTES, cel_bool};
 use super::context::PolicyContext;
 use super::values::{self, SizedValue};
+use crate::IdentityField;
 
 /// Every name that an expression can begin with, and its fields; a root without any is a value.
 pub(super) const ROOTS: [(&str, &[&str]); 5] = [
@@ -111,6 +112,9 @@ impl<'a> Variables<'a> {
             "identity.tier" => self.text(identity.tier.as_deref()?),
             "identity.provider" => self.text(&identity.provider),
             "identity.anonymous" => Some(CowVal::Borrowed(cel_bool(identity.is_anonymous))),
+            // An empty list would satisfy a policy that excludes a role.
+            "identity.roles" if identity.is_unusable(IdentityField::Roles) => None,
+            "identity.scopes" if identity.is_unusable(IdentityField::Scopes) => None,
             "identity.roles" => self.collection(&self.roles, || values::texts(&identity.roles)),
             "identity.scopes" => self.collection(&self.scopes, || values::texts(&identity.scopes)),
             "route" => self.text(route),

@@ -49,7 +49,7 @@ pub enum HeaderError {
     /// Unknown value source.
     #[error(
         "`{0}` is not a known value: there are identity.user, identity.email, identity.roles, \
-         identity.client, identity.tier, identity.provider, and claims.NAME"
+         identity.client, identity.tier, identity.provider, claims.NAME and claims[\"NAME\"]"
     )]
     Source(String),
     /// An upstream could not tell them apart.

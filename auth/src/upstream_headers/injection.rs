@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::escape::{join, sanitize};
 use super::header_name::{self, HeaderError};
-use crate::Identity;
+use crate::{Identity, claim};
 
 /// A header injected into upstream requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub enum HeaderSource {
     Tier,
     /// `identity.provider`
     Provider,
-    /// `claims.NAME`, or `claims.NAME.NAME` for what is inside: a text, number or boolean, or a
-    /// list of them with commas between. Names have no dots.
-    Claim(Box<[Box<str>]>),
+    /// The path of a claim, such as `claims.org.id`. A list of scalars has commas between them, and
+    /// other lists and objects are JSON.
+    Claim(Box<str>),
     /// Always the same.
     Text(Box<str>),
 }
@@ -50,13 +50,8 @@ impl HeaderSource {
             "identity.client" => Self::Client,
             "identity.tier" => Self::Tier,
             "identity.provider" => Self::Provider,
-            _ => {
-                let path = text.strip_prefix("claims.").unwrap_or_default();
-                if path.split('.').any(str::is_empty) {
-                    return Err(HeaderError::Source(text.to_owned()));
-                }
-                Self::Claim(path.split('.').map(Into::into).collect())
-            }
+            _ if claim::is_prefixed(text) => Self::Claim(text.into()),
+            _ => return Err(HeaderError::Source(text.to_owned())),
         })
     }
 }
@@ -77,6 +72,10 @@ impl Injection {
         &self.name
     }
 
+    pub(super) const fn source(&self) -> &HeaderSource {
+        &self.source
+    }
+
     /// The header value for an identity, of any length.
     pub(super) fn value<'a>(&'a self, identity: &'a Identity) -> Option<Cow<'a, str>> {
         let value = match &self.source {
@@ -84,7 +83,7 @@ impl Injection {
             HeaderSource::Roles => join(identity.roles.iter().map(|role| (&**role).into())),
             source => match source.lookup(identity)? {
                 SourceValue::One(Cow::Borrowed(text)) => sanitize(text),
-                SourceValue::One(text) => text,
+                SourceValue::One(Cow::Owned(text)) => sanitize(&text).into_owned().into(),
                 SourceValue::List(texts) => join(texts),
             },
         };
@@ -110,6 +109,19 @@ impl HeaderSource {
         Some(value).filter(|value| !value.is_empty())
     }
 
+    /// Why a claim gives no value; `None` if it gives one or this is no claim.
+    pub(crate) fn explain_absence(&self, identity: &Identity) -> Option<String> {
+        let Self::Claim(path) = self else { return None };
+        let cause = match claim_at(identity, path) {
+            _ if self.plain(identity).is_some() => return None,
+            _ if identity.claims.is_none() => "has no value without a JWT",
+            None => "is not in the JWT",
+            Some(Value::Null) => "is null",
+            Some(_) => "is empty",
+        };
+        Some(format!("`{path}` {cause}"))
+    }
+
     fn lookup<'a>(&'a self, identity: &'a Identity) -> Option<SourceValue<'a>> {
         let text = match self {
             Self::User => identity.user.as_deref()?,
@@ -123,28 +135,23 @@ impl HeaderSource {
                     identity.roles.iter().map(|role| (&**role).into()).collect(),
                 ));
             }
-            Self::Claim(path) => return claim(identity, path),
+            Self::Claim(path) => return claim_value(claim_at(identity, path)?),
         };
         Some(SourceValue::One(text.into()))
     }
 }
 
-fn claim<'a>(identity: &'a Identity, path: &[Box<str>]) -> Option<SourceValue<'a>> {
-    let (first, rest) = path.split_first()?;
-    let found = identity.claims.as_deref()?.get(&**first)?;
-    let found = rest.iter().try_fold(found, |inside, name| inside.as_object()?.get(&**name))?;
-    Some(match found {
-        // All or nothing: a list without one of its elements would say something else.
-        Value::Array(all) => SourceValue::List(all.iter().map(scalar).collect::<Option<Vec<_>>>()?),
-        _ => SourceValue::One(scalar(found)?),
-    })
+fn claim_at<'a>(identity: &'a Identity, path: &str) -> Option<&'a Value> {
+    claim::find_prefixed(identity.claims.as_deref()?, path)
 }
 
-/// A JSON scalar as text.
-fn scalar(value: &Value) -> Option<Cow<'_, str>> {
-    match value {
-        Value::String(text) => Some(text.as_str().into()),
-        Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
-        Value::Null | Value::Array(_) | Value::Object(_) => None,
-    }
+fn claim_value(value: &Value) -> Option<SourceValue<'_>> {
+    let flat = match value {
+        Value::Null => return None,
+        Value::Array(all) => {
+            all.iter().map(claim::scalar).collect::<Option<_>>().map(SourceValue::List)
+        }
+        one => claim::scalar(one).map(SourceValue::One),
+    };
+    Some(flat.unwrap_or_else(|| SourceValue::One(value.to_string().into())))
 }

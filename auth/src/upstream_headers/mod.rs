@@ -14,6 +14,7 @@ mod tests;
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use tollgate_core::name_set::NameSet;
 
@@ -24,7 +25,7 @@ use self::reserved::{folded, spellings};
 use crate::{Headers, Identity};
 
 /// Headers that one route sets.
-const INJECTIONS_MAX: usize = 32;
+const INJECTIONS_MAX: usize = u32::BITS as usize;
 
 /// A route's identity header rules, built at load time.
 #[derive(Clone, Debug)]
@@ -35,6 +36,8 @@ pub struct HeaderPolicy {
     always_remove: Arc<NameSet>,
     /// Every spelling of all of them.
     all_spellings: Arc<NameSet>,
+    /// One bit for each injection whose value was logged as too long.
+    logged: Arc<AtomicU32>,
 }
 
 /// What a proxy is to do with a request's headers. All names are in lower case.
@@ -48,9 +51,6 @@ pub struct HeaderMutations<'a> {
     pub unset: Vec<&'a str>,
     /// Further headers to remove, possibly duplicated; none of them is set.
     pub remove: Vec<&'a str>,
-    /// Headers whose value exceeds [`HeaderPolicy::VALUE_BYTES_MAX`]. They are removed instead of
-    /// set, which is worth logging.
-    pub too_long: Vec<&'a str>,
     /// The new `cookie` value, if a credential cookie was stripped and others remain. These are the
     /// client's raw bytes.
     pub cookies: Option<Vec<u8>>,
@@ -92,7 +92,8 @@ impl HeaderPolicy {
         let always_remove =
             all_spellings.iter().filter(|name| !is_set(name)).map(Into::into).collect();
         let (always_remove, all_spellings) = (Arc::new(always_remove), Arc::new(all_spellings));
-        Ok(Self { injections: injections.into(), reserved, always_remove, all_spellings })
+        let (injections, logged) = (injections.into(), Arc::default());
+        Ok(Self { injections, reserved, always_remove, all_spellings, logged })
     }
 
     /// Every spelling of every name that is reserved without a wildcard.
@@ -118,7 +119,6 @@ impl HeaderPolicy {
             always_remove: Arc::clone(&self.always_remove),
             unset: Vec::with_capacity(self.injections.len()),
             remove: Vec::new(),
-            too_long: Vec::new(),
             cookies: None,
         };
         for injection in &self.injections {
@@ -128,8 +128,8 @@ impl HeaderPolicy {
                     result.set.reserve_exact(self.injections.len() - result.set.len());
                     result.set.push((name, value));
                 }
-                Some(_) => {
-                    result.too_long.push(name);
+                Some(value) => {
+                    self.log_too_long(name, value.len());
                     result.unset.push(name);
                 }
                 None => result.unset.push(name),
@@ -139,6 +139,36 @@ impl HeaderPolicy {
         let present = present.chain(stripped.iter().copied());
         result.remove.extend(present.filter(|name| result.set.iter().all(|(set, _)| set != name)));
         result
+    }
+
+    #[cold]
+    fn log_too_long(&self, header: &str, bytes: usize) {
+        let bit = 1 << self.names().position(|name| name == header).unwrap_or_default();
+        if self.logged.fetch_or(bit, Ordering::Relaxed) & bit == 0 {
+            // Event: An identity header was omitted because its value exceeds 4096 bytes. Logged
+            // once per route, header and configuration. Action: Shorten the claim, or set
+            // `forward: true` and read the JWT in the upstream.
+            tracing::warn!(
+                event = "identity_header_too_long",
+                header,
+                bytes,
+                bytes_max = Self::VALUE_BYTES_MAX,
+                "the upstream does not receive this header"
+            );
+        }
+    }
+
+    /// One sentence for each header that is omitted for its length or its claim.
+    pub(crate) fn omissions(&self, identity: &Identity) -> impl Iterator<Item = String> {
+        self.injections.iter().filter_map(move |injection| {
+            let (name, max) = (injection.name(), Self::VALUE_BYTES_MAX);
+            let cause = match injection.value(identity).map(|value| value.len()) {
+                Some(bytes) if bytes <= max => return None,
+                Some(bytes) => format!("its value has {bytes} bytes, and the limit is {max}"),
+                None => injection.source().explain_absence(identity)?,
+            };
+            Some(format!("the header `{name}` is not set because {cause}"))
+        })
     }
 
     /// Reserved request headers whose values differ from those injected for `identity`.

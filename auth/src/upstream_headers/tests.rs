@@ -20,7 +20,8 @@ fn policy(injections: &[(&str, &str)]) -> HeaderPolicy {
 }
 
 fn sample_identity() -> Identity {
-    let claims = json!({"org": {"id": 7, "on": true}, "groups": ["a,b", "c"], "mixed": [1, {}]});
+    let claims = json!({"org": {"id": 7, "on": true}, "groups": ["a,b", "c"], "mixed": [1, {"é\n": 2}],
+        "https://example.com/n": 1e3, "none": null, "blank": ""});
     Identity {
         provider: "corp".into(),
         user: Some("ann".into()),
@@ -121,8 +122,12 @@ fn header_value_comes_from_source() {
         ("claims.org.id", Some("7")),
         ("claims.org.on", Some("true")),
         ("claims.groups", Some("a%2Cb,c")),
-        ("claims.org", None),
-        ("claims.mixed", None),
+        ("claims.org", Some(r#"{"id":7,"on":true}"#)),
+        ("claims.mixed", Some(r#"[1,{"%C3%A9\n":2}]"#)),
+        ("claims.https://example.com/n", Some("1000")),
+        ("claims['https://example.com/n']", Some("1000")),
+        ("claims.none", None),
+        ("claims.blank", None),
         ("claims.absent", None),
         ("claims.org.id.deeper", None),
     ] {
@@ -163,7 +168,7 @@ fn oversized_value_is_omitted_and_reported() {
         let identity = Identity { user: Some("u".repeat(length).into()), ..sample_identity() };
         let mutations = policy.mutations(&identity, &Headers::default(), &[]);
         assert_eq!(mutations.set.len(), usize::from(is_set));
-        assert_eq!(mutations.too_long.is_empty(), is_set);
+        assert_eq!(policy.omissions(&identity).any(|it| it.contains("4097 bytes")), !is_set);
         assert_eq!(mutations.removed().any(|one| one == "x-user-id"), !is_set);
     }
 }

@@ -2,6 +2,7 @@
 
 mod header;
 mod json;
+mod syntax;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -14,6 +15,7 @@ use tollgate_json::{Json, Pointer};
 
 pub use self::header::HeaderTemplate;
 pub use self::json::JsonTemplate;
+pub(crate) use self::syntax::split_outside_claims;
 use crate::request_context::RequestContext;
 use crate::rewrite::decode_path;
 
@@ -134,6 +136,7 @@ impl Scope<'_> {
         match (self, name.split_once('.')) {
             (Self::Header, _) => None,
             (Self::Error, _) => error_field().map(|(_, part)| Piece::ErrorField(*part)),
+            _ if name.starts_with("claims[") => Some(Piece::Identity(name.into())),
             (_, Some(("identity" | "claims", rest))) if !rest.is_empty() => {
                 Some(Piece::Identity(name.into()))
             }
@@ -283,7 +286,7 @@ impl TextTemplate {
                 rest = tail;
                 continue;
             }
-            let (name, tail) = tail.split_once('}').ok_or(TemplateError::Unclosed)?;
+            let (name, tail) = syntax::split_placeholder(tail).ok_or(TemplateError::Unclosed)?;
             let piece = scope.piece(name, pattern);
             let piece = piece.ok_or_else(|| TemplateError::Unknown(name.into(), scope.names()))?;
             if !plain.is_empty() {

@@ -28,6 +28,8 @@ pub struct CheckRequestView<'a> {
     pub source_address: &'a str,
     /// The identity in the client's certificate; empty without one.
     pub principal: &'a str,
+    /// The client's certificate as percent-encoded PEM; empty unless Envoy is set to include it.
+    pub certificate: &'a str,
     /// The context extensions, unordered.
     pub context: Vec<(&'a str, &'a str)>,
 }
@@ -55,6 +57,7 @@ impl<'a> CheckRequestView<'a> {
                 _ => "",
             },
             principal: source.map_or("", |source| &source.principal),
+            certificate: source.map_or("", |source| &source.certificate),
             context: context.map(|(key, value)| (&**key, &**value)).collect(),
         })
     }
@@ -83,6 +86,7 @@ impl<'a> CheckRequestView<'a> {
         for_each_field(peer, |number, field| match number {
             1 => set_once(&mut address, field.bytes()?),
             4 => field.string().map(|principal| self.principal = principal),
+            5 => field.string().map(|certificate| self.certificate = certificate),
             _ => check_field(ignored::PEER, number, field),
         })?;
         let mut kind = None;

@@ -7,7 +7,8 @@ use tollgate_api::view::{
     ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthnResult, CredentialError, DenialKind, Headers, Identity, ROUTE_KEY, Verdict,
+    AuthRequest, AuthnResult, CredentialError, DenialKind, Fingerprint, Headers, Identity,
+    ROUTE_KEY, Verdict,
 };
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
@@ -31,6 +32,10 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
     let source = input.client_ip.as_deref().map(|text| {
         text.parse().map_err(|_| ApiError::bad_request(format!("`{text}` is no address")))
     });
+    if input.certificate.as_deref().is_some_and(|text| Fingerprint::parse(text).is_none()) {
+        let message = "`certificate` is neither a PEM certificate nor a SHA-256 fingerprint";
+        return Err(ApiError::bad_request(message.to_owned()));
+    }
     let auth = AuthRequest {
         method: if input.method.is_empty() { "GET" } else { &input.method },
         scheme,
@@ -39,6 +44,7 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         headers: Headers::by_line(lines),
         source: source.transpose()?,
         principal: input.principal.as_deref(),
+        certificate: input.certificate.as_deref(),
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
         normalized: None,
     };
@@ -67,6 +73,7 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         service,
         legs,
         changes,
+        omissions: omissions(&verdict, route),
         ..explain_verdict(&auth, &verdict, providers)
     };
     Ok(apply_limits(explained, counters))
@@ -167,6 +174,7 @@ fn explain_verdict(
         service: None,
         legs: Vec::new(),
         changes: Vec::new(),
+        omissions: Vec::new(),
         providers: providers
             .into_iter()
             .map(|(name, outcome)| provider_view(name, &outcome))
@@ -177,6 +185,13 @@ fn explain_verdict(
         counters: Vec::new(),
         upstream_headers: headers.collect(),
     }
+}
+
+fn omissions(verdict: &Verdict<'_>, route: Option<&Route>) -> Vec<String> {
+    let variables = route.map_or(&[][..], |route| &route.identity);
+    let unusable = verdict.identity.iter().flat_map(|identity| &identity.unusable);
+    let omitted = verdict.outcome.iter().flat_map(|allowed| allowed.omissions(variables));
+    unusable.map(ToString::to_string).chain(omitted).collect()
 }
 
 fn provider_view(provider: &str, outcome: &AuthnResult) -> ProviderSays {

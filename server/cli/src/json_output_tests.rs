@@ -245,6 +245,7 @@ fn an_explained_request_has_its_fields() {
         changes: Vec::new(),
         providers: vec![provider],
         identity: Some(identity),
+        omissions: vec![text()],
         shadow_denied: Some(true),
         limits: vec![text()],
         counters: vec![counter],
@@ -254,10 +255,9 @@ fn an_explained_request_has_its_fields() {
                     counters[].number counters[].remaining counters[].reset_after_seconds \
                     detail edge identity identity.anonymous identity.client identity.email \
                     identity.provider identity.roles identity.scopes identity.tier \
-                    identity.user limits providers providers[].detail \
-                    providers[].provider providers[].reason \
-                    providers[].says reason result route shadow_denied status told \
-                    told[].name told[].value";
+                    identity.user limits omissions providers providers[].detail \
+                    providers[].provider providers[].reason providers[].says reason result \
+                    route shadow_denied status told told[].name told[].value";
     assert_eq!(fields(&explained), expected);
 }
 

@@ -199,3 +199,22 @@ fn issuer_tenant_must_be_in_path() {
     let tenants = jwt(&text).unwrap().tenants;
     assert_eq!(tenants, [guid.to_ascii_lowercase().as_str(), "Org_A"].map(Into::into));
 }
+
+#[test]
+fn foreign_claim_syntax_is_a_warning() {
+    for (path, is_warned) in [
+        ("$.realm_access.roles", true),
+        ("/realm_access/roles", true),
+        (r"example\.com", true),
+        ("groups[*]", true),
+        ("https://example.com/roles", false),
+        (r#"claims["/a"][0]"#, false),
+    ] {
+        let jwt =
+            format!("issuer: 'https://a.example', audiences: [b], claims: {{roles: ['{path}']}}");
+        let text = format!("providers: {{a: {{jwt: {{{jwt}}}}}}}");
+        let config = Config::parse("t.yaml", &text, "".as_ref()).unwrap();
+        let warned = format!("{:?}", config.warnings).contains("providers.a.jwt.claims.roles[0]");
+        assert_eq!(warned, is_warned, "{path}");
+    }
+}

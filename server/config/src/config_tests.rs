@@ -52,6 +52,7 @@ fn an_empty_file_is_every_default() {
         http_permissions: PermissionSet::NONE,
         authorizing_proxies: Vec::new(),
         passes_reserved_headers: false,
+        certificate_header: None,
         admin: "127.0.0.1:6070".parse().unwrap(),
         admin_allow_from: Vec::new(),
         admin_hosts: Vec::new(),

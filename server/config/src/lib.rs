@@ -147,6 +147,8 @@ pub struct Listeners {
     pub authorizing_proxies: Vec<IpNet>,
     /// Whether they strip reserved headers themselves.
     pub passes_reserved_headers: bool,
+    /// The header in which they send the client's certificate, in lower case.
+    pub certificate_header: Option<Box<str>>,
     /// The edge proxy's first address, if there is an edge.
     pub edge: Option<SocketAddr>,
     /// The settings of that address.

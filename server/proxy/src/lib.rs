@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ipnet::IpNet;
+use tollgate_auth::Fingerprint;
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
 use tollgate_edge::{CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings};
 use tollgate_listen::allow_from::AllowFrom;
@@ -201,10 +202,19 @@ impl Serve for EdgeHandler {
                 Peer::Local => None,
             };
             let principal = io.peer_sans().first().map(|name| name.to_string().into());
+            let certificate =
+                io.peer_der().map(|der| Fingerprint::from_der(der).to_string().into());
             let names = io.hosts().map(|(presented, all)| CertificateHosts { presented, all });
             let is_secure = io.is_secure();
-            let client =
-                Downstream { peer, is_secure, principal, names, handle: own, ..client.clone() };
+            let client = Downstream {
+                peer,
+                is_secure,
+                principal,
+                certificate,
+                names,
+                handle: own,
+                ..client.clone()
+            };
             let alpn = io
                 .negotiated_h2()
                 .map(|is_h2| if is_h2 { Protocol::Http2 } else { Protocol::Http1 });

@@ -76,6 +76,7 @@ pub(super) fn auth_request<'a>(request: &DecisionRequest<'a>) -> AuthRequest<'a>
         headers: Headers::by_line(lines.collect()),
         source: request.client,
         principal: request.principal,
+        certificate: request.certificate,
         context: vec![(ROUTE_KEY, request.route)],
         normalized: Some(NormalizedTarget { host: request.normalized_host, path: request.path }),
     }
@@ -223,6 +224,7 @@ mod tests {
                 headers: &headers,
                 client: None,
                 principal: None,
+                certificate: None,
                 identity: &[],
                 trace: None,
             };

@@ -113,13 +113,18 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
     let source = wire::Peer {
         address,
         principal: request.principal.unwrap_or_default().to_owned(),
+        // Nodes accept the fingerprint in place of the certificate, which is many times as long.
+        certificate: request.certificate.unwrap_or_default().to_owned(),
         ..wire::Peer::default()
     };
     let context =
         [(ROUTE_KEY, request.route), (ROUTE_HASH_KEY, request.route_hash), (EDGE_KEY, name)];
     let mut context = HashMap::from(context.map(|(key, value)| (key.to_owned(), value.to_owned())));
     if !request.identity.is_empty() {
-        context.insert(IDENTITY_KEY.to_owned(), request.identity.join(","));
+        let names = request.identity.iter().map(|name| &**name);
+        let (apart, listed): (Vec<_>, Vec<_>) = names.partition(|name| name.contains(','));
+        context.insert(IDENTITY_KEY.to_owned(), listed.join(","));
+        context.extend(apart.iter().map(|name| (format!("{IDENTITY_KEY}:{name}"), String::new())));
     }
     let attributes = AttributeContext {
         source: Some(source),
@@ -217,6 +222,7 @@ mod tests {
             headers: &headers,
             client: None,
             principal: None,
+            certificate: None,
             identity: &[],
             trace: None,
         };

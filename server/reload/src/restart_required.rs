@@ -26,6 +26,7 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "listeners.decide.allow_from": listeners.decide_allow_from,
         "listeners.decide.lease_from": listeners.lease_from,
         "listeners.http.allow_from": listeners.http_allow_from,
+        "listeners.http.forward_auth.certificate_header": listeners.certificate_header,
         "listeners.admin.allow_from": listeners.admin_allow_from,
         "listeners.admin.hosts": listeners.admin_hosts,
         "listeners.edge.allow_from": listeners.edge_listener.allow_from,

@@ -53,7 +53,8 @@ pub(super) fn decide_http(
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
         state,
-        authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers),
+        authorize: HttpAuthz::new(&authorize, config.listeners.passes_reserved_headers)
+            .with_certificate_header(config.listeners.certificate_header.clone()),
         proxies: config.listeners.authorizing_proxies.clone().into(),
     }
 }

@@ -26,11 +26,14 @@ impl Freshness {
         };
         let parse_date = |text: &str| httpdate::parse_http_date(text).ok();
         // An invalid date, such as `0`, is in the past (§5.3).
-        let expires = lines(EXPIRES).map(|line| parse_date(&line).unwrap_or(SystemTime::UNIX_EPOCH));
+        let expires =
+            lines(EXPIRES).map(|line| parse_date(&line).unwrap_or(SystemTime::UNIX_EPOCH));
         // The first member counts, and an invalid one is ignored (§5.1).
         let age = lines(AGE).next().and_then(|line| parse_seconds(line.split(',').next()?));
         Self {
-            cache_control: lines(CACHE_CONTROL).map(String::from).reduce(|all, line| all + "," + &line),
+            cache_control: lines(CACHE_CONTROL)
+                .map(String::from)
+                .reduce(|all, line| all + "," + &line),
             expires: expires.min(),
             date: lines(DATE).next().and_then(|line| parse_date(&line)),
             age: age.unwrap_or_default(),

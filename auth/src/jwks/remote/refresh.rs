@@ -181,9 +181,9 @@ impl RefreshTask {
     fn retry_delay(&mut self, error: &FetchError) -> Duration {
         let Settings { refresh, min_refetch, .. } = self.settings;
         let cached = self.cached.load();
-        let has_keys = cached.as_ref().is_some_and(|last| {
-            clock::now() < last.expires_at && !last.keys.keys().is_empty()
-        });
+        let has_keys = cached
+            .as_ref()
+            .is_some_and(|last| clock::now() < last.expires_at && !last.keys.keys().is_empty());
         let (first, longest) =
             if has_keys { (min_refetch, refresh) } else { (FIRST_RETRY, min_refetch) };
         let doubled = first.saturating_mul(1 << self.failures.min(16)).min(longest);

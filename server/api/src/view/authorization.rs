@@ -22,6 +22,10 @@ pub struct ExplainInput {
     pub client_ip: Option<String>,
     /// The principal of the client certificate, as the proxy reports it.
     pub principal: Option<String>,
+    /// The client certificate in PEM, or its SHA-256 fingerprint in hexadecimal, for a JWT that is
+    /// bound to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
     /// The ID of a route, if the proxy's configuration names one.
     pub route: Option<String>,
     /// Explains the request as if its credentials had proved this identity. Policies see no claims.
@@ -112,6 +116,9 @@ pub struct ExplainedRequest {
     pub providers: Vec<ProviderSays>,
     /// The caller's identity, if known.
     pub identity: Option<IdentityView>,
+    /// Why an identity field, a header or a placeholder has no value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omissions: Vec<String>,
     /// Whether the shadow policy would deny the request. Null without a shadow policy.
     pub shadow_denied: Option<bool>,
     /// The named limits that the request would be charged against.

@@ -1,5 +1,7 @@
 //! `tollgate explain --url`: explains the authorization of a whole request.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::net::IpAddr;
 
 use clap::Args;
@@ -10,6 +12,9 @@ use tollgate_api::view::{
 
 use super::super::output::{Style, Tone, human_time, sanitize};
 use super::caller::CallerArgs;
+
+/// How much of a PEM file is searched for its first certificate.
+const CERTIFICATE_FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// An HTTP request to explain.
 #[derive(Clone, Debug, Args)]
@@ -29,6 +34,9 @@ pub(super) struct RequestArgs {
     /// Identity in the client's certificate, as the proxy would report it
     #[arg(long, value_name = "NAME", requires = "url")]
     principal: Option<String>,
+    /// PEM file with the client's certificate, for a JWT that is bound to it
+    #[arg(long, value_name = "FILE", value_parser = certificate, requires = "url")]
+    certificate: Option<String>,
     /// Route ID that the proxy would send; overrides route matching
     #[arg(long, value_name = "ID", requires = "url")]
     route: Option<String>,
@@ -41,6 +49,16 @@ fn header(text: &str) -> Result<HeaderInput, String> {
     Ok(HeaderInput { name: name.trim().to_owned(), value: value.trim().to_owned() })
 }
 
+/// The first certificate of a PEM file. The rest is not sent, because it may be a private key.
+fn certificate(path: &str) -> Result<String, String> {
+    let mut text = String::new();
+    let file = File::open(path).map(|file| file.take(CERTIFICATE_FILE_BYTES_MAX));
+    file.and_then(|mut file| file.read_to_string(&mut text)).map_err(|error| error.to_string())?;
+    let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----");
+    let encoded = text.split_once(begin).and_then(|(_, rest)| Some(rest.split_once(end)?.0));
+    Ok([begin, encoded.ok_or("the file has no PEM certificate")?, end].concat())
+}
+
 impl RequestArgs {
     /// The JSON request body.
     pub(super) fn body(&self, url: &str) -> String {
@@ -50,6 +68,7 @@ impl RequestArgs {
             headers: self.headers.clone(),
             client_ip: self.client_ip.map(|address| address.to_string()),
             principal: self.principal.clone(),
+            certificate: self.certificate.clone(),
             route: self.route.clone(),
             caller: self.caller.view(),
         };
@@ -98,6 +117,9 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
         ];
         line("identity", &parts.into_iter().flatten().collect::<Vec<_>>().join("  "));
     }
+    let is_shown = explained.providers.iter().any(|provider| provider.detail == explained.detail);
+    let detail = explained.detail.iter().filter(|_| !is_shown);
+    detail.chain(&explained.omissions).for_each(|note| line("note", note));
     if let Some(is_denied) = explained.shadow_denied {
         line("on trial", if is_denied { "would deny it" } else { "would allow it" });
     }

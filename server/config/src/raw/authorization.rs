@@ -21,8 +21,9 @@ pub(crate) struct RawAuthorization {
     /// identity.roles, x-client-id: identity.client, x-client-tier: identity.tier}`.
     ///
     /// A source is `identity.user`, `identity.email`, `identity.roles`, `identity.client`,
-    /// `identity.tier`, `identity.provider`, or a claim such as `claims.org.id`. Characters outside
-    /// printable ASCII are percent-encoded.
+    /// `identity.tier`, `identity.provider`, or a claim such as `claims.org.id` or
+    /// `claims["https://example.com/roles"]`. Characters outside printable ASCII are
+    /// percent-encoded. A header whose value exceeds 4096 bytes is omitted.
     pub(crate) headers: BTreeMap<String, String>,
     /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any suffix.
     /// Default: `[x-auth-*]`.
@@ -204,7 +205,8 @@ pub(crate) struct RawRevocation {
     /// The `jti` claim of one revoked JWT. Default: none.
     #[serde(default)]
     pub(crate) id: String,
-    /// The `sub` claim of a user whose JWTs are revoked. Needs `issued_before`. Default: none.
+    /// The `sub` claim or user ID of a user whose JWTs are revoked. Needs `issued_before`. Default:
+    /// none.
     #[serde(default)]
     pub(crate) user: String,
     /// Unix time in seconds. The user's JWTs issued before this time are revoked. Default: 0.
@@ -226,6 +228,13 @@ pub(crate) struct RawForwardAuth {
     /// `authorization.reserved_headers`. Tollgate cannot make these proxies remove such headers.
     /// Default: `refuse`.
     pub(crate) reserved_headers: RawReservedHeaders,
+    /// Header in which these proxies send the client's certificate, for JWTs that are bound to one.
+    /// Default: none.
+    ///
+    /// Every proxy must overwrite this header, also if the client has no certificate. The value is
+    /// PEM or base64, optionally percent-encoded; a SHA-256 fingerprint in hexadecimal; or Envoy's
+    /// `x-forwarded-client-cert`.
+    pub(crate) certificate_header: String,
 }
 
 /// Handling of requests that contain a reserved header.

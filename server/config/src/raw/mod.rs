@@ -57,8 +57,8 @@ pub(super) use self::listeners::{
 };
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
-    LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, RawCertificate, RawCertificateSource,
-    RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement,
+    LIFETIME_MAX, LIST_LEN, PROVIDERS_MAX, RawCertificate, RawCertificateSource, RawClaims,
+    RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
 pub(super) use self::route::{ROUTES_MAX, RawMatch, RawRoute, RawRouteUnavailable, RawTiers};

@@ -125,6 +125,9 @@ pub(crate) struct RawJwt {
     /// false.
     #[serde(default)]
     pub(crate) strict_revocation: bool,
+    /// Handling of JWTs that the `cnf` claim binds to a key of their holder. Default: `verify`.
+    #[serde(default)]
+    pub(crate) token_binding: RawTokenBinding,
     /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s. Range: 0s to 10m.
     #[serde(default = "leeway")]
     pub(crate) leeway: HumanDuration,
@@ -135,10 +138,26 @@ pub(crate) struct RawJwt {
     pub(crate) max_lifetime: HumanDuration,
     /// Claims from which the identity is read.
     ///
-    /// Each key lists claim names or dotted paths, such as `realm_access.roles` for Keycloak. The
-    /// first one present in the JWT is used.
+    /// Each key lists claims, such as `realm_access.roles` for Keycloak or
+    /// `claims["https://example.com/roles"]` for Auth0. The first one present in the JWT is used;
+    /// `null` and `""` count as absent.
+    ///
+    /// If the user, client or tier has an unusable value, such as an object, routes whose limits
+    /// depend on it reject the JWT.
     #[serde(default)]
     pub(crate) claims: RawClaims,
+}
+
+/// Handling of JWTs with a `cnf` claim.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawTokenBinding {
+    /// The client certificate must match `x5t#S256` (RFC 8705). Other bindings are rejected.
+    #[default]
+    Verify,
+    /// They are accepted as bearer tokens. Use this if the proxy or the upstream verifies bindings.
+    Ignore,
 }
 
 /// An API key provider.

@@ -70,6 +70,8 @@ impl Validator<'_> {
             ),
             passes_reserved_headers: raw.http.forward_auth.reserved_headers
                 == raw::RawReservedHeaders::Allow,
+            certificate_header: self
+                .certificate_header(&section.key("http"), &raw.http.forward_auth),
             edge,
             edge_listener: self.primary_listener(&section.key("edge"), &raw.edge, base_dir),
             edge_others,

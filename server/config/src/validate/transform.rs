@@ -155,6 +155,7 @@ impl Validator<'_> {
         names: impl Iterator<Item = &'a Arc<str>>,
     ) {
         for name in names {
+            self.check_claim_path(key_path, name);
             if let Err(error) = HeaderSource::parse(name) {
                 self.issues.push(self.document.issue(key_path, error.to_string()));
             }

@@ -238,15 +238,17 @@ impl MaybeTlsStream {
         }
     }
 
+    /// The peer's verified certificate in DER, if it has one.
+    pub fn peer_der(&self) -> Option<&[u8]> {
+        let Self::Tls(stream, _) = self else { return None };
+        Some(stream.get_ref().1.peer_certificates()?.first()?)
+    }
+
     /// The address of an anonymous peer; `None` if it has a verified certificate or uses a Unix
     /// socket.
     pub fn anonymous_address(&self, peer: Peer) -> Option<IpAddr> {
         let Peer::Address(address) = peer else { return None };
-        let has_certificate = match self {
-            Self::Plain(_) => false,
-            Self::Tls(stream, _) => stream.get_ref().1.peer_certificates().is_some(),
-        };
-        (!has_certificate).then(|| address.ip())
+        self.peer_der().is_none().then(|| address.ip())
     }
 
     /// The hosts of the served certificate; `None` if there is only one.

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use tollgate_auth::{AuthRequest, Denial, HeaderPolicy, HeaderSource, Headers, Identity, Verdict};
+use tollgate_auth::{AuthRequest, Denial, HeaderSource, Headers, Identity, Verdict};
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };
@@ -39,6 +39,7 @@ pub(crate) fn parse_request(
         headers: Headers::merged(message.headers),
         source: message.source_address.parse().ok(),
         principal: Some(message.principal).filter(|name| !name.is_empty()),
+        certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context: message.context,
         normalized: None,
     })
@@ -131,8 +132,11 @@ fn metadata<'a>(
     let mut fields = Vec::with_capacity(entries.len());
     fields.extend(entries.into_iter().filter_map(|(name, value)| Some((name, value?.into()))));
     if let Some(identity) = identity {
-        let names = request.context.iter().filter(|(key, _)| *key == IDENTITY_KEY);
-        let names = names.flat_map(|(_, names)| names.split(','));
+        let names = request.context.iter().flat_map(|(key, names)| {
+            let suffix = key.strip_prefix(IDENTITY_KEY);
+            let listed = suffix.filter(|suffix| suffix.is_empty()).map(|_| names.split(','));
+            listed.into_iter().flatten().chain(suffix.and_then(|name| name.strip_prefix(':')))
+        });
         fields.extend(identity_values(names, identity).map(|(name, value)| (name, value.into())));
     }
     fields
@@ -145,7 +149,7 @@ pub fn identity_values<N: AsRef<str>>(
 ) -> impl Iterator<Item = (N, String)> {
     names.filter_map(|name| {
         let value = HeaderSource::parse(name.as_ref()).ok()?.plain(identity)?.into_owned();
-        (value.len() <= HeaderPolicy::VALUE_BYTES_MAX).then_some((name, value))
+        Some((name, value))
     })
 }
 

@@ -95,6 +95,7 @@ impl Passthrough {
 pub struct HttpAuthz {
     envoy: AuthzService,
     others: AuthzService,
+    certificate_header: Option<Box<str>>,
 }
 
 impl HttpAuthz {
@@ -111,7 +112,19 @@ impl HttpAuthz {
         Self {
             envoy: service(Passthrough::ResponseHeaders),
             others: service(Passthrough::Headers).with_full_delay(),
+            certificate_header: None,
         }
+    }
+
+    /// For proxies that send the client's certificate in this header.
+    pub fn with_certificate_header(self, certificate_header: Option<Box<str>>) -> Self {
+        Self { certificate_header, ..self }
+    }
+
+    /// The client's certificate, unless its header is missing or repeated.
+    pub(crate) fn certificate<'a>(&self, request: &AuthRequest<'a>) -> Option<&'a str> {
+        let mut lines = request.headers.all(self.certificate_header.as_deref()?);
+        str::from_utf8(lines.next().filter(|_| lines.next().is_none())?).ok()
     }
 
     /// The service for this kind of proxy.

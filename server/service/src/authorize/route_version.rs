@@ -21,7 +21,7 @@ pub const ROUTE_HASH_KEY: &str = "tollgate.route_hash";
 pub const EDGE_KEY: &str = "tollgate.edge";
 
 /// The context key for the comma-separated identity fields that the edge needs; each is returned in
-/// `dynamic_metadata`.
+/// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
 pub const IDENTITY_KEY: &str = "tollgate.identity";
 
 /// Which configuration's route evaluates a request.

@@ -132,7 +132,8 @@ impl DecideHttp {
         let authorize = self.authorize.for_proxy(form);
         let response = async {
             match form.parse_request(head) {
-                Ok(request) => {
+                Ok(mut request) => {
+                    request.certificate = self.authorize.certificate(&request);
                     let call = self.call_info(head);
                     authorize.check(&request, call, |result| form.respond(&request, &result)).await
                 }

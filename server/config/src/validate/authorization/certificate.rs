@@ -5,8 +5,9 @@ use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, NamePa
 use super::Validator;
 use crate::authorization::ProviderSettings;
 use crate::document::KeyPath;
-use crate::raw::{LIST_LEN, RawCertificate, RawCertificateSource, RawNamePart};
+use crate::raw::{LIST_LEN, RawCertificate, RawCertificateSource, RawForwardAuth, RawNamePart};
 use crate::report::excerpt;
+use crate::validate::is_header_name;
 
 impl Validator<'_> {
     pub(super) fn certificate(
@@ -54,6 +55,20 @@ impl Validator<'_> {
                 None
             }
         }
+    }
+
+    /// The header in which forward-auth proxies send the client's certificate.
+    pub(in crate::validate) fn certificate_header(
+        &mut self,
+        listener: &KeyPath<'_>,
+        raw: &RawForwardAuth,
+    ) -> Option<Box<str>> {
+        let name = Some(&raw.certificate_header).filter(|name| !name.is_empty())?;
+        if !is_header_name(name) {
+            let message = format!("expected a header name, found \"{}\"", excerpt(name));
+            self.report_section(&listener.key("forward_auth").key("certificate_header"), message);
+        }
+        Some(name.to_ascii_lowercase().into())
     }
 
     fn trusted_proxies(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<TrustedProxy> {

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::jwt::{ClaimMapping, Settings};
-use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer};
+use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
 use super::jwks::KeyOwner;
 use super::{RESERVED_NAMES, Validator};
 use crate::authorization::{KeySource, Provider, ProviderSettings};
 use crate::document::KeyPath;
-use crate::raw::{self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawCredentialSource, RawJwt};
+use crate::raw::{
+    self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawCredentialSource, RawJwt, RawTokenBinding,
+};
 use crate::report::excerpt;
 use crate::validate::is_header_name;
 
@@ -80,6 +82,8 @@ impl Validator<'_> {
         let clients = self.token_names(&key_path.key("clients"), &raw.clients, LIST_LEN_MAX);
         let tenants = self.token_names(&key_path.key("tenants"), &raw.tenants, TENANTS_MAX);
         let required = self.required_claims(key_path, raw);
+        self.check_claim_path(&key_path.key("tenant_claim"), &raw.tenant_claim);
+        let mapping = self.claim_mapping(&key_path.key("claims"), &raw.claims);
         let algorithms = self.algorithms(&key_path.key("algorithms"), &raw.algorithms);
         let sources = self.credential_sources(&key_path.key("from"), &raw.from);
         let leeway = self.duration(&key_path.key("leeway"), raw.leeway, LEEWAY_MAX);
@@ -102,14 +106,8 @@ impl Validator<'_> {
             max_lifetime: (lifetime > Duration::ZERO).then_some(lifetime),
             required,
             is_revocation_strict: raw.strict_revocation,
-            mapping: ClaimMapping {
-                user: texts(&raw.claims.user),
-                email: texts(&raw.claims.email),
-                client: texts(&raw.claims.client),
-                tier: texts(&raw.claims.tier),
-                roles: texts(&raw.claims.roles),
-                scopes: texts(&raw.claims.scopes),
-            },
+            is_binding_checked: raw.token_binding == RawTokenBinding::Verify,
+            mapping,
         };
         Some(ProviderSettings::Token {
             locations: sources,
@@ -117,6 +115,36 @@ impl Validator<'_> {
             settings,
             keys,
         })
+    }
+
+    fn claim_mapping(&mut self, section: &KeyPath<'_>, raw: &raw::RawClaims) -> ClaimMapping {
+        ClaimMapping {
+            user: self.claim_paths(&section.key("user"), &raw.user),
+            email: self.claim_paths(&section.key("email"), &raw.email),
+            client: self.claim_paths(&section.key("client"), &raw.client),
+            tier: self.claim_paths(&section.key("tier"), &raw.tier),
+            roles: self.claim_paths(&section.key("roles"), &raw.roles),
+            scopes: self.claim_paths(&section.key("scopes"), &raw.scopes),
+        }
+    }
+
+    fn claim_paths(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<Box<str>> {
+        for (index, path) in raw.iter().enumerate() {
+            self.check_claim_path(&key_path.index(index), path);
+        }
+        raw.iter().map(|path| path.as_str().into()).collect()
+    }
+
+    /// Warns of a path in another syntax, such as JSONPath. It is a legal name that never matches.
+    pub(in crate::validate) fn check_claim_path(&mut self, key_path: &KeyPath<'_>, path: &str) {
+        let name = path.strip_prefix("claims.").unwrap_or(path);
+        let is_foreign = name.starts_with("$.") || name.starts_with(['/', '.', '"', '\'']);
+        let is_escaped = !name.contains('[') && name.contains("\\.");
+        if is_foreign || is_escaped || has_stray_bracket(name) {
+            let message = format!("`{}` is read literally, as the name of a claim", excerpt(name));
+            let help = r#"write a path as `claims.org.id`, `claims["a.b"]` or `claims.groups[0]`"#;
+            self.warn(key_path, message, help);
+        }
     }
 
     /// Returns `None` if the issuer is invalid.
@@ -158,7 +186,11 @@ impl Validator<'_> {
         let is_by_client = raw.audiences.is_empty() && !raw.clients.is_empty();
         let defaults = REQUIRED_CLAIMS.iter().filter(|claim| !is_by_client || **claim != "aud");
         let required: Vec<Arc<str>> = match &raw.require {
-            Some(claims) => claims.iter().map(|claim| claim.as_str().into()).collect(),
+            Some(claims) => self
+                .claim_paths(&key_path.key("require"), claims)
+                .into_iter()
+                .map(Arc::from)
+                .collect(),
             None => defaults.map(|claim| (*claim).into()).collect(),
         };
         if raw.audiences.is_empty()

@@ -282,6 +282,7 @@ impl Validator<'_> {
                 removed.push(name.as_str());
                 continue;
             }
+            self.check_claim_path(&key_path.key(name), value);
             match HeaderSource::parse(value).and_then(|source| Injection::new(name, source, false))
             {
                 Ok(injection) => injections.push(injection),
