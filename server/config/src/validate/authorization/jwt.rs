@@ -57,6 +57,12 @@ impl Validator<'_> {
                 (None, None, Some(certificate)) => {
                     self.certificate(&key_path.key("certificate"), name, certificate)
                 }
+                (None, None, None) => {
+                    let message = "expected one of `jwt`, `api_key` and `certificate` with a \
+                                   value, such as `api_key: {}`";
+                    self.report_section(&key_path, message);
+                    None
+                }
                 _ => {
                     let message = "expected one of `jwt`, `api_key` and `certificate`";
                     self.report_section(&key_path, message);
