@@ -1,11 +1,14 @@
 //! Envoy's `RequirementRule`s: routes, and what they require.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value, json};
 
 use super::{Field, jwt_provider, skipped_fields};
 
 /// Lets everybody pass. Only a route can require it, not a list of requirements.
 const PUBLIC: &str = "none";
+const PUBLIC_EFFECT: &str = "so tokens are ignored and every request passes";
 
 /// The sections `requirements` and `routes`.
 pub(super) fn translate(
@@ -13,9 +16,14 @@ pub(super) fn translate(
     notes: &mut Vec<String>,
 ) -> (Map<String, Value>, Vec<Value>) {
     let mut requirements = Requirements { all: Map::new(), notes };
-    let mut public = Vec::new();
+    let (mut public, mut names) = (Vec::new(), BTreeSet::new());
     for (name, source) in filter.get("requirement_map").entries() {
         let name = jwt_provider::sanitize_name(name);
+        if !names.insert(name.clone()) {
+            let note =
+                format!("two requirements are named `{name}` here; rename one and try again");
+            requirements.notes.push(note);
+        }
         let required = requirements.define(&name, &source);
         // A requirement that is one provider has no need of a name, but a rule may call it by this
         // one.
@@ -117,22 +125,22 @@ impl Requirements<'_> {
         let lists = [("any", source.get("requires_any")), ("all", source.get("requires_all"))];
         let Some((how, list)) = lists.into_iter().find(|(_, list)| list.is_present()) else {
             // Nothing, or only that it may be missing.
-            let effect = "so tokens are ignored and every request passes";
             let skipped = skipped_fields(*source, &[]);
-            self.notes.extend(skipped.map(|note| format!("{name}: {note}, {effect}")));
+            self.notes.extend(skipped.map(|note| format!("{name}: {note}, {PUBLIC_EFFECT}")));
             return PUBLIC.to_owned();
         };
         let (mut each, mut may_be_missing) = (Vec::new(), false);
         for (index, one) in list.get("requirements").list().enumerate() {
             let may_fail = one.get("allow_missing_or_failed").is_present();
-            if may_fail {
+            if may_fail && how == "any" {
                 let note = format!(
                     "{name}: a token that is presented must be valid here (allow_missing_or_failed)"
                 );
                 self.notes.push(note);
             }
             if may_fail || one.get("allow_missing").is_present() {
-                may_be_missing = true;
+                // It always holds, so the other members of `all` are still required.
+                may_be_missing |= how == "any";
             } else {
                 match self.define(&format!("{name}-{}", index + 1), &one) {
                     // An empty requirement always holds: it satisfies `any` and adds nothing to `all`.
@@ -142,6 +150,7 @@ impl Requirements<'_> {
             }
         }
         if each.is_empty() && list.get("requirements").list().next().is_some() {
+            self.notes.push(format!("{name}: it names no provider, {PUBLIC_EFFECT}"));
             return PUBLIC.to_owned();
         }
         let mut requirement = json!({how: each});

@@ -74,6 +74,7 @@ fn empty_requirements_import_as_optional() {
                 open: {{}}
                 either: {{requires_any: {{requirements: [{{provider_name: partner}}, {{}}]}}}}
                 both: {{requires_all: {{requirements: [{{provider_name: partner}}, {{}}]}}}}
+                still: {{requires_all: {{requirements: [{{provider_name: partner}}, {{allow_missing: {{}}}}]}}}}
               rules:
               - {{match: {{path: /open}}, requirement_name: open}}
               - {{match: {{path: /either}}, requirement_name: either}}
@@ -99,6 +100,10 @@ filters:
       claim_to_headers: [{header_name: a, claim_name: a}, {header_name: a, claim_name: b}]
       remote_jwks: {http_uri: {uri: 'https://a/'}, cache_duration: {seconds: 5}, async_fetch: {}}
   bypass_cors_preflight: true
+  requirement_map:
+    lax: {requires_any: {requirements: [{allow_missing: {}}]}}
+    Twin: {provider_name: p}
+    twin: {}
   rules:
   - match: {path: /a, case_sensitive: false, query_parameters: [{name: q}]}
     requires: {allow_missing_or_failed: {}}
@@ -111,7 +116,7 @@ routes: [{typed_per_filter_config: {envoy.filters.http.jwt_authn: {requirement_n
     assert!(!yaml.contains("OPTIONS"), "an inverted match became its opposite: {yaml}");
     let names = "clock_skew_seconds jwt_cache_config claims.b cache_duration async_fetch :method \
                  bypass_cors_preflight case_sensitive query_parameters allow_missing_or_failed \
-                 typed_per_filter_config filters";
+                 typed_per_filter_config filters lax: `twin`";
     for name in names.split(' ') {
         assert!(notes.iter().any(|note| note.contains(name)), "{name}: {notes:#?}");
     }
