@@ -152,6 +152,52 @@ fn blocked_consumer_is_never_imported() {
 }
 
 #[test]
+fn indirectly_blocked_consumer_is_skipped() {
+    let stop = "name: request-termination";
+    let only_ok = "{name: acl, config: {allow: [ok]}}";
+    for (at_top, is_blocked) in [
+        (format!("plugins: [{only_ok}]"), true),
+        (
+            "services: [{plugins: [{name: acl, config: {whitelist: [ok], deny: null}}]}]".into(),
+            true,
+        ),
+        ("plugins: [{name: acl, _config: c}]\n_plugin_configs: {c: {deny: [other]}}".into(), true),
+        (
+            format!(
+                "consumer_groups: [{{consumers: [{{id: id-b}}], name: g, plugins: [{{{stop}}}]}}]"
+            ),
+            true,
+        ),
+        (
+            format!(
+                "consumer_groups: [{{name: g, id: id-g}}]
+consumer_group_consumers: [{{consumer: b, consumer_group: {{id: id-g}}}}]
+plugins: [{{{stop}, consumer_group: g}}]"
+            ),
+            true,
+        ),
+        (format!("services: [{{plugins: [{only_ok}]}}, {{name: open}}]"), false),
+        (
+            format!("plugins: [{only_ok}, {{name: acl, route: r, config: {{allow: [other]}}}}]"),
+            false,
+        ),
+        ("plugins: [{name: acl, enabled: false, config: {allow: [ok]}}]".into(), false),
+    ] {
+        let text = format!(
+            "consumers:
+- {{username: a, keyauth_credentials: [{{key: secret-1}}], acls: [{{group: ok}}]}}
+- {{username: b, id: id-b, keyauth_credentials: [{{key: secret-2}}], acls: [{{group: other}}]}}
+{at_top}"
+        );
+        let (_dir, path) = file("kong.yaml", text.as_bytes());
+        let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
+        let clients: String = keys.iter().map(|key| &*key.metadata.client).collect();
+        assert_eq!(clients, if is_blocked { "a" } else { "ab" }, "{text}");
+        assert_eq!(notes.concat().contains("blocks it (client `b`)"), is_blocked, "{notes:?}");
+    }
+}
+
+#[test]
 fn ttl_keeps_the_time_of_expiry() {
     let read = |fields: &str| {
         let text = format!(

@@ -9,7 +9,7 @@ use tollgate_config::{Document, Issue, Issues, KeyPath, Report, excerpt, read_do
 
 use super::Field;
 use super::keys::{KeyEntry, KeyFile, KeyMetadata, validate_key};
-use super::kong_plugins::{Plugin, Scope, plugins};
+use super::kong_plugins::{ACL, Plugin, Scope, group_names, plugins};
 use super::restriction::{Restriction, UNIX_SECONDS_MIN, Validity, unix_seconds};
 
 /// The fields that are imported, reported one by one, or only Kong's bookkeeping.
@@ -60,7 +60,10 @@ pub(crate) fn kong_keys(
     reader.note_others("section", &KeyPath::Root, root, &FILE_FIELDS);
     reader.each(&KeyPath::Root, root, "consumers", KongReader::add_consumer);
     reader.each_owned(root, "acls", KongReader::add_acl);
-    plugins(&document, root).iter().for_each(|plugin| reader.apply(plugin));
+    reader.add_memberships(root);
+    let plugins = plugins(&document, root);
+    let acls: Vec<_> = plugins.iter().filter(|plugin| plugin.is_enabled(ACL)).collect();
+    plugins.iter().for_each(|plugin| reader.apply(plugin, &acls));
     reader.each_owned(root, "keyauth_credentials", KongReader::add_key);
     reader.finish(&file.display().to_string())
 }
@@ -174,8 +177,21 @@ impl<'a> KongReader<'a> {
         }
     }
 
+    /// Adds the members that consumer groups list, and those of the table that joins the two.
+    fn add_memberships(&mut self, root: Field<'a>) {
+        let members = |group: Field<'a>| group.get("consumers").list().map(move |it| (it, group));
+        let nested = root.get("consumer_groups").list().flat_map(members);
+        let rows = root.get("consumer_group_consumers").list();
+        let joined = rows.map(|row| (row.get("consumer"), row.get("consumer_group")));
+        for (member, group) in nested.chain(joined) {
+            if let Some(&at) = member.references().iter().find_map(|name| self.by_name.get(name)) {
+                self.consumers[at].groups.extend(group_names(root, group));
+            }
+        }
+    }
+
     /// Notes a plugin, and marks the consumers that it blocks.
-    fn apply(&mut self, plugin: &Plugin<'a>) {
+    fn apply(&mut self, plugin: &Plugin<'a>, acls: &[&Plugin<'a>]) {
         let (line, name) = (plugin.line, excerpt(plugin.name));
         let (of, members) = match &plugin.scope {
             Scope::Everybody => (String::new(), 0..self.consumers.len()),
@@ -194,7 +210,7 @@ impl<'a> KongReader<'a> {
             }
         };
         for consumer in self.consumers[members].iter_mut().filter(|_| plugin.may_block()) {
-            if plugin.blocks(&consumer.groups, &consumer.metadata.roles) {
+            if plugin.blocks(&consumer.groups, &consumer.metadata.roles, acls) {
                 consumer.blocked = Some(format!("the plugin `{name}` in line {line} blocks it"));
             }
         }

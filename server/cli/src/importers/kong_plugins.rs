@@ -5,6 +5,11 @@ use tollgate_config::{Document, KeyPath};
 use super::Field;
 
 const TERMINATION: &str = "request-termination";
+pub(super) const ACL: &str = "acl";
+
+/// The lists of an ACL, with their names before Kong 2.1.
+const ALLOW: [&str; 2] = ["allow", "whitelist"];
+const DENY: [&str; 2] = ["deny", "blacklist"];
 
 /// A plugin, wherever the file has it.
 pub(super) struct Plugin<'a> {
@@ -14,6 +19,8 @@ pub(super) struct Plugin<'a> {
     /// Whether it covers every route of the file.
     is_global: bool,
     source: Field<'a>,
+    /// The entry of decK's `_plugin_configs` that its own `config` extends.
+    shared: Field<'a>,
 }
 
 /// The consumers that a plugin applies to.
@@ -49,6 +56,7 @@ pub(super) fn plugins<'a>(document: &Document, root: Field<'a>) -> Vec<Plugin<'a
                 scope,
                 is_global: is_global && !has("route") && (!has("service") || is_only("services")),
                 source,
+                shared: root.get("_plugin_configs").get(&source.get("_config").scalar()),
             });
         }
     };
@@ -70,40 +78,60 @@ pub(super) fn plugins<'a>(document: &Document, root: Field<'a>) -> Vec<Plugin<'a
     all
 }
 
-/// All names of the group that a plugin refers to, since its members may use another one.
-fn group_names<'a>(root: Field<'a>, reference: Field<'a>) -> Vec<&'a str> {
+/// All names of the group that an entity refers to, since other entities may use another one.
+pub(super) fn group_names<'a>(root: Field<'a>, reference: Field<'a>) -> Vec<&'a str> {
     let (given, groups) = (reference.references(), root.get("consumer_groups").list());
     let mut groups = groups.map(Field::references);
     groups.find(|names| names.iter().any(|name| given.contains(name))).unwrap_or(given)
 }
 
-impl Plugin<'_> {
+impl<'a> Plugin<'a> {
     /// Whether it is of a kind that blocks consumers.
     pub(super) fn may_block(&self) -> bool {
-        [TERMINATION, "acl"].contains(&self.name) && self.source.get("enabled").scalar() != "false"
+        self.is_enabled(TERMINATION) || self.is_enabled(ACL)
+    }
+
+    /// Whether it is an enabled plugin of this name.
+    pub(super) fn is_enabled(&self, name: &str) -> bool {
+        self.name == name && self.source.get("enabled").scalar() != "false"
     }
 
     /// Whether it rejects a consumer in its scope that has these consumer groups and ACL groups.
+    /// `acls` are the file's enabled ACL plugins.
     ///
     /// A termination blocks a consumer even if it covers only some routes, because the imported key
     /// would open them. One for everybody takes routes out of service, and says nothing about keys.
-    pub(super) fn blocks(&self, groups: &[&str], acls: &[String]) -> bool {
-        let config = self.source.get("config");
+    pub(super) fn blocks(&self, groups: &[&str], roles: &[String], acls: &[&Self]) -> bool {
         match &self.scope {
             Scope::Group(names) if !names.iter().any(|name| groups.contains(name)) => false,
             Scope::Everybody if self.name == TERMINATION => false,
             // With a trigger, it acts only on requests that ask for it.
-            _ if self.name == TERMINATION => config.get("trigger").is_empty(),
-            _ => {
-                let denied = ["deny", "blacklist"].into_iter().flat_map(|it| config.get(it).list());
-                let includes_groups = config.get("include_consumer_groups").is_true();
-                let mut denied = denied.map(Field::scalar);
-                let is_member = |group: String| {
-                    acls.contains(&group) || (includes_groups && groups.contains(&&*group))
-                };
-                self.is_global && denied.any(is_member)
-            }
+            _ if self.name == TERMINATION => self.config("trigger").is_empty(),
+            _ if !self.is_global => false,
+            _ if self.lists(DENY, groups, roles) == Some(true) => true,
+            // The ACL of a service or route replaces the global one, and may admit others.
+            _ => !acls.iter().any(|acl| acl.admits(groups, roles)),
         }
+    }
+
+    fn admits(&self, groups: &[&str], roles: &[String]) -> bool {
+        self.lists(ALLOW, groups, roles).unwrap_or(true)
+            && !self.lists(DENY, groups, roles).unwrap_or(false)
+    }
+
+    /// Whether a list of an ACL has one of the groups; `None` if the ACL has no such list.
+    fn lists(&self, names: [&str; 2], groups: &[&str], roles: &[String]) -> Option<bool> {
+        let list = names.map(|name| self.config(name)).into_iter().find(|list| !list.is_empty())?;
+        let includes_groups = self.config("include_consumer_groups").is_true();
+        let is_member = |group: String| {
+            roles.contains(&group) || (includes_groups && groups.contains(&&*group))
+        };
+        Some(list.list().map(Field::scalar).any(is_member))
+    }
+
+    fn config(&self, name: &str) -> Field<'a> {
+        let own = self.source.get("config").get(name);
+        if own.is_present() { own } else { self.shared.get(name) }
     }
 
     /// What replaces it, as the end of a sentence.
@@ -112,7 +140,7 @@ impl Plugin<'_> {
             (name, Scope::Nested(_) | Scope::Consumer(_)) if name.starts_with("rate-limiting") => {
                 "; set a client's own quota with `tollgate keys update ID --limit LIMIT=RATE`"
             }
-            ("acl", _) => "; restrict routes by `identity.roles` in their `allow`",
+            (ACL, _) => "; restrict routes by `identity.roles` in their `allow`",
             _ => "",
         }
     }

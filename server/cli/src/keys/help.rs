@@ -102,7 +102,7 @@ zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
 
 From Kong's declarative configuration, the command imports consumers with their
 `keyauth_credentials`, and ACL groups as roles. It skips the keys of a consumer
-that `request-termination` or a global ACL `deny` blocks. A `ttl` counts from
+that `request-termination` or a global `acl` plugin blocks. A `ttl` counts from
 the key's `created_at`, or else from now; a Unix time in it is the expiry.
 
 Expired keys are skipped. Notes on standard error name each skipped key and
