@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, EXPECT, HOST, UPGRADE};
-use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::upgrade::OnUpgrade;
 
 use crate::access_record::AccessRecord;
@@ -154,7 +154,8 @@ impl<D: Decide> Edge<D> {
         headers.insert(HOST, upstream_host(ctx, forward));
         ctx.route.request_headers.apply(headers, ctx);
         // Last, so that nothing overrides them.
-        set_identity_headers(headers, allowed);
+        set_identity_headers(headers, allowed, &allowed.remove);
+        ctx.route.request_headers.restore(&allowed.remove, headers, ctx);
     }
 }
 
@@ -163,12 +164,15 @@ fn can_fall_back(error: UpstreamError, record: &AccessRecord, upload: &Upload) -
     error.is_upstream_fault() && !record.reached_upstream && upload.is_replayable()
 }
 
-/// Replaces the identity headers. Also drops `Expect`, which the edge handles itself.
-pub(crate) fn set_identity_headers(headers: &mut HeaderMap, allowed: &Allowed) {
+/// Replaces the identity headers and drops those in `remove`. Also drops `Expect`, which the edge
+/// handles itself.
+pub(crate) fn set_identity_headers(
+    headers: &mut HeaderMap,
+    allowed: &Allowed,
+    remove: &[HeaderName],
+) {
     remove_if(headers, |name| {
-        name == EXPECT
-            || allowed.reserved.contains(name)
-            || allowed.remove.iter().any(|one| *one == name)
+        name == EXPECT || allowed.reserved.contains(name) || remove.iter().any(|one| *one == name)
     });
     for (name, value) in &allowed.set {
         headers.insert(name, value.clone());

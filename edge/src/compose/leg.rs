@@ -302,7 +302,10 @@ impl ComposeState<'_> {
         headers.insert(HOST, upstream_host(self.ctx, &leg.forward));
         if leg.request_headers != HeaderEdits::default() {
             leg.request_headers.apply(&mut headers, self.ctx);
-            set_identity_headers(&mut headers, self.allowed);
+            // The client's values are gone already, unless a rename has brought one back.
+            let renamed = leg.request_headers.rename.iter().map(|(_, to)| to);
+            let remove = renamed.filter(|name| self.allowed.remove.contains(name)).cloned();
+            set_identity_headers(&mut headers, self.allowed, &remove.collect::<Vec<_>>());
         }
         Ok(RequestHead { method: leg.method.clone(), uri, headers })
     }

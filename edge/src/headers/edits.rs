@@ -45,4 +45,20 @@ impl HeaderEdits {
             headers.append(name, value.render(ctx));
         }
     }
+
+    /// Writes its own values of the `stripped` headers again. An upstream often expects its secret
+    /// in the header in which the client sent a credential.
+    #[inline]
+    pub(crate) fn restore(
+        &self,
+        stripped: &[HeaderName],
+        headers: &mut HeaderMap,
+        ctx: &RequestContext<'_>,
+    ) {
+        for (name, value) in self.set.iter().chain(&self.add) {
+            if stripped.contains(name) {
+                headers.append(name, value.render(ctx));
+            }
+        }
+    }
 }

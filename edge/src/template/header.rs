@@ -16,6 +16,17 @@ enum Form {
     /// The same for every request.
     Fixed(HeaderValue),
     Dynamic(TextTemplate),
+    Sensitive(SensitiveTemplate),
+}
+
+/// A template whose fixed text holds a secret.
+#[derive(Clone, PartialEq, Eq)]
+struct SensitiveTemplate(TextTemplate);
+
+impl std::fmt::Debug for SensitiveTemplate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Sensitive")
+    }
 }
 
 /// A value that is the same for every request.
@@ -37,17 +48,33 @@ impl HeaderTemplate {
         Ok(Self(fixed.map_or(Form::Dynamic(template), Form::Fixed)))
     }
 
+    /// Marks the value as a secret, which keeps it out of debug output and of HTTP/2's compression
+    /// table (RFC 7541, 7.1.3).
+    #[must_use]
+    pub fn into_sensitive(self) -> Self {
+        Self(match self.0 {
+            Form::Fixed(mut value) => {
+                value.set_sensitive(true);
+                Form::Fixed(value)
+            }
+            Form::Dynamic(template) => Form::Sensitive(SensitiveTemplate(template)),
+            sensitive @ Form::Sensitive(_) => sensitive,
+        })
+    }
+
     /// The value for one request.
     pub(crate) fn render(&self, ctx: &RequestContext<'_>) -> HeaderValue {
         let template = match &self.0 {
             Form::Fixed(value) => return value.clone(),
-            Form::Dynamic(template) => template,
+            Form::Dynamic(template) | Form::Sensitive(SensitiveTemplate(template)) => template,
         };
         let vars = TemplateVars::new(ctx);
         let mut text = String::new();
         // Missing values render as empty.
         template.pieces().iter().for_each(|piece| text.extend(piece.value(&vars)));
-        value(&text)
+        let mut rendered = value(&text);
+        rendered.set_sensitive(matches!(self.0, Form::Sensitive(_)));
+        rendered
     }
 }
 

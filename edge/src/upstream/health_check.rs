@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, join3};
-use http::{Method, Request, Response, StatusCode};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
@@ -41,6 +41,8 @@ const GRPC_SERVING: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 pub struct HealthCheck {
     /// The kind of check.
     pub kind: HealthCheckKind,
+    /// Headers that the request carries.
+    pub headers: HeaderMap,
     /// How often.
     pub interval: Duration,
     /// How long it may take.
@@ -73,7 +75,7 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
         streaks
             .retain(|address, _| members.endpoints.iter().any(|one| one.addr.address == *address));
         let probes = members.endpoints.iter().map(|endpoint| async move {
-            let response = timeout(check.timeout, probe(service, endpoint, &check.kind)).await;
+            let response = timeout(check.timeout, probe(service, endpoint, check)).await;
             (endpoint, response.unwrap_or_else(|_| Err("no answer in time".to_owned())))
         });
         for (endpoint, response) in join_all(probes).await {
@@ -111,11 +113,8 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
 ///
 /// # Errors
 /// A readable description of the failure.
-async fn probe(
-    service: &Service,
-    endpoint: &Endpoint,
-    kind: &HealthCheckKind,
-) -> Result<(), String> {
+async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> Result<(), String> {
+    let kind = &check.kind;
     let stream = transport::open(&endpoint.addr, service.tls.as_ref()).await.map_err(text)?;
     let (method, path, body) = match kind {
         HealthCheckKind::Tcp => return Ok(()),
@@ -139,7 +138,8 @@ async fn probe(
     if !is_h2 {
         request = request.header("host", &*endpoint.addr.name);
     }
-    let request = request.body(Full::new(body)).map_err(text)?;
+    let mut request = request.body(Full::new(body)).map_err(text)?;
+    request.headers_mut().extend(check.headers.clone());
     let stream = TokioIo::new(stream);
     if is_h2 {
         let opened = http2::handshake(TokioExecutor::new(), stream).await;
