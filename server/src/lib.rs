@@ -4,6 +4,8 @@ mod demo;
 mod log;
 mod log_targets;
 mod node;
+mod preflight;
 mod serve;
 
+pub use self::preflight::inspect_host;
 pub use self::serve::launch;

@@ -9,7 +9,7 @@ use tollgate_cli::{Cli, print_error, run};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    match run(Cli::from_process(), tollgate_server::launch) {
+    match run(Cli::from_process(), tollgate_server::launch, tollgate_server::inspect_host) {
         Ok(exit) => exit.into(),
         Err(failure) => {
             print_error(&failure);

@@ -8,8 +8,8 @@ use tollgate_cli::error::{CliError, CliResult, next};
 use tollgate_cli::exit::{Cause, Exit};
 use tollgate_cli::output::{self, sanitize};
 use tollgate_cli::{AddressArgs, Launch, env_flags};
-use tollgate_config::Config;
 use tollgate_config::environment::{self, Settings};
+use tollgate_config::{Config, Report};
 use tollgate_listen::tls::PemError;
 use tollgate_registry::access::TokensFileError;
 use tollgate_reload::LoadedConfig;
@@ -68,9 +68,7 @@ fn serve(file: &Path, node: Option<String>, recover_from: Option<PathBuf>) -> Cl
         Ok(loaded) => LoadedConfig { recover_from, ..loaded },
         Err(error) => return Err(CliError::new(Cause::Usage, error.to_string(), SERVE_NEXT)),
     };
-    let events = log::init(&loaded.config.telemetry);
-    warn_of_overridden();
-    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+    run(loaded, check_command)
 }
 
 fn edge(file: &Path, takes_over: bool) -> CliResult {
@@ -78,8 +76,7 @@ fn edge(file: &Path, takes_over: bool) -> CliResult {
     let loaded = loaded.as_edge(takes_over).map_err(|error| {
         CliError::new(Cause::Configuration, error.to_string(), "tollgate edge --help")
     })?;
-    let events = log::init(&loaded.config.telemetry);
-    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+    run(loaded, check_command)
 }
 
 fn agent(file: &Path) -> CliResult {
@@ -87,8 +84,7 @@ fn agent(file: &Path) -> CliResult {
     let loaded = loaded.as_agent().map_err(|error| {
         CliError::new(Cause::Configuration, error.to_string(), "tollgate agent --help")
     })?;
-    let events = log::init(&loaded.config.telemetry);
-    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+    run(loaded, check_command)
 }
 
 /// Loads a file; also returns the command that checks it.
@@ -96,12 +92,25 @@ fn load(file: &Path) -> Result<(LoadedConfig, String), CliError> {
     let check_command = sanitize(&format!("tollgate check {}", file.display()));
     match tollgate_reload::load(file) {
         Ok(loaded) => Ok((loaded, check_command)),
-        Err(report) => {
-            output::print_err(&report.to_string());
-            let message = "nothing was started: the configuration is wrong";
-            Err(CliError::new(Cause::Configuration, message, check_command))
-        }
+        Err(report) => Err(refuse(&report, check_command)),
     }
+}
+
+/// Runs a loaded file in its role.
+fn run(loaded: LoadedConfig, check_command: String) -> CliResult {
+    let components = loaded.role.components(&loaded.config, loaded.member.as_deref());
+    if let Err(report) = loaded.config.require(components) {
+        return Err(refuse(&report, check_command));
+    }
+    let events = log::init(&loaded.config.telemetry);
+    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+}
+
+/// Prints the errors of a configuration.
+fn refuse(report: &Report, check_command: String) -> CliError {
+    output::print_err(&report.to_string());
+    let message = "nothing was started: the configuration is wrong";
+    CliError::new(Cause::Configuration, message, check_command)
 }
 
 /// Maps a node's result to an exit status; `check` is suggested for configuration errors.
@@ -113,7 +122,6 @@ fn exit_status(
         Ok(()) => return Ok(Exit::Success),
         Err(error) => error,
     };
-    // `check` does not read the tokens.
     let tokens = error.chain().find_map(|cause| cause.downcast_ref::<TokensFileError>());
     let hint = tokens.map(|tokens| format!("ls -l {}", sanitize(&tokens.path().to_string_lossy())));
     match (error, hint) {
@@ -162,32 +170,9 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         // node. Action: Pass `--config` to use the file.
         tracing::warn!(event = "file_not_read", file = DEFAULT_CONFIG, why, "{then}");
     }
-    warn_of_ignored();
     let loaded = match xds {
         Some(settings) => LoadedConfig::xds(config, settings, health),
         None => LoadedConfig::environment(config, health),
     };
     exit_status(node::run(loaded, Greeting::Quiet, events), next::CHECK_ENVIRONMENT)
-}
-
-/// Warns of variables that do nothing here.
-fn warn_of_ignored() {
-    let ignored = environment::ignored(&value);
-    if !ignored.is_empty() {
-        let names = ignored.join(", ");
-        // Event: Some variables of envoyproxy/ratelimit are set but have no effect in Tollgate.
-        // Action: Unset them. `tollgate check --env` explains each.
-        tracing::warn!(event = "environment_ignored", names, "they do nothing here");
-    }
-}
-
-/// Warns of variables that the configuration file overrides.
-fn warn_of_overridden() {
-    let overridden = environment::overridden(&value);
-    if !overridden.is_empty() {
-        let names = overridden.join(", ");
-        // Event: The configuration file overrides some environment variables.
-        // Action: Unset them, or move their values into the file.
-        tracing::warn!(event = "environment_overridden", names, "the file wins");
-    }
 }

@@ -139,6 +139,7 @@ mod tests {
             loads_ok: 1,
             loads_failed: 0,
             error,
+            warnings: Vec::new(),
             server: None,
         }
     }

@@ -117,6 +117,7 @@ pub(super) fn status(api: &Api) -> Status {
             loads_failed: config.loads_failed,
             failed_at: config.error.as_ref().map(|error| time_format::rfc3339(error.at)),
             failure: config.error.as_ref().map(|error| error.report.clone()),
+            warnings: config.warnings.clone(),
             domains: active.limits.domains().len(),
             limits: active.limits.limit_count(),
             server: config.server.as_ref().map(server),

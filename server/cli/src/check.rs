@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use tollgate_config::{FileKind, Issue, Report, Summary, check, ratelimit};
+use tollgate_config::{FileKind, InspectHost, Issue, Report, Summary, check, ratelimit};
 
 use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
@@ -31,7 +31,7 @@ pub(super) struct FileView {
     pub(super) limits: Option<usize>,
     /// The same in a sentence.
     pub(super) summary: Option<String>,
-    /// Settings that are valid but have no effect.
+    /// The warnings.
     pub(super) notes: Vec<IssueView>,
     /// The errors.
     pub(super) issues: Vec<IssueView>,
@@ -73,8 +73,8 @@ impl From<&Issue> for IssueView {
 ///
 /// # Errors
 /// If a file is invalid, or writing to standard output fails.
-pub(super) fn run(files: &[PathBuf], output: Output) -> CliResult {
-    let results = check(files, ratelimit::Options::default());
+pub(super) fn run(files: &[PathBuf], output: Output, inspect_host: InspectHost) -> CliResult {
+    let results = check(files, ratelimit::Options::default(), inspect_host);
     if output.is_human() {
         for (path, result) in &results {
             print_result(&path.display().to_string(), result, &output.style())?;

@@ -1,8 +1,8 @@
 //! `tollgate check --env`: the environment variables of envoyproxy/ratelimit and their effect.
 
 use serde::{Deserialize, Serialize};
-use tollgate_config::environment::{self, Effect, Settings, Variable};
-use tollgate_config::{Issue, Remedy};
+use tollgate_config::InspectHost;
+use tollgate_config::environment::{self, Effect, Variable};
 
 use super::check::IssueView;
 use super::error::{CliError, CliResult, next};
@@ -16,7 +16,7 @@ pub(super) struct EnvironmentReport {
     pub(super) variables: Vec<VariableView>,
     /// What is wrong.
     pub(super) issues: Vec<IssueView>,
-    /// Settings that are valid but more open than an operator may want.
+    /// The warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) notes: Vec<IssueView>,
 }
@@ -37,10 +37,10 @@ pub(super) struct VariableView {
 /// Prints every variable and what is wrong with those that are set.
 ///
 /// # Errors
-/// If a variable is invalid, or writing to standard output fails.
-pub(super) fn check(output: Output) -> CliResult {
-    let (notes, report) = match environment::read(value) {
-        Ok(settings) => (warnings(&settings), None),
+/// If a variable or a rate-limit file is invalid, or writing to standard output fails.
+pub(super) fn check(output: Output, inspect_host: InspectHost) -> CliResult {
+    let (notes, report) = match environment::check(value, inspect_host) {
+        Ok(notes) => (notes, None),
         Err(report) => (Vec::new(), Some(report)),
     };
     let issues = report.iter().flat_map(|report| report.issues()).map(IssueView::from).collect();
@@ -58,14 +58,11 @@ pub(super) fn check(output: Output) -> CliResult {
     if output.is_human() {
         output::print_err(&report.to_string());
     }
-    let message = "a variable is wrong: set it anew or unset it, and check again";
+    let message = match environment::read(value) {
+        Ok(_) => "a rate-limit file is invalid, so every call would fail: fix it, and check again",
+        Err(_) => "a variable is wrong: set it anew or unset it, and check again",
+    };
     Err(CliError::new(Cause::Configuration, message, next::CHECK_ENVIRONMENT))
-}
-
-/// The warnings that a start with these settings would log.
-fn warnings(settings: &Settings) -> Vec<Issue> {
-    let open = settings.config.listeners.open_to_all(Remedy::Environment).into_iter();
-    open.map(|(_, warning)| Issue::with_file("TOLLGATE_ALLOW_FROM", warning)).collect()
 }
 
 fn views(look_up: impl Fn(&str) -> Option<String>) -> Vec<VariableView> {

@@ -107,19 +107,19 @@ Examples:
 
 pub(super) const CHECK_HELP: &str = "\
 The command reports all errors at once, as `FILE:LINE:COLUMN: KEY: REASON`, and
-exits with 3 if there are any. It also warns about listeners that are open to
-every address.
+exits with 3 if there are any. Warnings do not change the exit code. They cover
+settings that are unsafe or have no effect, and what would stop a process on
+this machine: its addresses, directories, sockets, access log and tokens file.
 
 A file may be a Tollgate configuration, a rate-limit file or a pipe. A
-configuration is checked with the files it lists, except
-`listeners.admin.tokens_file`. Rate-limit files from one directory are checked
-together as one set. For a Kubernetes object, a Helm template, a list of
-Limitador limits or an Envoy configuration, the error names the format and where
-its limits are.
+configuration is checked with the files it lists; stored data is not read.
+Rate-limit files from one directory are checked together as one set.
+For a Kubernetes object, a Helm template, a list of Limitador limits or an Envoy
+configuration, the error names the format and where its limits are.
 
 `--env` prints each variable's value, with secrets shown as `(set)`, and its
-effect in Tollgate. `-o name` prints the invalid files or, with `--env`, the
-variables that are set.
+effect in Tollgate. It also checks the rate-limit files that the variables name.
+`-o name` prints the invalid files or, with `--env`, the variables that are set.
 
 Examples:
   tollgate check tollgate.yaml       a configuration and the files it lists

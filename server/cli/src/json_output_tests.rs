@@ -279,6 +279,7 @@ fn a_status_has_its_fields() {
         loads_failed: 1,
         failed_at: some(),
         failure: some(),
+        warnings: vec![text()],
         domains: 1,
         limits: 1,
         server: Some(ServerView { connected: true, since: some(), failure: some() }),

@@ -207,7 +207,11 @@ pub fn print_error(failure: &CliError) {
 ///
 /// # Errors
 /// An error for the user.
-pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> {
+pub fn run(
+    cli: Cli,
+    launch: fn(Launch) -> CliResult,
+    inspect_host: tollgate_config::InspectHost,
+) -> Result<Exit, CliError> {
     match cli.command {
         None => launch(Launch::Demo(cli.addresses)),
         Some(Command::Serve { config: Some(config), node, recover_from }) => {
@@ -218,8 +222,8 @@ pub fn run(cli: Cli, launch: fn(Launch) -> CliResult) -> Result<Exit, CliError> 
         }
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
         Some(Command::Agent { config }) => launch(Launch::Agent { config }),
-        Some(Command::Check { env: true, output, .. }) => environment::check(output),
-        Some(Command::Check { files, output, .. }) => check::run(&files, output),
+        Some(Command::Check { env: true, output, .. }) => environment::check(output, inspect_host),
+        Some(Command::Check { files, output, .. }) => check::run(&files, output, inspect_host),
         Some(Command::Schema) => print_document(SCHEMA),
         Some(Command::Openapi) => print_document(openapi::COMMITTED),
         Some(Command::Dashboard(dashboard)) => dashboard.run(),

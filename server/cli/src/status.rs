@@ -18,8 +18,8 @@ const TARGET: &str = "/v1/status";
 const AFTER_HELP: &str = "\
 The output covers the version, cluster problems, listeners, certificates,
 configuration, upstreams, standalone edges and the counter store. It includes
-the reason if the newest configuration was rejected. `-o name` prints the names
-of the listeners.
+the configuration's warnings, and the reason if the newest configuration was
+rejected. `-o name` prints the names of the listeners.
 
 Without `--exit-code` or `--wait`, the command exits with 0 whenever the node
 responds. If `--wait` times out, it exits with 10, or with 5 if the node never
@@ -188,6 +188,9 @@ fn text(status: &Status, style: &Style) -> String {
         let word = style.tone(Tone::Bad, "REFUSED");
         text.push_str(&format!("  {word} at {at}, {then}:\n"));
         failure.lines().for_each(|line| text.push_str(&format!("  {}\n", sanitize(line))));
+    }
+    for warning in &config.warnings {
+        text.push_str(&format!("  {} {}\n", style.tone(Tone::Bad, "WARNING"), sanitize(warning)));
     }
     status.route_mismatches.iter().for_each(|one| text.push_str(&mismatch_text(one, style)));
     status.failing_services.iter().for_each(|one| text.push_str(&failing_text(one, style)));

@@ -14,7 +14,6 @@ mod telemetry;
 mod thread;
 mod view;
 
-use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -68,7 +67,7 @@ impl ClusterHandle {
     ) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = &config.cluster else { return Ok(None) };
         let (name, own) = cluster.local_member(member)?;
-        let listen = listen(cluster, own);
+        let listen = cluster.peer_address(own);
         let listener = std::net::TcpListener::bind(listen);
         let listener = listener.with_context(|| format!("cluster.listen: {listen}"))?;
         listener.set_nonblocking(true)?;
@@ -101,12 +100,6 @@ impl ClusterHandle {
     pub fn shutdown(self) {
         self.thread.stop();
     }
-}
-
-/// Where a member listens for its peers.
-fn listen(cluster: &Cluster, own: &cluster::Member) -> SocketAddr {
-    let any = || SocketAddr::from((Ipv6Addr::UNSPECIFIED, own.port()));
-    cluster.listen.or(own.ip_address()).unwrap_or_else(any)
 }
 
 fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<NodeOptions> {

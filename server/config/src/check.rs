@@ -16,8 +16,11 @@ use super::cardinality::UnboundedLimit;
 use super::document::KeyPath;
 use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
 use super::ratelimit::{self, LoadedFiles, Options};
-use super::report::{Issue, Report};
-use super::{Cluster, Config, Document, Listeners, document, foreign_formats, validate};
+use super::report::{Issue, Issues, Report};
+use super::{
+    Cluster, Component, Config, Document, InspectHost, Listeners, document, foreign_formats,
+    preflight, validate,
+};
 
 /// What a file turned out to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +42,7 @@ pub struct Summary {
     pub domains: usize,
     /// Limits in all domains.
     pub limits: usize,
-    /// Settings that are valid but have no effect.
+    /// Settings that are valid, but are unsafe, have no effect or would stop some process.
     pub notes: Vec<Issue>,
 }
 
@@ -58,8 +61,12 @@ impl fmt::Display for Summary {
 
 /// Validates `paths`, those of one directory together. A configuration sets its own merge options;
 /// `options` are for files and folders that are named here without one. Those know no named limits.
-pub fn check(paths: &[PathBuf], options: Options) -> Vec<(PathBuf, Result<Summary, Report>)> {
-    let single: Vec<_> = paths.iter().map(|path| check_one(path, options)).collect();
+pub fn check(
+    paths: &[PathBuf],
+    options: Options,
+    inspect_host: InspectHost,
+) -> Vec<(PathBuf, Result<Summary, Report>)> {
+    let single: Vec<_> = paths.iter().map(|path| check_one(path, options, inspect_host)).collect();
     let roles =
         || single.iter().zip(paths).filter_map(|(one, path)| Some((&one.as_ref().ok()?.1, path)));
     let merges =
@@ -99,7 +106,11 @@ fn parent_dir(path: &Path) -> Option<PathBuf> {
     path.is_file().then(|| fs::canonicalize(path.parent()?.join(".")).ok())?
 }
 
-fn check_one(path: &Path, options: Options) -> Result<(Summary, FileRole), Report> {
+fn check_one(
+    path: &Path,
+    options: Options,
+    inspect_host: InspectHost,
+) -> Result<(Summary, FileRole), Report> {
     if path.is_dir() {
         let mut loaded = ratelimit::read(&[path.to_owned()], options, None)?;
         if loaded.domains.is_empty() {
@@ -120,10 +131,10 @@ fn check_one(path: &Path, options: Options) -> Result<(Summary, FileRole), Repor
         return Ok((summary(FileKind::Ratelimit, loaded), role));
     }
     let config = validate::config(&document, path.parent().unwrap_or(Path::new("")))?;
-    let mut loaded =
-        ratelimit::read(&config.ratelimit_files, config.file_options(), Some(&config.limits))?;
-    loaded.domains.extend(config.named_domain());
-    loaded.notes.extend(config.warnings.iter().cloned());
+    let mut loaded = config.read_files()?;
+    loaded.notes.extend(check_references(&document, &config)?);
+    loaded.notes.extend(preflight::warnings(&document, &config));
+    loaded.notes.extend(inspect_host(&config).into_iter().map(|problem| problem.locate(&document)));
     loaded.notes.extend(config.listeners.warning().map(|warning| {
         let trail = KeyPath::Root;
         document.issue(&trail.key("listeners").key("admin").key("address"), warning)
@@ -151,13 +162,22 @@ fn check_one(path: &Path, options: Options) -> Result<(Summary, FileRole), Repor
     Ok((summary(FileKind::Tollgate, loaded), role))
 }
 
+/// A reference without a value is an error if the process that the file is written for needs it,
+/// and otherwise a warning.
+fn check_references(document: &Document, config: &Config) -> Result<Vec<Issue>, Report> {
+    let edge = config.listeners.edge.map(|_| Component::Edge);
+    let authorizer = (!preflight::names_decider(document)).then_some(Component::Authorizer);
+    config.require(&edge.into_iter().chain(authorizer).collect::<Vec<_>>())?;
+    let mut warnings = Issues::default();
+    config.unresolved.iter().for_each(|one| warnings.push_once(one.issue.clone()));
+    Ok(warnings.into_warnings())
+}
+
 /// Warnings about unintended exposure.
 fn exposure_warnings(document: &Document, config: &Config) -> Vec<Issue> {
     let section = KeyPath::Root.key("listeners");
     let edge = section.key("edge");
-    let written = document.root.entry("listeners").and_then(|(_, it)| it.entry("edge"));
-    let decided_by = written.and_then(|(_, it)| it.entry("decided_by")?.1.as_text());
-    if decided_by.is_some_and(|name| !name.is_empty()) {
+    if preflight::names_decider(document) {
         // The file of a standalone edge, which has no other listeners.
         let nodes = config.authorization.table.decided_by.as_deref();
         let issue = |warning| document.issue(&edge.key("decided_by"), warning);

@@ -12,7 +12,7 @@ fn checked(files: &[(&str, &str)], path: &str) -> Result<Summary, String> {
         fs::write(path, text).unwrap();
     }
     let path = dir.path().join(path);
-    let mut results = check(std::slice::from_ref(&path), Options::default());
+    let mut results = check(std::slice::from_ref(&path), Options::default(), |_| Vec::new());
     let (named, result) = results.pop().unwrap();
     assert_eq!(named, path);
     let prefix = format!("{}/", dir.path().display());
@@ -86,6 +86,30 @@ fn any_members_open_listener_is_noted() {
     let paths = notes.iter().map(|note| &*note.path).filter(|path| path.starts_with("listeners"));
     let paths: Vec<_> = paths.collect();
     assert_eq!(paths, ["listeners.decide.address", "listeners.http.address"]);
+}
+
+#[test]
+fn conflicting_member_listeners_are_noted() {
+    let notes = |members: [&str; 3]| {
+        let [a, b, c] = members;
+        let text = format!(
+            "cluster: {{secret: '${{file:secret}}', members: {{a: {{{a}}}, b: {{{b}}}, c: {{{c}}}}}}}"
+        );
+        let files = [("t.yaml", &*text), ("secret", "0123456789abcdef")];
+        let notes = checked(&files, "t.yaml").unwrap().notes.into_iter();
+        let notes = notes.filter(|note| note.path.starts_with("cluster.members"));
+        notes.map(|note| format!("{}: {}", note.path, note.message)).collect::<Vec<_>>().join("\n")
+    };
+    let (a, b) = ("address: '10.0.0.1:7600'", "address: '10.0.0.2:7600'");
+    assert_eq!(notes([a, b, "address: '10.0.0.3:7600'"]), "");
+    for (c, expected) in [
+        ("address: '10.0.0.3:8081'", "peer listener (10.0.0.3:8081) overlaps its decide"),
+        ("address: 'c:7600', listeners: {admin: '127.0.0.1:8080'}", "overlaps its http"),
+        ("address: '10.0.0.2:7601'", "is taken by `b` on the same host"),
+    ] {
+        let found = notes([a, b, c]);
+        assert!(found.starts_with("cluster.members.c: ") && found.contains(expected), "{found}");
+    }
 }
 
 #[test]
@@ -170,7 +194,7 @@ fn errors_by_file(files: &[(&str, &str)]) -> Vec<String> {
         fs::write(path, text).unwrap();
     }
     let prefix = format!("{}/", dir.path().display());
-    let results = check(&paths, Options::default()).into_iter();
+    let results = check(&paths, Options::default(), |_| Vec::new()).into_iter();
     results.filter_map(|(_, result)| Some(result.err()?.to_string().replace(&prefix, ""))).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -119,6 +119,12 @@ impl Cluster {
         Ok((name, member))
     }
 
+    /// Where `member` listens for its peers.
+    pub fn peer_address(&self, member: &Member) -> SocketAddr {
+        let any = || SocketAddr::from((Ipv6Addr::UNSPECIFIED, member.port()));
+        self.listen.or(member.ip_address()).unwrap_or_else(any)
+    }
+
     /// A warning if peer traffic crosses a network in plaintext.
     pub fn warning(&self) -> Option<String> {
         let other = self.members.values().find(|member| !member.is_local())?;
@@ -154,6 +160,11 @@ impl Member {
     /// Whether its address is on this machine.
     fn is_local(&self) -> bool {
         is_local(&self.address)
+    }
+
+    /// The host of its address.
+    pub(crate) fn host(&self) -> &str {
+        self.address.rsplit_once(':').map_or("", |(host, _)| host)
     }
 
     /// The port of its address.

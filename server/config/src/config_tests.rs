@@ -3,12 +3,14 @@
 use std::fs;
 
 use proptest::prelude::*;
+use tollgate_api::role::PermissionSet;
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
 use tollgate_core::limit::{
     Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Quota, Unit,
 };
+use tollgate_listen::drain::ConnectionAge;
 use tollgate_proto::ratelimit::HeaderNames;
 
 use super::*;

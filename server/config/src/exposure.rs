@@ -21,6 +21,18 @@ pub enum Remedy {
 }
 
 impl Listeners {
+    /// A warning if the admin listener is exposed without TLS.
+    pub fn warning(&self) -> Option<String> {
+        let is_open = !is_loopback(self.admin) && self.admin_tls.is_none();
+        is_open.then(|| {
+            format!(
+                "the admin listener ({}) is reachable from other machines without TLS: tokens \
+                 travel in the clear; set listeners.admin.tls, or keep it on 127.0.0.1",
+                self.admin
+            )
+        })
+    }
+
     /// The listeners on which everybody of a network can spend and block the quota of any client,
     /// each with its warning.
     pub fn open_to_all(&self, remedy: Remedy) -> Vec<(&'static str, String)> {

@@ -17,10 +17,20 @@ pub(super) fn parse(source: &str, text: &str) -> Result<Document, Report> {
         Err(_) => detect_in_text(text),
     };
     let Some(ForeignFile { position: Position { line, column }, description, help }) = found else {
-        return parsed;
+        return parsed.map_err(|report| report.map(|issue| add_quoting_hint(issue, text)));
     };
     let issue = Issue::with_file(source, format!("this is {description}")).with_help(help);
     Err(Issue { line, column, ..issue }.into())
+}
+
+/// In `{ }` and `[ ]`, YAML takes the braces of an unquoted `${…}` for a mapping.
+fn add_quoting_hint(issue: Issue, text: &str) -> Issue {
+    let is_syntax = issue.help.is_none() && issue.message.starts_with("not valid YAML");
+    let line = || text.lines().nth((issue.line as usize).saturating_sub(1));
+    if is_syntax && line().is_some_and(|line| line.contains("${")) {
+        return issue.with_help("inside `{ }` or `[ ]`, put a value with `${…}` in quotes");
+    }
+    issue
 }
 
 /// Another product's file.

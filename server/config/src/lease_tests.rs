@@ -1,5 +1,7 @@
 //! Tests of `mode` and of the section `agent`.
 
+use tollgate_api::role::PermissionSet;
+
 use super::*;
 
 fn read(text: &str) -> Result<Config, String> {

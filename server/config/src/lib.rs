@@ -16,7 +16,10 @@ mod document;
 pub mod environment;
 mod exposure;
 mod foreign_formats;
+mod listeners;
 mod named_limits;
+mod placeholder;
+mod preflight;
 mod quantity;
 mod quota;
 pub mod ratelimit;
@@ -28,21 +31,16 @@ mod schema;
 mod service;
 mod suggest;
 pub mod telemetry;
+mod unresolved;
 mod validate;
 pub mod xds;
 
-use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
-use tollgate_api::role::{ListenerPermissions, PermissionSet};
 use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
-use tollgate_edge::{HttpsRedirect, TrustedProxies};
-use tollgate_listen::drain::ConnectionAge;
-use tollgate_listen::tls::Tls;
 
 pub use self::agent::Agent;
 pub use self::authorization::Authorization;
@@ -51,6 +49,8 @@ pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
 pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
+pub use self::preflight::{HostProblem, InspectHost};
 pub use self::quantity::{HumanDuration, Rate};
 pub use self::raw::LEEWAY_MAX;
 pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
@@ -61,6 +61,7 @@ pub use self::service::{
 };
 pub use self::suggest::did_you_mean;
 pub use self::telemetry::{LogFormat, LogLevel, RatelimitPrometheus, Statsd, Telemetry};
+pub use self::unresolved::{Component, UnresolvedReference};
 pub(crate) use self::validate::{is_header_name, overlap};
 
 /// The demo's configuration, with its placeholders.
@@ -105,6 +106,10 @@ pub struct Config {
     pub limits: Rules,
     /// Valid settings that are unsafe or have no effect.
     pub warnings: Vec<Issue>,
+    /// References without a value. A process must call [`Config::require`] before it serves.
+    pub unresolved: Vec<UnresolvedReference>,
+    /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
+    pub referenced_files: Vec<PathBuf>,
 }
 
 /// Process resources.
@@ -116,132 +121,6 @@ pub struct Node {
     pub drain_notice: Duration,
     /// Where a single node stores API keys and revocations; in memory without it.
     pub data: Option<PathBuf>,
-}
-
-/// Where the node listens. No two addresses overlap; a port of zero is chosen by the system.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listeners {
-    /// gRPC; nothing, if it is off.
-    pub decide: Option<SocketAddr>,
-    /// A Unix socket that is served instead of `decide`.
-    pub decide_socket: Option<PathBuf>,
-    /// TLS of the gRPC listener.
-    pub decide_tls: Option<Tls>,
-    /// How old connections of the gRPC listener may become.
-    pub decide_age: ConnectionAge,
-    /// Public permissions on the gRPC listener.
-    pub decide_permissions: PermissionSet,
-    /// The gRPC listener's allowlist; empty allows all.
-    pub decide_allow_from: Vec<IpNet>,
-    /// Networks whose callers may hold leases without a token.
-    pub lease_from: Vec<IpNet>,
-    /// HTTP; nothing, if it is off.
-    pub http: Option<SocketAddr>,
-    /// TLS of the HTTP listener.
-    pub http_tls: Option<Tls>,
-    /// Public permissions on the HTTP listener.
-    pub http_permissions: PermissionSet,
-    /// The HTTP listener's allowlist.
-    pub http_allow_from: Vec<IpNet>,
-    /// Proxies that may use forward-auth there.
-    pub authorizing_proxies: Vec<IpNet>,
-    /// Whether they strip reserved headers themselves.
-    pub passes_reserved_headers: bool,
-    /// The header in which they send the client's certificate, in lower case.
-    pub certificate_header: Option<Box<str>>,
-    /// The edge proxy's first address, if there is an edge.
-    pub edge: Option<SocketAddr>,
-    /// The settings of that address.
-    pub edge_listener: EdgeListenerConfig,
-    /// Its further addresses; none, if it has no first one.
-    pub edge_others: Vec<(SocketAddr, EdgeListenerConfig)>,
-    /// Connection settings for all edge addresses.
-    pub edge_connection: EdgeConnectionConfig,
-    /// The token that a standalone edge presents to its nodes.
-    pub edge_token: Option<BearerToken>,
-    /// For operators.
-    pub admin: SocketAddr,
-    /// The admin listener's allowlist.
-    pub admin_allow_from: Vec<IpNet>,
-    /// Host names under which it serves the dashboard.
-    pub admin_hosts: Vec<String>,
-    /// TLS of the operators' listener.
-    pub admin_tls: Option<Tls>,
-    /// Roles that certificates give there.
-    pub admin_roles: Vec<CertificateRole>,
-    /// Where tokens are stored; in memory without it.
-    pub tokens_file: Option<PathBuf>,
-}
-
-/// The settings of one edge address.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EdgeListenerConfig {
-    /// TLS of the address.
-    pub tls: Option<Tls>,
-    /// Its allowlist; empty allows all.
-    pub allow_from: Vec<IpNet>,
-    /// Peers trusted to send the PROXY protocol; `None` disables it.
-    pub proxy_protocol: Option<Vec<IpNet>>,
-    /// Peers whose forwarding headers are trusted; `None` uses the route table's.
-    pub trusted_proxies: Option<TrustedProxies>,
-    /// The redirect to HTTPS, if any.
-    pub to_https: Option<HttpsRedirect>,
-}
-
-/// Connection settings shared by all edge addresses.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EdgeConnectionConfig {
-    /// Bytes of a request's head, at most.
-    pub head_bytes_max: usize,
-    /// The access log, if any.
-    pub log: Option<LogTarget>,
-}
-
-/// Where the access log goes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogTarget {
-    /// Standard output.
-    Stdout,
-    /// A file, which grows.
-    File {
-        /// Its path.
-        path: PathBuf,
-        /// Its maximum mode; `None` leaves it to the umask.
-        mode: Option<u32>,
-    },
-}
-
-impl Listeners {
-    /// What everybody may do on the decide listener, as
-    /// `AccessControl::authenticate` in `tollgate-registry` takes it.
-    pub const fn decide_access(&self) -> ListenerPermissions {
-        ListenerPermissions { listener: "decide", public: self.decide_permissions }
-    }
-
-    /// What everybody may do on the http listener, likewise.
-    pub const fn http_access(&self) -> ListenerPermissions {
-        ListenerPermissions { listener: "http", public: self.http_permissions }
-    }
-
-    /// Every address of the edge, the first one first.
-    pub fn edges(&self) -> impl Iterator<Item = (SocketAddr, &EdgeListenerConfig)> {
-        let first = self.edge.map(|address| (address, &self.edge_listener));
-        first
-            .into_iter()
-            .chain(self.edge_others.iter().map(|(address, listener)| (*address, listener)))
-    }
-
-    /// A warning if the admin listener is exposed without TLS.
-    pub fn warning(&self) -> Option<String> {
-        let is_open = !exposure::is_loopback(self.admin) && self.admin_tls.is_none();
-        is_open.then(|| {
-            format!(
-                "the admin listener ({}) is reachable from other machines without TLS: tokens \
-                 travel in the clear; set listeners.admin.tls, or keep it on 127.0.0.1",
-                self.admin
-            )
-        })
-    }
 }
 
 /// Request size limits; none is zero.
@@ -329,20 +208,28 @@ impl Config {
     /// # Errors
     /// Everything that is wrong in the files, at once.
     pub fn domains(&self) -> Result<Domains, Report> {
-        let options = self.file_options();
-        let mut domains = ratelimit::load(&self.ratelimit_files, options, &self.limits)?;
-        domains.extend(self.named_domain());
-        Ok(domains)
+        self.read_files().map(|loaded| loaded.domains)
+    }
+
+    /// Like [`Self::domains`], with the warnings of this configuration and of its files.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn read_files(&self) -> Result<ratelimit::LoadedFiles, Report> {
+        let options = ratelimit::Options { merge_domains: self.merge_domains };
+        let mut loaded = ratelimit::read(&self.ratelimit_files, options, Some(&self.limits))?;
+        loaded.domains.extend(self.named_domain());
+        let mut unreachable = Issues::default();
+        ratelimit::warn_of_bounds(&loaded.domains, &self.bounds, &mut unreachable);
+        loaded.notes.extend(unreachable.into_warnings());
+        loaded.notes.extend(self.warnings.iter().cloned());
+        Ok(loaded)
     }
 
     /// Files and directories read with this configuration; changing them changes it.
     pub fn watched_paths(&self) -> Vec<PathBuf> {
         let keys = self.authorization.files.iter();
         self.ratelimit_files.iter().chain(keys).cloned().collect()
-    }
-
-    fn file_options(&self) -> ratelimit::Options {
-        ratelimit::Options { merge_domains: self.merge_domains }
     }
 
     /// The domain of the named limits, if there are any.

@@ -2,8 +2,10 @@
 
 use std::fs;
 
-use tollgate_api::role::{Permission, Role};
-use tollgate_edge::ClientFrom;
+use ipnet::IpNet;
+use tollgate_api::role::{Permission, PermissionSet, Role};
+use tollgate_edge::{ClientFrom, HttpsRedirect};
+use tollgate_listen::drain::ConnectionAge;
 
 use super::*;
 

@@ -55,6 +55,11 @@ impl Issue {
         }
     }
 
+    /// The issue and its hint as one line, for a log or a status.
+    pub fn to_line(&self) -> String {
+        self.to_string().replacen("\n    help: ", "; help: ", 1)
+    }
+
     /// The same issue with a hint.
     pub(crate) fn with_help(self, help: impl Into<String>) -> Self {
         Self { help: Some(help.into()), ..self }
@@ -100,11 +105,6 @@ impl Report {
     /// position.
     pub fn issues(&self) -> &[Issue] {
         &self.issues
-    }
-
-    /// The issues themselves.
-    pub(crate) fn into_issues(self) -> Vec<Issue> {
-        self.issues
     }
 
     /// The same report with every issue changed.
@@ -212,6 +212,18 @@ impl Issues {
             None => Ok(value),
             Some(report) => Err(report),
         }
+    }
+
+    /// The issues as warnings. If there are too many, a last one counts the rest.
+    pub(crate) fn into_warnings(self) -> Vec<Issue> {
+        let Some(Report { mut issues, omitted, .. }) = self.into_report() else {
+            return Vec::new();
+        };
+        if let Some(last) = issues.last().filter(|_| omitted > 0) {
+            let message = format!("{omitted} more warnings are not shown");
+            issues.push(Issue::with_file(&last.source, message));
+        }
+        issues
     }
 
     /// The report, if anything is wrong.

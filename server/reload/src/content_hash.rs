@@ -23,6 +23,9 @@ pub(crate) struct ContentHash {
     config: u64,
     /// The files that it lists, in their order, with their names.
     listed: u64,
+    /// The files that `${file:…}` names. Not part of [`Self::hash`], which is shown and would let
+    /// its reader test guesses of a secret.
+    referenced: u64,
 }
 
 impl ContentHash {
@@ -30,14 +33,19 @@ impl ContentHash {
     pub(super) fn from_files(config: Option<&Path>, listed: &[PathBuf]) -> Self {
         let files = ratelimit::files(listed);
         let config: Vec<_> = config.map(ToOwned::to_owned).into_iter().collect();
-        Self { config: hash(&config), listed: hash(&files) }
+        Self { config: hash(&config), listed: hash(&files), referenced: hash(&[]) }
+    }
+
+    /// Also hashes the files that `${file:…}` names.
+    pub(super) fn with_referenced(self, files: &[PathBuf]) -> Self {
+        Self { referenced: hash(files), ..self }
     }
 
     /// Hashes in-memory `text`.
     pub(super) fn from_text(text: &str) -> Self {
         let mut hasher = SipHasher13::new();
         hasher.write(text.as_bytes());
-        Self { config: hasher.finish(), listed: hash(&[]) }
+        Self { config: hasher.finish(), listed: hash(&[]), referenced: hash(&[]) }
     }
 
     /// Whether the configuration itself is the same, whatever it lists.
@@ -45,7 +53,7 @@ impl ContentHash {
         self.config == other.config
     }
 
-    /// All of it in one number.
+    /// One number for operators to compare.
     pub(super) fn hash(self) -> u64 {
         let mut hasher = SipHasher13::new();
         write_number(&mut hasher, self.config);

@@ -12,6 +12,7 @@ mod reloader;
 mod restart_required;
 mod schedule;
 mod status;
+mod warnings;
 mod watch;
 pub mod xds;
 
@@ -28,6 +29,7 @@ use tollgate_telemetry::metrics;
 use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
 pub use self::load::{AgentConfigError, EdgeConfigError, LoadedConfig, Origin, Role, load};
+pub use self::reloader::Process;
 use self::reloader::{ReloadContext, ReloadOutcome, Reloader};
 use self::schedule::{Action, Schedule};
 pub use self::status::{ConfigStatus, FailedLoad, ServerState, StatusSnapshot};
@@ -78,12 +80,14 @@ impl Reload {
     pub fn prepare(
         origin: Origin,
         config: &Config,
+        process: Process,
         decider: &Arc<Decider>,
         access: &Arc<AccessControl>,
         sources: Arc<SharedAuthState>,
         clock: Arc<dyn Clock>,
     ) -> std::io::Result<Self> {
         let status = origin.report_load(decider, &*clock);
+        process.report_warnings(config, &origin.warnings, &status);
         if origin.source == Source::Embedded {
             return Ok(Self { status, reload_loop: None, client: None });
         }
@@ -103,6 +107,7 @@ impl Reload {
         let watch = ConfigWatcher::new(Arc::clone(&changes), Arc::clone(&clock));
         let reloader = Reloader::new(ReloadContext {
             config: config.clone(),
+            process,
             content: (origin.is_stable && origin.is_loaded()).then_some(origin.content),
             refused: origin.failure.map(|report| (origin.content, report.to_string())),
             source: origin.source,
@@ -178,7 +183,7 @@ impl ReloadWorker {
     fn handle(&mut self, due: Action) -> ReloadOutcome {
         // Watch before reading, so no change in between is missed.
         let is_new = self.update_watch(due == Action::Poll);
-        let fingerprints = FileFingerprints::capture(self.reloader.file(), self.reloader.listed());
+        let fingerprints = FileFingerprints::capture(self.reloader.file(), &self.reloader.listed());
         let is_unchanged =
             fingerprints == self.fingerprints && !is_new && !self.reloader.is_refused();
         self.fingerprints = fingerprints;
@@ -191,6 +196,6 @@ impl ReloadWorker {
     }
 
     fn update_watch(&mut self, retry: bool) -> bool {
-        self.watch.update(self.reloader.file(), self.reloader.listed(), retry)
+        self.watch.update(self.reloader.file(), &self.reloader.listed(), retry)
     }
 }

@@ -4,7 +4,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use tollgate_config::cluster::MemberError;
-use tollgate_config::{Config, Domains, EMBEDDED, HealthPolicy, Report, xds};
+use tollgate_config::ratelimit::LoadedFiles;
+use tollgate_config::{Component, Config, Domains, EMBEDDED, HealthPolicy, Issue, Report, xds};
 
 use super::content_hash::ContentHash;
 
@@ -46,6 +47,18 @@ impl Role {
     /// Whether it is a standalone edge.
     pub const fn is_edge(self) -> bool {
         matches!(self, Self::Edge { .. })
+    }
+
+    /// The components of a process in this role that is started with `config`, as `member`.
+    pub fn components(self, config: &Config, member: Option<&str>) -> &'static [Component] {
+        let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
+        let edge = own.and_then(|(_, own)| own.listeners.edge).or(config.listeners.edge);
+        match self {
+            Self::Node if edge.is_some() => &[Component::Authorizer, Component::Edge],
+            Self::Node => &[Component::Authorizer],
+            Self::Edge { .. } => &[Component::Edge],
+            Self::Agent => &[Component::Authorizer, Component::Agent],
+        }
     }
 }
 
@@ -118,6 +131,8 @@ pub struct Origin {
     pub(super) is_stable: bool,
     /// Load errors; if set, there are no domains.
     pub(super) failure: Option<Report>,
+    /// The warnings of the files.
+    pub(super) warnings: Vec<Issue>,
 }
 
 impl fmt::Display for Origin {
@@ -127,6 +142,11 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
+    /// Stable content without errors or warnings.
+    const fn new(source: Source, content: ContentHash) -> Self {
+        Self { source, content, is_stable: true, failure: None, warnings: Vec::new() }
+    }
+
     /// Whether there may be routes, now or after a reload: the environment defines none.
     pub fn may_authorize(&self) -> bool {
         matches!(self.source, Source::Embedded | Source::File(_))
@@ -139,6 +159,11 @@ impl Origin {
 }
 
 impl LoadedConfig {
+    fn new(config: Config, domains: Domains, origin: Origin) -> Self {
+        let health = HealthPolicy::default();
+        Self { config, domains, origin, health, member: None, recover_from: None, role: Role::Node }
+    }
+
     /// Selects this node's member name: from the command line or environment if given, else from
     /// the file.
     ///
@@ -170,7 +195,9 @@ impl LoadedConfig {
     /// # Errors
     /// [`AgentConfigError`].
     pub fn as_agent(self) -> Result<Self, AgentConfigError> {
-        if self.config.agent.nodes.endpoints.is_empty() {
+        // Nodes whose references have no value are reported with their positions.
+        let is_resolved = self.config.require(&[Component::Agent]).is_ok();
+        if self.config.agent.nodes.endpoints.is_empty() && is_resolved {
             return Err(AgentConfigError::NoNodes);
         }
         self.config.agent.token.clone().map_err(AgentConfigError::Token)?;
@@ -183,50 +210,25 @@ impl LoadedConfig {
     /// Everything that is wrong in files that it lists; it lists none.
     pub fn embedded(config: Config) -> Result<Self, Report> {
         let domains = config.domains()?;
-        let content = ContentHash::from_text(EMBEDDED);
-        let source = Source::Embedded;
-        let origin = Origin { source, content, is_stable: true, failure: None };
-        Ok(Self {
-            config,
-            domains,
-            origin,
-            health: HealthPolicy::default(),
-            member: None,
-            recover_from: None,
-            role: Role::Node,
-        })
+        let origin = Origin::new(Source::Embedded, ContentHash::from_text(EMBEDDED));
+        Ok(Self::new(config, domains, origin))
     }
 
     /// Loads the limit files of a `config` built from the environment. If they are invalid, there
     /// are no domains yet and [`Origin`] holds the errors.
     pub fn environment(config: Config, health: HealthPolicy) -> Self {
-        match read_listed(&config) {
-            Ok(loaded) => Self { health, ..loaded },
-            Err(LoadError { report, content, is_stable }) => {
-                let source = Source::Environment;
-                let origin = Origin { source, content, is_stable, failure: Some(report) };
-                Self {
-                    config,
-                    domains: Vec::new(),
-                    origin,
-                    health,
-                    member: None,
-                    recover_from: None,
-                    role: Role::Node,
-                }
-            }
-        }
+        let loaded =
+            read_listed(&config).unwrap_or_else(|LoadError { report, content, is_stable }| {
+                let origin = Origin::new(Source::Environment, content);
+                Self::new(config, Vec::new(), Origin { is_stable, failure: Some(report), ..origin })
+            });
+        Self { health, ..loaded }
     }
-}
 
-impl LoadedConfig {
     /// Wraps a `config` built from the environment, before the first xDS response.
     pub fn xds(config: Config, settings: xds::Settings, health: HealthPolicy) -> Self {
-        let source = Source::Xds(Box::new(settings));
-        let content = ContentHash::default();
-        let origin = Origin { source, content, is_stable: true, failure: None };
-        let role = Role::Node;
-        Self { config, domains: Vec::new(), origin, health, member: None, recover_from: None, role }
+        let origin = Origin::new(Source::Xds(Box::new(settings)), ContentHash::default());
+        Self { health, ..Self::new(config, Vec::new(), origin) }
     }
 }
 
@@ -261,57 +263,40 @@ pub(super) fn read(source: &Source, config: &Config) -> Result<LoadedConfig, Loa
 fn read_file(file: &Path) -> Result<LoadedConfig, LoadError> {
     let path = Some(file);
     let config_only = ContentHash::from_files(path, &[]);
-    let config = match Config::load(file) {
-        Ok(config) => config,
-        Err(report) => {
+    let load = || {
+        Config::load(file).map_err(|report| {
             let is_stable = ContentHash::from_files(path, &[]) == config_only;
-            return Err(LoadError { report, content: config_only, is_stable });
-        }
+            LoadError { report, content: config_only, is_stable }
+        })
     };
-    let content = ContentHash::from_files(path, &config.watched_paths());
-    let domains = config.domains();
+    let mut config = load()?;
+    let content = content_hash(path, &config);
+    if !config.referenced_files.is_empty() {
+        // They were read before they were hashed, so a change in between would never be applied.
+        config = load()?;
+    }
+    let is_stable = content.is_same_config(config_only);
+    read_files(config, Origin { is_stable, ..Origin::new(Source::File(file.to_owned()), content) })
+}
+
+/// Reads the files that `config`, which is in no file, lists.
+fn read_listed(config: &Config) -> Result<LoadedConfig, LoadError> {
+    read_files(config.clone(), Origin::new(Source::Environment, content_hash(None, config)))
+}
+
+/// Reads the rate-limit files of `config`; `origin` has their hash from before.
+fn read_files(config: Config, origin: Origin) -> Result<LoadedConfig, LoadError> {
+    let (files, content) = (config.read_files(), origin.content);
     // A concurrent writer may have left us a mix of old and new files.
-    let after = ContentHash::from_files(path, &config.watched_paths());
-    let is_stable = after == content && content.is_same_config(config_only);
-    match domains {
-        Ok(domains) => {
-            let source = Source::File(file.to_owned());
-            let origin = Origin { source, content, is_stable, failure: None };
-            let health = HealthPolicy::default();
-            Ok(LoadedConfig {
-                config,
-                domains,
-                origin,
-                health,
-                member: None,
-                recover_from: None,
-                role: Role::Node,
-            })
+    let is_stable = origin.is_stable && content_hash(origin.source.file(), &config) == content;
+    match files {
+        Ok(LoadedFiles { domains, notes }) => {
+            Ok(LoadedConfig::new(config, domains, Origin { is_stable, warnings: notes, ..origin }))
         }
         Err(report) => Err(LoadError { report, content, is_stable }),
     }
 }
 
-/// Reads the files that `config`, which is in no file, lists.
-fn read_listed(config: &Config) -> Result<LoadedConfig, LoadError> {
-    let content = ContentHash::from_files(None, &config.watched_paths());
-    let domains = config.domains();
-    let is_stable = ContentHash::from_files(None, &config.watched_paths()) == content;
-    match domains {
-        Ok(domains) => {
-            let source = Source::Environment;
-            let origin = Origin { source, content, is_stable, failure: None };
-            let (config, health) = (config.clone(), HealthPolicy::default());
-            Ok(LoadedConfig {
-                config,
-                domains,
-                origin,
-                health,
-                member: None,
-                recover_from: None,
-                role: Role::Node,
-            })
-        }
-        Err(report) => Err(LoadError { report, content, is_stable }),
-    }
+fn content_hash(file: Option<&Path>, config: &Config) -> ContentHash {
+    ContentHash::from_files(file, &config.watched_paths()).with_referenced(&config.referenced_files)
 }

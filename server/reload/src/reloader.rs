@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tollgate_config::Config;
+use tollgate_config::{Component, Config, Issue, Report};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
 use tollgate_service::decide::{ActiveConfig, Decider};
 
 use super::content_hash::ContentHash;
-use super::load::{self, LoadError, LoadedConfig, Origin, Source};
-use super::restart_required;
+use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
 use super::status::ConfigStatus;
+use super::{restart_required, warnings};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
 /// is still being written.
@@ -27,11 +27,41 @@ pub(super) enum ReloadOutcome {
     Unstable,
 }
 
+/// What a process keeps from its start, whatever is reloaded.
+#[derive(Clone, Debug)]
+pub struct Process {
+    /// Its components, which determine the settings that it needs.
+    pub components: &'static [Component],
+    /// The warnings about its listeners and environment.
+    pub warnings: Vec<String>,
+}
+
+impl Process {
+    /// Logs the warnings of a configuration, and publishes them with those of the process.
+    pub(super) fn report_warnings(&self, config: &Config, issues: &[Issue], status: &ConfigStatus) {
+        status.set_warnings([self.warnings.clone(), warnings::log(config, issues)].concat());
+    }
+
+    /// Refuses a configuration with which this process would not have started.
+    fn admit(&self, config: &Config, source: &Source) -> Result<(), Report> {
+        let calls_nodes = !self.components.contains(&Component::Authorizer);
+        if calls_nodes && config.authorization.table.decided_by.is_none() {
+            let message = EdgeConfigError::NoDecider.to_string();
+            return Err(Issue::with_file(&source.to_string(), message).into());
+        }
+        config.require(self.components)
+    }
+}
+
 /// Replaces the active configuration from the files.
 pub(super) struct Reloader {
     node: ReloadContext,
     /// What the last good configuration lists.
     listed: Vec<PathBuf>,
+    /// The files that its `${file:…}` name.
+    referenced: Vec<PathBuf>,
+    /// The same for a newer configuration that lacks a value.
+    awaited: Vec<PathBuf>,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
     /// What was refused last, and why.
@@ -47,6 +77,8 @@ pub(super) struct ReloadContext {
     pub(super) source: Source,
     /// The configuration that it was started with.
     pub(super) config: Config,
+    /// What it needs, and its own warnings.
+    pub(super) process: Process,
     /// Hash of its files at startup, if stable and applied.
     pub(super) content: Option<ContentHash>,
     /// Hash and errors of its files at startup, if they were refused.
@@ -68,6 +100,8 @@ impl Reloader {
     pub(super) fn new(mut node: ReloadContext) -> Self {
         Self {
             listed: node.config.watched_paths(),
+            referenced: node.config.referenced_files.clone(),
+            awaited: Vec::new(),
             active: node.content,
             refused: node.refused.take(),
             node,
@@ -81,9 +115,9 @@ impl Reloader {
         self.node.source.file()
     }
 
-    /// The files and folders that the last good configuration lists.
-    pub(super) fn listed(&self) -> &[PathBuf] {
-        &self.listed
+    /// The files and folders that the last good configuration lists or refers to.
+    pub(super) fn listed(&self) -> Vec<PathBuf> {
+        [&*self.listed, &*self.referenced, &*self.awaited].concat()
     }
 
     /// Whether the newest content was refused.
@@ -93,22 +127,33 @@ impl Reloader {
 
     /// Re-reads everything and applies all of it or nothing.
     pub(super) fn reload(&mut self) -> ReloadOutcome {
-        let now = ContentHash::from_files(self.file(), &self.listed);
+        let now =
+            ContentHash::from_files(self.file(), &self.listed).with_referenced(&self.referenced);
         if self.active == Some(now) {
             self.recover();
             return ReloadOutcome::Stable;
         }
         match load::read(&self.node.source, &self.node.config) {
-            Ok(loaded) => self.accept(loaded),
+            Ok(loaded) => match self.node.process.admit(&loaded.config, &self.node.source) {
+                Ok(()) => self.accept(loaded),
+                Err(report) => {
+                    // Watch a missing file, so that its arrival is noticed.
+                    self.awaited = loaded.config.referenced_files;
+                    let Origin { content, is_stable, .. } = loaded.origin;
+                    self.reject(LoadError { report, content, is_stable })
+                }
+            },
             Err(refused) => self.reject(refused),
         }
     }
 
     fn accept(&mut self, loaded: LoadedConfig) -> ReloadOutcome {
         let LoadedConfig { config, domains, origin, .. } = loaded;
-        let Origin { content, is_stable, .. } = origin;
+        let Origin { content, is_stable, warnings, .. } = origin;
         let is_new = self.active != Some(content);
         self.listed = config.watched_paths();
+        self.referenced.clone_from(&config.referenced_files);
+        self.awaited.clear();
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
         if is_new {
@@ -122,6 +167,7 @@ impl Reloader {
             self.node.decider.replace(active);
             self.node.access.replace_roles(&config.listeners.admin_roles);
             self.refused = None;
+            self.node.process.report_warnings(&config, &warnings, &self.node.status);
             self.node.status.accept(content.hash(), self.node.clock.wall());
             log_loaded(content, domains, limits);
             self.warn_of_restart(&config);

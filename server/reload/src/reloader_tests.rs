@@ -42,6 +42,7 @@ impl Fixture {
         let reloader = Reloader::new(ReloadContext {
             source: origin.source,
             config,
+            process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
             content: origin.is_stable.then_some(origin.content),
             refused: None,
             decider: Arc::clone(&decider),
@@ -213,6 +214,7 @@ fn recovers_from_failed_first_load() {
     fixture.status = origin.report_load(&fixture.decider, &*fixture.clock);
     fixture.reloader = Reloader::new(ReloadContext {
         config,
+        process: Process { components: &[Component::Authorizer], warnings: Vec::new() },
         content: None,
         refused: origin.failure.map(|report| (origin.content, report.to_string())),
         source: origin.source,

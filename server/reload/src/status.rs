@@ -37,6 +37,8 @@ pub struct StatusSnapshot {
     pub loads_failed: u64,
     /// Why the latest load failed, if it did.
     pub error: Option<FailedLoad>,
+    /// Active settings that are unsafe or have no effect.
+    pub warnings: Vec<String>,
     /// The xDS connection, if xDS is used.
     pub server: Option<ServerState>,
 }
@@ -79,6 +81,7 @@ impl ConfigStatus {
             loads_ok: 1,
             loads_failed: 0,
             error: None,
+            warnings: Vec::new(),
             server: None,
         };
         Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
@@ -93,6 +96,7 @@ impl ConfigStatus {
             loads_ok: 0,
             loads_failed: 1,
             error: Some(FailedLoad { at, report: truncate(report) }),
+            warnings: Vec::new(),
             server: None,
         };
         Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
@@ -108,6 +112,7 @@ impl ConfigStatus {
             loads_ok: 0,
             loads_failed: 0,
             error: None,
+            warnings: Vec::new(),
             server: Some(ServerState::default()),
         };
         Self { shared: Arc::new(ArcSwap::from_pointee(first)) }
@@ -130,6 +135,12 @@ impl ConfigStatus {
         }));
         metrics::set_config_hash(hash);
         metrics::config_accepted(at);
+    }
+
+    /// Replaces the warnings.
+    pub(crate) fn set_warnings(&self, warnings: Vec<String>) {
+        let before = self.snapshot();
+        self.shared.store(Arc::new(StatusSnapshot { warnings, ..StatusSnapshot::clone(&before) }));
     }
 
     /// Updates the active hash without counting a load.

@@ -40,7 +40,7 @@ impl Counters {
     }
 }
 
-/// The decider of the process `name`. Warns of limits with which a client can fill the counters.
+/// The decider of the process `name`.
 pub(super) fn build(
     config: &Config,
     name: &str,
@@ -49,11 +49,6 @@ pub(super) fn build(
     counters: Counters,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Decider> {
-    for chosen in config.unbounded_limits() {
-        // Event: A limit counts by a value that clients choose, so one client can fill the counter
-        // store. Action: Add a limit that counts by address, client or user to the same requests.
-        tracing::warn!(event = "limit_key_chosen_by_clients", limit = %chosen.limit, "{chosen}");
-    }
     let Ledger { keys_max, bytes_max, reservations_max, anonymous } = config.ledger;
     let bounds = Bounds { keys_max, bytes_max };
     let (decider, kind) = match counters {

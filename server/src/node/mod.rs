@@ -31,7 +31,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
-use tollgate_reload::{LoadedConfig, Reload, Role};
+use tollgate_reload::{LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::{SharedAuthState, authorization};
 use tollgate_service::decide::ActiveConfig;
@@ -75,9 +75,9 @@ pub(crate) fn run(
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
     let config = local_config(&file, member, role);
-    startup_warnings::log(&config, &origin, role, &greeting);
-    let metrics = metrics::install();
-    let clock = Arc::new(SystemClock::start());
+    let warnings = startup_warnings::log(&config, &origin, role, &greeting);
+    let process = Process { components: role.components(&file, member), warnings };
+    let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
     let mut inherited = inherit_sockets(role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
@@ -109,7 +109,7 @@ pub(crate) fn run(
     let page = telemetry::bind(&config)?;
     let reload = {
         let _entered = runtime.enter();
-        Reload::prepare(origin, &file, &decider, &access, Arc::clone(&sources), clock)?
+        Reload::prepare(origin, &file, process, &decider, &access, Arc::clone(&sources), clock)?
     };
     let start = Startup {
         name,

@@ -283,6 +283,9 @@ pub struct ConfigView {
     pub failed_at: Option<String>,
     /// The reason the latest configuration was rejected.
     pub failure: Option<String>,
+    /// Active settings that are unsafe or have no effect, one sentence each.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The number of domains.
     pub domains: usize,
     /// The number of limits.

@@ -6,6 +6,7 @@
 //! so nothing here reads the process's environment, and nothing is started.
 
 mod backends;
+mod check;
 mod duration;
 mod listeners;
 mod prometheus_mapper;
@@ -17,6 +18,7 @@ mod xds;
 
 use std::path::Path;
 
+pub use self::check::check;
 pub use self::settings::{Settings, read};
 pub use self::variables::{Effect, Variable, variables};
 

@@ -227,6 +227,8 @@ const CONFIGURATION: &[Variable] = &[
     ),
 ];
 
+const NO_REQUEST_HEADERS: Effect = Ignored("rate-limit headers are added only to responses");
+
 const RESPONSES: &[Variable] = &[
     variable(
         "NEAR_LIMIT_RATIO",
@@ -266,6 +268,11 @@ const RESPONSES: &[Variable] = &[
         "RateLimit-Reset",
         Honoured("name of the header that carries the seconds until the reset"),
     ),
+    variable("LIMIT_PER_UNIT_HEADERS_ENABLED", "false", Ignored("there are no headers per unit")),
+    variable("LIMIT_REQUEST_HEADERS_ENABLED", "false", NO_REQUEST_HEADERS),
+    variable("LIMIT_REQUEST_LIMIT_HEADER", "RateLimit-Limit", NO_REQUEST_HEADERS),
+    variable("LIMIT_REQUEST_REMAINING_HEADER", "RateLimit-Remaining", NO_REQUEST_HEADERS),
+    variable("LIMIT_REQUEST_RESET_HEADER", "RateLimit-Reset", NO_REQUEST_HEADERS),
 ];
 
 const XDS: &[Variable] = &[

@@ -11,6 +11,7 @@
 mod domains;
 mod fields;
 mod go_yaml;
+mod ineffective;
 mod keys;
 mod metadata;
 mod named_limit;
@@ -24,12 +25,14 @@ use std::path::{Path, PathBuf};
 use tollgate_core::limit::Rules;
 
 use self::domains::Domains;
+pub(super) use self::ineffective::warn_of_bounds;
 pub(super) use self::rules::duplicate_domain;
 pub use self::sources::runtime_source;
 pub use self::sources::{dirs, matches_name};
 pub use self::xds_resource::{DomainResult, validate_resources};
 use super::document::{self, Document};
 use super::foreign_formats;
+use super::placeholder::{self, Syntax};
 use super::report::{Issue, Issues, Report};
 
 /// How files are combined.
@@ -158,13 +161,15 @@ impl<'a> Loader<'a> {
 
     fn add(&mut self, document: &Document) {
         keys::check(document, &mut self.diagnostics.issues);
+        placeholder::warn(document, |_, _| Syntax::Prose, &mut self.diagnostics.notes);
         rules::add(document, self.options, self.named, &mut self.domains, &mut self.diagnostics);
     }
 
     fn finish(self) -> Result<LoadedFiles, Report> {
-        let Diagnostics { notes, issues, .. } = self.diagnostics;
-        let notes = notes.into_report().map(Report::into_issues).unwrap_or_default();
-        issues.into_result(LoadedFiles { domains: self.domains.finish(), notes })
+        let Diagnostics { mut notes, issues, .. } = self.diagnostics;
+        let domains = self.domains.finish();
+        ineffective::warn_of_replaces(&domains, &mut notes);
+        issues.into_result(LoadedFiles { domains, notes: notes.into_warnings() })
     }
 }
 

@@ -151,6 +151,8 @@ pub(crate) struct RawHeaderEdits {
     /// Values can contain `{client_ip}`, `{host}`, `{method}`, `{path}` (without the query),
     /// `{scheme}`, `{request_id}` and `{route}`. `{:NAME}` inserts a parameter of `match.path`, and
     /// `{{` inserts `{`.
+    ///
+    /// `${env:NAME}` and `${file:PATH}` insert a secret. See `docs/edge.md#variables-and-files`.
     pub(crate) set: BTreeMap<String, String>,
     /// Headers to add, keeping existing values. Values take the same placeholders as `set`.
     /// Default: none.

@@ -15,6 +15,8 @@ pub(crate) struct RawAgent {
     /// Decide listeners of the nodes, as `HOST:PORT`. An agent needs at least one. Default: none.
     /// Range: at most 1000 entries.
     ///
+    /// An entry can contain `${env:NAME}` and `${file:PATH}`.
+    ///
     /// The agent uses one node at a time. It switches if that node does not respond within 500ms or
     /// has lost its cluster.
     pub(crate) nodes: Vec<String>,

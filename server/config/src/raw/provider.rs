@@ -43,6 +43,8 @@ pub(crate) struct RawProvider {
 pub(crate) struct RawJwt {
     /// Exact value of the `iss` claim. Required.
     ///
+    /// It can contain `${env:NAME}` and `${file:PATH}`, and so can `audiences` and `keys.url`.
+    ///
     /// `{tenantid}` in the path matches one segment, as in
     /// `https://login.microsoftonline.com/{tenantid}/v2.0`. Signing keys that the issuer publishes
     /// for one tenant apply only to that tenant.

@@ -69,7 +69,8 @@ pub(crate) struct RawRoute {
     pub(crate) answer: Option<RawReply>,
     /// Edits to request headers, applied in the order `remove`, `rename`, `set`, `add`.
     ///
-    /// Identity headers are set afterwards, so these edits cannot change them.
+    /// Identity headers are set afterwards, so these edits cannot change them. `set` and `add` can
+    /// write the header from which the client's credential was stripped.
     #[serde(default)]
     pub(crate) request_headers: RawHeaderEdits,
     /// Edits to query parameters, applied in the order `remove`, `rename`, `set`, `add`. Needs

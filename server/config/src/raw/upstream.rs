@@ -1,5 +1,6 @@
 //! The raw `upstreams` section.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,8 @@ pub(crate) const RETRIES: Range = range(0, 10);
 pub(crate) struct RawUpstream {
     /// Endpoints, as `HOST:PORT`. Every address that a name resolves to is a separate endpoint.
     /// Required. Range: 1 to 1000 entries.
+    ///
+    /// An entry can contain `${env:NAME}` and `${file:PATH}`.
     ///
     /// Names are resolved every 10s. If DNS fails, the known addresses stay in use and the edge
     /// logs `upstream_unknown`.
@@ -174,6 +177,9 @@ pub(crate) struct RawHealthCheck {
     pub(crate) by: RawHealthCheckKind,
     /// Path that `http` checks request. Default: `/`.
     pub(crate) path: String,
+    /// Headers that `http` and `grpc` checks send. Values can contain `${env:NAME}` and
+    /// `${file:PATH}`. Default: none. Range: at most 16 entries.
+    pub(crate) headers: BTreeMap<String, String>,
     /// Time between checks. Default: 5s. Range: 1ms to 10m.
     pub(crate) interval: HumanDuration,
     /// Timeout for one check. Default: 1s. Range: 1ms to 10m.
@@ -185,6 +191,7 @@ impl Default for RawHealthCheck {
         Self {
             by: RawHealthCheckKind::Http,
             path: "/".to_owned(),
+            headers: BTreeMap::new(),
             interval: HumanDuration(Duration::from_secs(5)),
             timeout: HumanDuration(Duration::from_secs(1)),
         }

@@ -269,20 +269,18 @@ impl Validator<'_> {
         let mut templates = Vec::new();
         for (name, text) in raw {
             let key_path = section.key(name);
-            let template = path.and_then(|path| {
-                let template = HeaderTemplate::parse(text, path);
-                let parsed = template.map_err(|error| {
-                    self.issues.push(self.document.issue(&key_path, error.to_string()));
-                });
-                parsed.ok()
-            });
+            let template = path.and_then(|path| self.header_template(&key_path, text, path));
             templates.extend(self.editable_header(&key_path, name).zip(template));
         }
         templates
     }
 
     /// A header that a route may change.
-    fn editable_header(&mut self, key_path: &KeyPath<'_>, text: &str) -> Option<HeaderName> {
+    pub(super) fn editable_header(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+    ) -> Option<HeaderName> {
         let name = text.parse().ok().filter(|_| !text.contains('_'));
         let error = match &name {
             None => {

@@ -8,16 +8,16 @@ use tollgate_edge::{Protocol, Service};
 
 use super::Validator;
 use super::secret::{check_reference, resolve_token};
-use crate::Agent;
 use crate::document::KeyPath;
 use crate::raw::{self, RawAgent};
+use crate::{Agent, Component};
 
 impl Validator<'_> {
     pub(super) fn agent(&mut self, raw: &RawAgent, base_dir: &Path) -> Agent {
         let section = KeyPath::Root.key("agent");
         let endpoints = match raw.nodes.is_empty() {
             true => Vec::new(),
-            false => self.endpoints(&section.key("nodes"), &raw.nodes),
+            false => self.endpoints(&section.key("nodes"), &raw.nodes, Component::Agent),
         };
         let mut nodes = Service::new("nodes", endpoints);
         nodes.protocol = Protocol::Http2;

@@ -9,8 +9,10 @@ mod authorization;
 mod cluster;
 mod compose;
 mod edge;
+mod ineffective;
 mod limits;
 mod listeners;
+mod references;
 mod route_table;
 mod secret;
 mod telemetry;
@@ -29,12 +31,13 @@ use tollgate_core::decision::Modes;
 use tollgate_proto::ratelimit::HeaderNames;
 
 pub(crate) use self::listeners::overlap;
+use self::references::References;
 use super::decode::{self, PartialDocument};
 use super::document::{Document, KeyPath};
 use super::quantity::{ByteSize, HumanDuration};
 use super::raw::{self, Range, RawConfig};
 use super::report::{Issue, Issues, Report, excerpt};
-use super::{Bounds, Config, Ledger, Node, ratelimit};
+use super::{Bounds, Config, Ledger, Node, placeholder, ratelimit};
 use crate::{OriginBounds, ResponseOptions};
 
 /// Maximum named limits, and file or directory paths. Far more than a person writes; locating their
@@ -53,16 +56,23 @@ pub(super) fn config(document: &Document, base_dir: &Path) -> Result<Config, Rep
     let (raw, decoded) = decode::decode::<RawConfig>(document, &mut issues);
     let decode_errors = issues.as_slice().len();
     let (shared, key_files) = (BTreeSet::new(), Vec::new());
-    let warnings = Issues::default();
-    let mut validator = Validator { document: decoded, issues, warnings, shared, key_files };
-    let config = raw.map(|raw| validator.config(&raw, base_dir));
+    let (mut warnings, references) = (Issues::default(), References::new(base_dir));
+    placeholder::warn(document, placeholder::config_syntax, &mut warnings);
+    let placeholders = warnings.as_slice().to_vec();
+    let mut validator =
+        Validator { document: decoded, issues, warnings, shared, key_files, references };
+    let config = raw.map(|mut raw| {
+        validator.expand_authentication(&mut raw);
+        validator.warn_of_ineffective(&raw);
+        validator.config(&raw, base_dir)
+    });
     let Validator { document: decoded, mut issues, .. } = validator;
     issues.retain_after(decode_errors, |issue| !decoded.is_skipped(&issue.path));
     match issues.into_report() {
         Some(report) if ratelimit::is_ratelimit_file(document) => {
             Err(report.map(add_ratelimit_file_hint))
         }
-        Some(report) => Err(report),
+        Some(report) => Err(report.map(|issue| add_placeholder_hint(issue, &placeholders))),
         None => config.ok_or_else(|| document.issue(&KeyPath::Root, "cannot be decoded").into()),
     }
 }
@@ -77,6 +87,14 @@ fn add_ratelimit_file_hint(issue: Issue) -> Issue {
     }
 }
 
+/// Explains an error in a value that has one of the `placeholders`, which is its likely cause.
+fn add_placeholder_hint(issue: Issue, placeholders: &[Issue]) -> Issue {
+    match placeholders.iter().find(|one| (one.line, one.column) == (issue.line, issue.column)) {
+        Some(placeholder) => Issue { help: placeholder.help.clone(), ..issue },
+        None => issue,
+    }
+}
+
 struct Validator<'a> {
     document: PartialDocument<'a>,
     issues: Issues,
@@ -85,6 +103,7 @@ struct Validator<'a> {
     shared: BTreeSet<String>,
     /// Files of keys that were read.
     key_files: Vec<PathBuf>,
+    references: References,
 }
 
 impl Validator<'_> {
@@ -106,9 +125,9 @@ impl Validator<'_> {
             responses: self.response_options(&raw.ratelimit),
             authorization: Arc::new(self.authorization(raw, &limits, base_dir)),
             limits,
-            warnings: mem::take(&mut self.warnings)
-                .into_report()
-                .map_or_else(Vec::new, Report::into_issues),
+            warnings: mem::take(&mut self.warnings).into_warnings(),
+            unresolved: mem::take(&mut self.references.unresolved),
+            referenced_files: mem::take(&mut self.references.files).into_iter().collect(),
         }
     }
 

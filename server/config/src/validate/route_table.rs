@@ -33,14 +33,16 @@ impl Validator<'_> {
         let services = self.services(&raw.upstreams, base_dir);
         let rollouts = self.rollouts(raw, &services);
         let section = KeyPath::Root.key("routes");
-        let matches_by_id: HashMap<_, _> =
-            routes.iter().map(|(one, rule)| (&*rule.id, one)).collect();
+        let by_id: HashMap<_, _> = routes.iter().map(|pair| (&*pair.1.id, pair)).collect();
         let mut built = HashMap::new();
         for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
-            let matches = matches_by_id.get(&*route.id).copied();
-
-            let route = self.route(&section.index(index), route, matches, &services, &rollouts);
-            built.insert(Arc::clone(&route.id), route);
+            let (key_path, pair) = (section.index(index), by_id.get(&*route.id));
+            let matches = pair.map(|(matches, _)| matches);
+            let mut one = self.route(&key_path, route, matches, &services, &rollouts);
+            if let Some((_, rule)) = pair {
+                self.drop_identity_edits(&key_path, route, &mut one, rule.header_policy.reserved());
+            }
+            built.insert(Arc::clone(&one.id), one);
         }
         let all = routes.iter().map(|(matches, rule)| {
             let route = built.remove(&*rule.id);

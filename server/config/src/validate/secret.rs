@@ -47,7 +47,7 @@ pub(super) fn resolve_secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, Str
 }
 
 /// The kind and the rest of `${KIND:REST}`.
-fn parse_reference(text: &str) -> Option<(&str, &str)> {
+pub(super) fn parse_reference(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix("${")?.strip_suffix('}')?.split_once(':')
 }
 

@@ -11,6 +11,7 @@ use tollgate_edge::{Balance, HealthCheck, HealthCheckKind, Protocol, Service, Up
 use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
 use super::{Validator, is_header_name};
+use crate::Component;
 use crate::document::KeyPath;
 use crate::quantity::HumanDuration;
 use crate::raw::{
@@ -21,6 +22,9 @@ use crate::report::excerpt;
 
 /// How long past the response timeout a probe's result is awaited.
 const PROBE_GRACE: Duration = Duration::from_secs(1);
+
+/// Headers of a health check, which needs few besides a credential.
+const HEALTH_HEADERS_MAX: usize = 16;
 
 /// Services by their names.
 pub(super) type Services = BTreeMap<String, Arc<Service>>;
@@ -50,7 +54,7 @@ impl Validator<'_> {
         raw: &RawUpstream,
         base_dir: &Path,
     ) -> Service {
-        let endpoints = self.endpoints(&key_path.key("endpoints"), &raw.endpoints);
+        let endpoints = self.endpoints(&key_path.key("endpoints"), &raw.endpoints, Component::Edge);
         let mut service = Service::new(name, endpoints);
         service.protocol = match raw.protocol {
             RawProtocol::Http1 => Protocol::Http1,
@@ -66,7 +70,7 @@ impl Validator<'_> {
         service.check = raw
             .health
             .as_ref()
-            .map(|health| self.health_check(&key_path.key("health"), health, is_http1));
+            .and_then(|health| self.health_check(&key_path.key("health"), health, is_http1));
         service.connect_timeout =
             self.upstream_timeout(&key_path.key("connect_timeout"), raw.connect_timeout);
         service.response_timeout =
@@ -90,23 +94,34 @@ impl Validator<'_> {
         service
     }
 
-    pub(super) fn endpoints(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<Arc<str>> {
+    /// The endpoints, without those whose references have no value.
+    pub(super) fn endpoints(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &[String],
+        needed_by: Component,
+    ) -> Vec<Arc<str>> {
         if raw.is_empty() {
             self.report_section(key_path, "expected one at least, as `HOST:PORT`");
         }
         if !self.check_len(key_path, raw.len(), ENDPOINTS_MAX) {
             return Vec::new();
         }
+        let mut endpoints = Vec::new();
         for (index, text) in raw.iter().enumerate() {
+            let Some(text) = self.expand_setting(&key_path.index(index), text, needed_by) else {
+                continue;
+            };
             let authority = text.parse::<Authority>().ok();
             let is_valid = authority.is_some_and(|one| one.port_u16().is_some_and(|port| port > 0))
                 && !text.contains('@');
             if !is_valid {
-                let message = format!("expected `HOST:PORT`, found \"{}\"", excerpt(text));
+                let message = format!("expected `HOST:PORT`, found \"{}\"", excerpt(&text));
                 self.issues.push(self.document.issue(&key_path.index(index), message));
             }
+            endpoints.push(text.into());
         }
-        raw.iter().map(|text| text.as_str().into()).collect()
+        endpoints
     }
 
     fn balance(&mut self, key_path: &KeyPath<'_>, raw: &RawUpstream) -> Balance {
@@ -124,12 +139,13 @@ impl Validator<'_> {
         }
     }
 
+    /// `None` if a header has no value, without which every check might fail.
     fn health_check(
         &mut self,
         key_path: &KeyPath<'_>,
         raw: &RawHealthCheck,
         is_http1: bool,
-    ) -> HealthCheck {
+    ) -> Option<HealthCheck> {
         let is_path = raw.path.starts_with('/') && raw.path.parse::<PathAndQuery>().is_ok();
         if raw.by == RawHealthCheckKind::Http && !is_path {
             self.issues
@@ -139,7 +155,22 @@ impl Validator<'_> {
             let message = "`grpc` goes with `protocol: http2`";
             self.issues.push(self.document.issue(&key_path.key("by"), message));
         }
-        HealthCheck {
+        let section = key_path.key("headers");
+        if raw.by == RawHealthCheckKind::Tcp && !raw.headers.is_empty() {
+            self.issues.push(self.document.issue(&section, "`by: tcp` sends no headers"));
+        }
+        let mut headers = http::HeaderMap::new();
+        let fits = self.check_len(&section, raw.headers.len(), HEALTH_HEADERS_MAX);
+        let mut is_complete = true;
+        for (name, text) in raw.headers.iter().filter(|_| fits) {
+            let at = section.key(name);
+            match self.editable_header(&at, name).zip(self.header_value(&at, text)) {
+                Some((name, value)) => drop(headers.append(name, value)),
+                None => is_complete = false,
+            }
+        }
+        let check = HealthCheck {
+            headers,
             kind: match raw.by {
                 RawHealthCheckKind::Http => HealthCheckKind::Http(raw.path.as_str().into()),
                 RawHealthCheckKind::Tcp => HealthCheckKind::Tcp,
@@ -147,7 +178,8 @@ impl Validator<'_> {
             },
             interval: self.upstream_timeout(&key_path.key("interval"), raw.interval),
             timeout: self.upstream_timeout(&key_path.key("timeout"), raw.timeout),
-        }
+        };
+        is_complete.then_some(check)
     }
 
     pub(super) fn upstream_tls(

@@ -1,0 +1,98 @@
+//! Finds rules that no request can match, and `replaces` entries that name no limit.
+//!
+//! Both show only in a whole domain, which may span files, so the warnings name a limit's path
+//! instead of a position.
+
+use std::collections::BTreeSet;
+
+use tollgate_core::limit::{Limit, Rules};
+
+use crate::report::{Issue, Issues, excerpt};
+use crate::{Bounds, Domains};
+
+/// Warns of each `replaces` entry that no limit of its domain is named by.
+pub(super) fn warn_of_replaces(domains: &Domains, warnings: &mut Issues) {
+    for (_, rules, _) in domains {
+        let mut limits = Vec::new();
+        collect_limits(rules, &mut limits);
+        let names: BTreeSet<_> = limits.iter().filter_map(|limit| limit.name.as_ref()).collect();
+        for limit in &limits {
+            for name in limit.replaces.iter().filter(|name| !names.contains(name)) {
+                warnings.push_with(|| {
+                    let message =
+                        format!("replaces `{}`, but no limit has that name", excerpt(name));
+                    Issue::with_file(&excerpt(&limit.path), message)
+                        .with_help("set `name` in the `rate_limit` that is to be replaced")
+                });
+            }
+        }
+    }
+}
+
+/// Warns of each rule that only a request beyond `bounds` could match.
+pub(crate) fn warn_of_bounds(domains: &Domains, bounds: &Bounds, warnings: &mut Issues) {
+    for (domain, rules, _) in domains {
+        let exceeded = (domain.len() > bounds.domain_bytes_max).then_some("domain_bytes_max");
+        walk(rules, 1, exceeded, bounds, warnings);
+    }
+}
+
+/// `exceeded` is the bound that a rule above these exceeds.
+fn walk(
+    rules: &Rules,
+    depth: usize,
+    exceeded: Option<&'static str>,
+    bounds: &Bounds,
+    warnings: &mut Issues,
+) {
+    for node in rules.nodes() {
+        let fixed_bytes = |text: &str| text.bytes().filter(|byte| *byte != b'*').count();
+        let exceeded = exceeded
+            .or((depth > bounds.entries_max).then_some("entries_max"))
+            .or((fixed_bytes(&node.key) > bounds.key_bytes_max).then_some("key_bytes_max"))
+            .or((fixed_bytes(&node.value) > bounds.value_bytes_max).then_some("value_bytes_max"));
+        if let Some((limit, bound)) = node.limits.first().zip(exceeded) {
+            warnings.push_with(|| {
+                let message = format!("a request for this limit exceeds `bounds.{bound}`");
+                Issue::with_file(&excerpt(&limit.path), message)
+                    .with_help("raise the bound; until then such requests are rejected")
+            });
+        }
+        walk(&node.rules, depth + 1, exceeded, bounds, warnings);
+    }
+}
+
+fn collect_limits<'a>(rules: &'a Rules, limits: &mut Vec<&'a Limit>) {
+    for node in rules.nodes() {
+        limits.extend(&node.limits);
+        collect_limits(&node.rules, limits);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use crate::Config;
+
+    #[test]
+    fn ineffective_rules_get_warnings() {
+        let dir = tempfile::tempdir().unwrap();
+        let limit = "unit: day, requests_per_unit: 1";
+        let rules = format!(
+            "domain: d\ndescriptors:\n\
+             - {{key: a, rate_limit: {{{limit}, name: base}}}}\n\
+             - {{key: b, rate_limit: {{{limit}, replaces: [{{name: base}}, {{name: bsae}}]}}}}\n\
+             - {{key: c, descriptors: [{{key: e, rate_limit: {{{limit}}}}}]}}"
+        );
+        fs::write(dir.path().join("a.yaml"), rules).unwrap();
+        let text = "ratelimit_files: [a.yaml]\nbounds: {entries_max: 1}";
+        let notes = Config::parse("t.yaml", text, dir.path()).unwrap().read_files().unwrap().notes;
+        let notes = notes.iter().map(|note| format!("{}: {}", note.source, note.message));
+        let expected = [
+            "d.b: replaces `bsae`, but no limit has that name",
+            "d.c.e: a request for this limit exceeds `bounds.entries_max`",
+        ];
+        assert_eq!(notes.collect::<Vec<_>>(), expected);
+    }
+}

@@ -1,0 +1,79 @@
+//! Tests of the warnings about settings without effect.
+
+use std::path::Path;
+
+use crate::Config;
+
+const PROVIDER: &str =
+    "providers: {p: {jwt: {issuer: 'https://idp.example/{tenantid}', audiences: [a]}}}\n";
+
+fn warned(text: &str) -> Vec<String> {
+    let config = Config::parse("t.yaml", &format!("{PROVIDER}{text}"), Path::new("")).unwrap();
+    config.warnings.into_iter().map(|warning| warning.path).collect()
+}
+
+#[test]
+fn ineffective_revocation_gets_a_warning() {
+    let text = "authorization: {revoked: [\
+        {issuer: 'https://idp.example/acme', user: u, issued_before: 1790000000}, \
+        {issuer: 'https://idp.example/acme/', user: u, issued_before: 1790000000000}]}";
+    let expected = ["authorization.revoked[1].issuer", "authorization.revoked[1].issued_before"];
+    assert_eq!(warned(text), expected);
+}
+
+#[test]
+fn unknown_tier_gets_a_warning() {
+    let optional = "requirements: {r: {any: [p], allow_missing: true, anonymous_tier: free}}";
+    assert_eq!(warned(optional), [""; 0]);
+    assert_eq!(warned(&format!("{optional}\ntiers: {{free: {{}}}}")), [""; 0]);
+    let expected = ["requirements.r.anonymous_tier"];
+    assert_eq!(warned(&format!("{optional}\ntiers: {{Free: {{}}}}")), expected);
+}
+
+#[test]
+fn unservable_route_gets_a_warning() {
+    let (forward, only_edge) = (
+        "upstream: {service: s}",
+        "listeners: {decide: {address: 'off'}, http: {address: 'off'}, edge: {address: '[::]:80'}}",
+    );
+    for (keys, expected) in [
+        (String::new(), "routes[0]"),
+        (format!("match: {{methods: [TRACE]}}, {forward}"), "routes[0].match.methods"),
+        (format!("match: {{methods: [TRACE, GET], path: '~a?/b'}}, {forward}"), ""),
+        (format!("match: {{path: '~^api/.*'}}, {forward}"), "routes[0].match.path"),
+        ("answer: {}, cors: {origins: ['https://a:443']}".into(), "routes[0].cors.origins[0]"),
+        ("answer: {}, request_headers: {set: {a: b}}".into(), "routes[0].request_headers"),
+        (
+            format!("request_headers: {{set: {{X-User-Id: b, x-auth-key: c}}}}, {forward}"),
+            "routes[0].request_headers.set.X-User-Id",
+        ),
+    ] {
+        let text = format!(
+            "{only_edge}\nupstreams: {{s: {{endpoints: ['s:1']}}}}\n\
+             routes: [{{id: a, require: none, {keys}}}]"
+        );
+        assert_eq!(warned(&text).join(" "), expected, "{keys}");
+    }
+}
+
+#[test]
+fn unreachable_endpoint_gets_a_warning() {
+    let text = "listeners: {edge: {address: '0.0.0.0:80'}}\n\
+        upstreams: {s: {endpoints: [':81', '127.0.0.1:80', '10.0.0.1:80', '127.0.0.1:81']}}";
+    assert_eq!(warned(text), ["upstreams.s.endpoints[0]", "upstreams.s.endpoints[1]"]);
+}
+
+#[test]
+fn empty_audience_gets_a_warning() {
+    let config = Config::parse("t.yaml", &PROVIDER.replace("[a]", "['']"), Path::new(""));
+    assert_eq!(config.unwrap().warnings[0].path, "providers.p.jwt.audiences[0]");
+}
+
+#[test]
+fn public_route_needing_identity_warns() {
+    let text = "upstreams: {s: {endpoints: ['s:1']}}\n\
+        routes: [{id: a, require: none, scopes: [read], \
+        compose: {legs: [{name: me, service: s, path: '/users/{identity.user}'}]}}]";
+    assert_eq!(warned(text), ["routes[0].scopes", "routes[0].compose.legs[0].path"]);
+    assert_eq!(warned(&text.replace("none", "p")), [""; 0]);
+}

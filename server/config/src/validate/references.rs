@@ -1,0 +1,271 @@
+//! Expands `${env:NAME}` and `${file:PATH}` in header values, endpoints, issuers and audiences.
+//!
+//! A value is inserted as text and never expanded again. Routes keep the reference as written, so
+//! their hashes do not depend on it. No message quotes a header's value.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use http::HeaderValue;
+use tollgate_core::route::PathPattern;
+use tollgate_edge::HeaderTemplate;
+use tollgate_listen::secret_permissions;
+
+use super::Validator;
+use super::secret::parse_reference;
+use crate::document::{self, KeyPath};
+use crate::placeholder::reference_len;
+use crate::raw::{RawConfig, RawJwt};
+use crate::report::excerpt;
+use crate::unresolved::{Component, UnresolvedReference};
+
+/// Bytes of one value: servers commonly refuse longer headers.
+const VALUE_BYTES_MAX: usize = 16 << 10;
+
+/// Bytes that all references of a file insert, which aliases could multiply without bound.
+const TOTAL_BYTES_MAX: usize = 64 << 20;
+
+/// Unresolved references that are stored for each component: a report shows fewer.
+const UNRESOLVED_MAX: usize = 1_000;
+
+/// Replaces an issuer or URL in a process that verifies no tokens. RFC 2606 reserves the name.
+const STAND_IN_URL: &str = "https://unresolved.invalid/";
+
+/// The references of one file.
+#[derive(Default)]
+pub(super) struct References {
+    base_dir: PathBuf,
+    /// Each is read once, so that all its uses agree.
+    values: BTreeMap<String, Result<String, String>>,
+    inserted_bytes: usize,
+    pub(super) files: BTreeSet<PathBuf>,
+    pub(super) unresolved: Vec<UnresolvedReference>,
+}
+
+/// What a value is inserted into.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    Setting,
+    /// A header, whose value is a secret.
+    Header,
+    /// The same, where a brace would begin a variable.
+    HeaderTemplate,
+}
+
+impl References {
+    /// Relative paths start at `base_dir`.
+    pub(super) fn new(base_dir: &Path) -> Self {
+        Self { base_dir: base_dir.to_owned(), ..Self::default() }
+    }
+
+    fn expand(&mut self, text: &str, target: Target) -> Result<String, String> {
+        replace_references(text, |reference| {
+            if !self.values.contains_key(reference) {
+                let value = self.read(reference, target);
+                self.values.insert(reference.to_owned(), value);
+            }
+            let value = self.values.get(reference).cloned().unwrap_or(Ok(String::new()))?;
+            self.inserted_bytes += value.len();
+            if self.inserted_bytes > TOTAL_BYTES_MAX {
+                return Err(format!("references insert more than {} MiB", TOTAL_BYTES_MAX >> 20));
+            }
+            Ok(if target == Target::HeaderTemplate { value.replace('{', "{{") } else { value })
+        })
+    }
+
+    fn read(&mut self, reference: &str, target: Target) -> Result<String, String> {
+        let (source, text) = match parse_reference(reference).unwrap_or_default() {
+            ("file", path) => {
+                let path = self.base_dir.join(path);
+                self.files.insert(path.clone());
+                if target != Target::Setting {
+                    secret_permissions::warn_if_exposed(&path);
+                }
+                let source = format!("the file {}", path.display());
+                let text = document::read_regular(&path);
+                let text = text.map_err(|issue| format!("{source} {}", issue.message))?;
+                (source, text)
+            }
+            (_, name) if name.is_empty() || name.contains([':', '=', '|', ' ']) => {
+                return Err("`${env:NAME}` takes only a name, and no default value".to_owned());
+            }
+            (_, name) => {
+                let source = format!("the variable {}", excerpt(name));
+                let text = std::env::var_os(name).ok_or_else(|| format!("{source} is not set"))?;
+                let text = text.into_string().map_err(|_| format!("{source} is not UTF-8"))?;
+                (source, text)
+            }
+        };
+        // Editors add a byte order mark, and `echo` a line break.
+        let value = text.trim_start_matches('\u{feff}').trim();
+        if value.is_empty() {
+            Err(format!("{source} is empty"))
+        } else if value.len() > VALUE_BYTES_MAX {
+            Err(format!("{source} is longer than {} KiB", VALUE_BYTES_MAX >> 10))
+        } else if value.contains(char::is_control) {
+            Err(format!("{source} has several lines or a control character"))
+        } else {
+            Ok(value.to_owned())
+        }
+    }
+
+    /// Whether a provider's issuer or keys are unknown.
+    pub(super) fn lacks_issuer(&self) -> bool {
+        self.unresolved.iter().any(|one| one.needed_by == Component::Authorizer)
+    }
+
+    /// Watches the file of a secret that a reload applies.
+    fn watch_secret(&mut self, text: &str) {
+        if let Some(("file", path)) = parse_reference(text) {
+            self.files.insert(self.base_dir.join(path));
+        }
+    }
+}
+
+impl Validator<'_> {
+    /// Expands the settings of authentication in place.
+    pub(super) fn expand_authentication(&mut self, raw: &mut RawConfig) {
+        let section = KeyPath::Root.key("providers");
+        for (name, provider) in &mut raw.providers {
+            if let Some(jwt) = &mut provider.jwt {
+                self.expand_jwt(&section.key(name).key("jwt"), jwt);
+            }
+        }
+        let section = KeyPath::Root.key("authorization");
+        for (index, revocation) in raw.authorization.revoked.iter_mut().enumerate() {
+            let issuer = &mut revocation.issuer;
+            self.expand_or_warn(&section.key("revoked").index(index).key("issuer"), issuer);
+        }
+        for pepper in &raw.authorization.api_keys.peppers {
+            self.references.watch_secret(pepper);
+        }
+    }
+
+    fn expand_jwt(&mut self, key_path: &KeyPath<'_>, jwt: &mut RawJwt) {
+        self.expand_or_stand_in(&key_path.key("issuer"), &mut jwt.issuer);
+        for (index, audience) in jwt.audiences.iter_mut().enumerate() {
+            self.expand_or_warn(&key_path.key("audiences").index(index), audience);
+        }
+        let keys = key_path.key("keys");
+        // With a reference only in its path, the URL is valid as it stands.
+        let before = jwt.keys.url.split("${").next().unwrap_or_default();
+        if before.split_once("://").is_some_and(|(_, rest)| rest.contains('/')) {
+            self.expand_or_warn(&keys.key("url"), &mut jwt.keys.url);
+        } else {
+            self.expand_or_stand_in(&keys.key("url"), &mut jwt.keys.url);
+        }
+        self.references.watch_secret(&jwt.keys.secret);
+    }
+
+    /// For settings in which a reference is also valid as literal text: files that rely on that
+    /// must keep loading.
+    fn expand_or_warn(&mut self, key_path: &KeyPath<'_>, text: &mut String) {
+        match self.references.expand(text, Target::Setting) {
+            Ok(expanded) => *text = expanded,
+            Err(reason) => {
+                let message = format!("{reason}, so `{}` is used as literal text", excerpt(text));
+                self.warn(key_path, message, "provide the value, or write it into this file");
+            }
+        }
+    }
+
+    fn expand_or_stand_in(&mut self, key_path: &KeyPath<'_>, text: &mut String) {
+        let expanded = self.expand_setting(key_path, text, Component::Authorizer);
+        *text = expanded.unwrap_or_else(|| STAND_IN_URL.to_owned());
+    }
+
+    /// The text with its references expanded; `None` if one has no value.
+    pub(super) fn expand_setting(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+        needed_by: Component,
+    ) -> Option<String> {
+        self.expand(key_path, text, Target::Setting, needed_by)
+    }
+
+    /// The value of a header edit; `None` if it is invalid or a reference has no value.
+    pub(super) fn header_template(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+        path: &PathPattern,
+    ) -> Option<HeaderTemplate> {
+        // Errors quote the template, so look for them before secrets are in it.
+        let outline = without_references(text);
+        let template = HeaderTemplate::parse(&outline, path).map_err(|error| {
+            self.issues.push(self.document.issue(key_path, error.to_string()));
+        });
+        let template = template.ok()?;
+        if outline == text {
+            return Some(template);
+        }
+        let expanded = self.expand(key_path, text, Target::HeaderTemplate, Component::Edge)?;
+        let template = HeaderTemplate::parse(&expanded, path).ok();
+        self.valid_header(key_path, template).map(HeaderTemplate::into_sensitive)
+    }
+
+    /// The value of a header without variables; `None` as for [`Self::header_template`].
+    pub(super) fn header_value(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+    ) -> Option<HeaderValue> {
+        let expanded = self.expand(key_path, text, Target::Header, Component::Edge)?;
+        let mut value = self.valid_header(key_path, HeaderValue::from_str(&expanded).ok())?;
+        value.set_sensitive(expanded != text);
+        Some(value)
+    }
+
+    fn valid_header<T>(&mut self, key_path: &KeyPath<'_>, parsed: Option<T>) -> Option<T> {
+        if parsed.is_none() {
+            self.issues.push(self.document.issue(key_path, "is not a valid header value"));
+        }
+        parsed
+    }
+
+    fn expand(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        text: &str,
+        target: Target,
+        needed_by: Component,
+    ) -> Option<String> {
+        let reason = match self.references.expand(text, target) {
+            Ok(expanded) => return Some(expanded),
+            Err(reason) => reason,
+        };
+        let unresolved = &mut self.references.unresolved;
+        if unresolved.iter().filter(|one| one.needed_by == needed_by).count() < UNRESOLVED_MAX {
+            let help = format!("{} needs this value to start", needed_by.processes());
+            let issue = self.document.issue(key_path, reason).with_help(help);
+            unresolved.push(UnresolvedReference { needed_by, issue });
+        }
+        None
+    }
+}
+
+fn without_references(text: &str) -> String {
+    replace_references(text, |_| Ok("…".to_owned())).unwrap_or_default()
+}
+
+/// Replaces each reference in `text` with what `value` returns for it.
+fn replace_references(
+    text: &str,
+    mut value: impl FnMut(&str) -> Result<String, String>,
+) -> Result<String, String> {
+    let (mut replaced, mut copied) = (String::new(), 0);
+    for (start, _) in text.match_indices('$') {
+        let Some(length) = reference_len(&text[start..]).filter(|_| start >= copied) else {
+            continue;
+        };
+        replaced.push_str(&text[copied..start]);
+        copied = start + length;
+        replaced.push_str(&value(&text[start..copied])?);
+    }
+    Ok(replaced + &text[copied..])
+}
+
+#[cfg(test)]
+#[path = "references_tests.rs"]
+mod tests;

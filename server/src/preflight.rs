@@ -1,0 +1,154 @@
+//! Examines this machine for `tollgate check`: the files, directories and addresses that a process
+//! opens at startup.
+//!
+//! It creates and changes nothing, because `check` often runs as another user than the process. A
+//! port that is in use is no problem: the process to be replaced usually holds it.
+
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, UdpSocket};
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fs::{Access, access};
+use tollgate_config::{Config, HostProblem, LogTarget};
+use tollgate_core::time::{Clock, NANOS_PER_SECOND};
+use tollgate_listen::budget::MemoryBudget;
+use tollgate_listen::tls::{Protocol, Tls, TlsAcceptor};
+use tollgate_registry::access::AccessControl;
+use tollgate_runtime::clock::SystemClock;
+
+/// What would stop a process with `config` on this machine, or keep it from serving.
+pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock::start());
+    let listeners = &config.listeners;
+    let log = match &listeners.edge_connection.log {
+        Some(LogTarget::File { path, .. }) => Some(path),
+        Some(LogTarget::Stdout) | None => None,
+    };
+    let cluster_data = config.cluster.as_ref().and_then(|cluster| cluster.data.as_ref());
+    let tokens = listeners.tokens_file.as_ref();
+    let tokens_error = AccessControl::open(tokens.cloned(), Vec::new(), Arc::clone(&clock)).err();
+    let mut fatal = vec![
+        ("node.data_dir", config.node.data.as_deref().and_then(data_dir)),
+        ("cluster.data_dir", cluster_data.and_then(|data| data_dir(&data.dir))),
+        ("listeners.decide.socket", listeners.decide_socket.as_deref().and_then(socket)),
+        ("agent.socket", config.agent.socket.as_deref().and_then(socket)),
+        ("listeners.edge.access_log", log.and_then(|path| log_file(path))),
+        ("listeners.admin.tokens_file", tokens_error.map(|error| error.to_string())),
+    ];
+    fatal.extend(addresses(config).into_iter().map(|(key, address)| (key, foreign(address))));
+    let fatal = fatal.into_iter().filter_map(|(key, reason)| {
+        Some((Some(key), format!("startup would fail on this machine: {}", reason?)))
+    });
+    let unwritable = tokens.filter(|path| !path.exists()).and_then(|path| parent_dir(path));
+    let unwritable = unwritable.map(|reason| {
+        (Some("listeners.admin.tokens_file"), format!("no token can be stored: {reason}"))
+    });
+    let expired =
+        certificates(config).filter(|(_, tls)| is_expired(tls, &clock)).map(|(key, _)| {
+            (Some(key), "a certificate has expired, so clients will refuse to connect".to_owned())
+        });
+    let otlp = tollgate_otlp::Settings::from_env(&|name| std::env::var(name).ok());
+    let otlp = otlp.warnings.into_iter().map(|warning| (None, warning));
+    let all = fatal.chain(unwritable).chain(expired).chain(otlp);
+    all.map(|(key, message)| HostProblem { key, message }).collect()
+}
+
+/// The addresses that this machine would bind. Those of an unnamed member may be on any machine.
+fn addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let (listeners, peer) = match &config.cluster {
+        None => (config.listeners.clone(), None),
+        Some(cluster) => {
+            let Ok((_, member)) = cluster.local_member(None) else { return Vec::new() };
+            (member.listeners(&config.listeners), Some(cluster.peer_address(member)))
+        }
+    };
+    let prometheus = config.telemetry.ratelimit_prometheus.as_ref().map(|page| page.address);
+    let named = [
+        (
+            "listeners.decide.address",
+            listeners.decide.filter(|_| listeners.decide_socket.is_none()),
+        ),
+        ("listeners.http.address", listeners.http),
+        ("listeners.admin.address", Some(listeners.admin)),
+        ("listeners.edge.address", listeners.edge),
+        ("cluster.listen", peer),
+        ("telemetry.ratelimit_prometheus.address", prometheus),
+    ];
+    let others =
+        listeners.edge_others.iter().map(|(address, _)| ("listeners.edge.others", *address));
+    named.into_iter().filter_map(|(key, address)| Some((key, address?))).chain(others).collect()
+}
+
+fn certificates(config: &Config) -> impl Iterator<Item = (&'static str, &Tls)> {
+    let listeners = &config.listeners;
+    let named = [
+        ("listeners.decide.tls", listeners.decide_tls.as_ref()),
+        ("listeners.http.tls", listeners.http_tls.as_ref()),
+        ("listeners.admin.tls", listeners.admin_tls.as_ref()),
+        ("listeners.edge.tls", listeners.edge_listener.tls.as_ref()),
+        ("cluster.tls", config.cluster.as_ref().and_then(|cluster| cluster.tls.as_ref())),
+    ];
+    let others = listeners.edge_others.iter();
+    let others = others.map(|(_, other)| ("listeners.edge.others", other.tls.as_ref()));
+    named.into_iter().chain(others).filter_map(|(key, tls)| Some((key, tls?)))
+}
+
+fn is_expired(tls: &Tls, clock: &Arc<dyn Clock>) -> bool {
+    let budget = MemoryBudget::new(usize::MAX);
+    let loaded = TlsAcceptor::tls("check", tls, Protocol::Either, budget, Arc::clone(clock));
+    let now = i64::try_from(clock.wall().as_nanos() / NANOS_PER_SECOND).unwrap_or(i64::MAX);
+    loaded.is_ok_and(|(_, reloader)| reloader.status().snapshot().not_after <= now)
+}
+
+/// Why `address` cannot be bound, if its IP address is not this machine's.
+fn foreign(address: SocketAddr) -> Option<String> {
+    let ip = Some(address.ip()).filter(|ip| !ip.is_unspecified())?;
+    let error = UdpSocket::bind((ip, 0)).err()?;
+    (error.kind() == ErrorKind::AddrNotAvailable).then(|| format!("no interface has {ip}"))
+}
+
+/// Why a data directory cannot be used. A node creates it with its parents.
+fn data_dir(path: &Path) -> Option<String> {
+    let nearest = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());
+    directory(nearest.unwrap_or(Path::new(".")))
+}
+
+fn socket(path: &Path) -> Option<String> {
+    if let Err(error) = std::os::unix::net::SocketAddr::from_pathname(path) {
+        return Some(describe(path, &error));
+    }
+    match path.symlink_metadata() {
+        Ok(found) if !found.file_type().is_socket() => {
+            Some(format!("{} exists and is not a socket", path.display()))
+        }
+        _ => parent_dir(path),
+    }
+}
+
+fn log_file(path: &Path) -> Option<String> {
+    match path.metadata() {
+        Ok(found) if found.is_dir() => Some(format!("{} is a directory", path.display())),
+        Ok(_) => access(path, Access::WRITE_OK).err().map(|error| describe(path, &error.into())),
+        Err(_) => parent_dir(path),
+    }
+}
+
+/// Why a file cannot be created at `path`.
+fn parent_dir(path: &Path) -> Option<String> {
+    directory(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+}
+
+/// Why no file can be created in `dir`.
+fn directory(dir: &Path) -> Option<String> {
+    if dir.metadata().is_ok_and(|found| !found.is_dir()) {
+        return Some(format!("{} is not a directory", dir.display()));
+    }
+    let denied = access(dir, Access::WRITE_OK | Access::EXEC_OK).err();
+    denied.map(|error| describe(dir, &error.into()))
+}
+
+fn describe(path: &Path, error: &io::Error) -> String {
+    format!("cannot write to {}: {error}", path.display())
+}
