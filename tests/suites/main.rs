@@ -47,6 +47,8 @@ mod cluster_tls;
 mod cold_start;
 mod command_line;
 mod compose;
+mod config_check;
+mod config_references;
 mod connection_limits;
 mod dashboard;
 mod deadlines;
