@@ -60,6 +60,7 @@ pub use self::decide::{Allowed, Decide, DecisionRequest, Verdict};
 pub use self::exchange::Edge;
 pub use self::framing::{ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;
+pub use self::headers::forwarded::parse_address;
 pub use self::leg_template::{LegTarget, LegTargetError};
 pub use self::protocol::Protocol;
 pub use self::proxies::{ClientFrom, TrustedProxies};

@@ -7,6 +7,7 @@
 //! client wrote it. Nearly all write the first one, so this one counts where both are there;
 //! [`ClientFrom`] is for the others.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
@@ -118,8 +119,7 @@ impl TrustedProxies {
             ClientFrom::Any | ClientFrom::Forwarded => FORWARDED,
             ClientFrom::XForwardedFor => FOR,
         };
-        let lines = headers.get_all(&name).iter().map(|line| line.to_str().unwrap_or("?"));
-        let lines: Vec<_> = lines.collect();
+        let lines: Vec<_> = lossy_lines(headers, &name).collect();
         if name == FOR {
             let hops = lines.iter().rev().flat_map(|line| line.rsplit(','));
             let hops = hops.map(|hop| Some((Some(parse_address(hop.trim())?), ())));
@@ -154,13 +154,15 @@ impl TrustedProxies {
     }
 }
 
-/// An address as proxies write it: with a port or without, IPv6 with brackets or without.
-pub(super) fn parse_address(text: &str) -> Option<IpAddr> {
+/// Parses an address as proxies write it: a port is optional, and so are the brackets and the zone
+/// of an IPv6 address.
+pub fn parse_address(text: &str) -> Option<IpAddr> {
     let text = text.trim_matches('"');
     let plain = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     let bare = || plain.parse::<IpAddr>().ok();
     let with_port = || text.parse::<SocketAddr>().ok().map(|address| address.ip());
-    bare().or_else(with_port).map(|address| address.to_canonical())
+    let with_zone = || text.split_once('%')?.0.trim_start_matches('[').parse().map(IpAddr::V6).ok();
+    bare().or_else(with_port).or_else(with_zone).map(|address| address.to_canonical())
 }
 
 /// Sets the forwarding headers. Values from untrusted peers are dropped; those from trusted proxies
@@ -209,6 +211,13 @@ pub(crate) fn append_prefix(headers: &mut HeaderMap, prefix: &str) {
 }
 
 fn lines(headers: &HeaderMap, name: &HeaderName) -> String {
-    let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
-    lines.collect::<Vec<_>>().join(", ")
+    lossy_lines(headers, name).collect::<Vec<_>>().join(", ")
+}
+
+/// A proxy appends to the client's line, so a client's invalid bytes must not hide the rest of it.
+fn lossy_lines<'h>(
+    headers: &'h HeaderMap,
+    name: &HeaderName,
+) -> impl Iterator<Item = Cow<'h, str>> + use<'h> {
+    headers.get_all(name).into_iter().map(|line| String::from_utf8_lossy(line.as_bytes()))
 }

@@ -34,6 +34,8 @@ fn trusted_proxy_reports_client_address() {
         ("6.6.6.6, 10.1.1.1:9999", "10.1.1.1"),
         ("6.6.6.6, ::ffff:10.1.1.1", "10.1.1.1"),
         ("6.6.6.6, [2001:db8::1]:80", "2001:db8::1"),
+        ("6.6.6.6, fe80::1%eth0", "fe80::1"),
+        ("é, 10.1.1.1", "10.1.1.1"),
         ("6.6.6.6, nonsense", "127.0.0.1"),
         ("6.6.6.6, nonsense, 127.0.0.9", "127.0.0.9"),
     ] {
@@ -60,6 +62,7 @@ fn trusted_proxy_can_use_forwarded() {
             ("forwarded: for=10.1.1.1", "10.1.1.1"),
             ("forwarded: for=6.6.6.6, for=\"[2001:db8::1]:4711\";proto=https", "2001:db8::1"),
             ("forwarded: for=\"6.6.6.6\r\nforwarded: For=10.1.1.1, for=127.0.0.9", "10.1.1.1"),
+            ("forwarded: for=é, for=10.1.1.1", "10.1.1.1"),
             ("forwarded: for=6.6.6.6, for=unknown", "127.0.0.1"),
             ("forwarded: for=6.6.6.6, for=_hidden, for=127.0.0.9", "127.0.0.9"),
         ] {

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use tollgate_auth::{AuthRequest, Denial, HeaderSource, Headers, Identity, Verdict};
+use tollgate_edge::parse_address;
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };
@@ -37,7 +38,7 @@ pub(crate) fn parse_request(
         target: message.path,
         // Some headers come merged in either form.
         headers: Headers::merged(message.headers),
-        source: message.source_address.parse().ok(),
+        source: parse_address(message.source_address),
         principal: Some(message.principal).filter(|name| !name.is_empty()),
         certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context: message.context,

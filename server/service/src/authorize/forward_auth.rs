@@ -15,6 +15,7 @@ use http::header::{COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::{AuthRequest, Authorized, Denial, Headers};
+use tollgate_edge::parse_address;
 
 use super::AuthzResult;
 use crate::respond::{self, FullResponse};
@@ -184,9 +185,9 @@ fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str
 
 /// The proxy's direct client: each hop appends its predecessor.
 fn client_ip(headers: &Headers<'_>) -> Option<IpAddr> {
-    let last = headers.all("x-forwarded-for").last()?;
-    let last = std::str::from_utf8(last).ok()?.rsplit(',').next()?;
-    last.trim().parse().ok()
+    // Split before decoding: the rest of the line is the client's, and may not be UTF-8.
+    let last = headers.all("x-forwarded-for").last()?.rsplit(|byte| *byte == b',').next()?;
+    parse_address(std::str::from_utf8(last).ok()?.trim())
 }
 
 #[cfg(test)]

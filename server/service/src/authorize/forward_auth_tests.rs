@@ -42,6 +42,24 @@ fn each_proxy_convention_is_parsed() {
     }
 }
 
+/// Clients without an address share one counter.
+#[test]
+fn client_address_has_many_forms() {
+    for (line, expected) in [
+        (&b"192.0.2.1:5000"[..], Some("192.0.2.1")),
+        (b"\xff, 192.0.2.1", Some("192.0.2.1")),
+        (b"[2001:db8::1]", Some("2001:db8::1")),
+        (b"[2001:db8::1]:5000", Some("2001:db8::1")),
+        (b"fe80::1%eth0", Some("fe80::1")),
+        (b"[fe80::1%eth0]:5000", Some("fe80::1")),
+        (b"192.0.2.1%eth0", None),
+        (b"192.0.2.1, unix:", None),
+    ] {
+        let found = client_ip(&Headers::by_line(vec![("x-forwarded-for", line)]));
+        assert_eq!(found.map(|ip| ip.to_string()).as_deref(), expected, "{}", line.escape_ascii());
+    }
+}
+
 /// E16: one copy of a repeated header may be the client's.
 #[test]
 fn missing_or_repeated_headers_are_refused() {
