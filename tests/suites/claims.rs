@@ -18,10 +18,13 @@ const SECTIONS: &str = r#"providers:
       audiences: [AUDIENCE]
       keys: {inline: 'KEYS'}
       claims: {client: ['CLAIM', azp]}
-limits: {org: {by: [client], limit: 1, window: 365d}}
+limits:
+  org: {by: [client], limit: 1, window: 365d}
+  trial: {by: [client], limit: 1, window: 365d, shadow: true}
 authorization: {headers: {x-client-id: identity.client, x-org: 'CLAIM'}}
 routes:
   - {id: limited, match: {path: /limited}, require: corp, limits: [org], answer: {body: ok}}
+  - {id: trial, match: {path: /trial}, require: corp, limits: [trial], answer: {body: ok}}
   - {id: free, match: {path: /free}, require: corp, answer: {body: ok}}
   - id: forward
     match: {path: /forward}
@@ -114,6 +117,21 @@ async fn no_value_reaches_another_counter() -> anyhow::Result<()> {
         ensure!(response.status == status, "{org}: {response:?}");
     }
     ensure!(fixture.node.wait_events("identity_header_too_long", 2).await?.len() == 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn shadow_limit_rejects_no_claim() -> anyhow::Result<()> {
+    let fixture = Fixture::start().await?;
+    let sections = format!("{}ratelimit: {{shadow_mode: true}}\n", fixture.sections);
+    let shadowed = Tollgate::builder().edge("").sections(&sections).start().await?;
+    let bearer = fixture.bearer(&json!({}))?;
+    for (node, path) in [(&fixture.node, "/trial"), (&shadowed, "/limited")] {
+        let response = http::get(node.edge_addr()?, path, &[("authorization", &bearer)]).await?;
+        ensure!(response.status == 200, "{path}: {response:?}");
+        let counters = node.run_json(&["counters"])?.to_string();
+        ensure!(counters.contains("client=unusable:") && !counters.contains("ann"), "{counters}");
+    }
     Ok(())
 }
 

@@ -17,7 +17,6 @@ mod rule;
 mod strip_tests;
 #[cfg(test)]
 mod tests;
-mod unusable;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -334,13 +333,13 @@ impl Authorizer {
                 .map_or_else(missing, |one: &AuthnAttempt<'_>| one.outcome.clone())
         });
         let denied = match outcome.result {
-            AuthnResult::Verified(identity) => match unusable::find_needed(&identity, &rule.limits)
-            {
-                None => return Ok((identity, carriers_to_strip(&results))),
-                Some(claim) => Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(
-                    Arc::new(claim.clone()),
-                ))),
-            },
+            AuthnResult::Verified(identity) => {
+                let blocking = rule.limits.iter().find_map(|limit| limit.blocking_claim(&identity));
+                let Some(claim) = blocking.cloned().map(Arc::new) else {
+                    return Ok((identity, carriers_to_strip(&results)));
+                };
+                Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(claim)))
+            }
             AuthnResult::Missing => Denial {
                 challenges: rule.challenges(None),
                 ..Denial::new(DenialKind::Unauthenticated, NO_CREDENTIALS)

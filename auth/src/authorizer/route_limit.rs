@@ -10,10 +10,14 @@ use tollgate_core::descriptor::{Entry, Override};
 use tollgate_core::limit::{NAMED_KEY, Quota};
 use tollgate_core::route;
 
-use crate::{AuthRequest, Identity, QuotaOverride};
+use crate::{AuthRequest, Identity, IdentityField, QuotaOverride, UnusableClaim};
 
 /// Bits of an IPv6 address that one client has at least: it can choose the others at will.
 const IPV6_PREFIX: u32 = 64;
+
+/// Stands in for an unusable claim in a limit that cannot deny. A fallback would be somebody else's
+/// counter.
+const UNUSABLE: &str = "unusable:";
 
 /// A named limit of a route.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,6 +30,8 @@ pub struct RouteLimit {
     pub tiers: Box<[Tier]>,
     /// The default quota; `None` if unlimited.
     pub quota: Option<Quota>,
+    /// Whether it only counts, and never denies.
+    pub is_shadow: bool,
 }
 
 /// A limit's quota for one tier.
@@ -81,6 +87,17 @@ impl LimitAttribute {
         matches!(self, Self::Ip | Self::Host | Self::Method)
     }
 
+    /// The unusable claim that would have supplied its value.
+    fn unusable(self, identity: &Identity) -> Option<&UnusableClaim> {
+        identity.unusable.iter().find(|unusable| match (self, unusable.field) {
+            (Self::User, IdentityField::User)
+            | (Self::Client, IdentityField::Client)
+            | (Self::Tier, IdentityField::Tier) => true,
+            (Self::Client, IdentityField::User) => identity.client.is_none(),
+            _ => false,
+        })
+    }
+
     fn value<'a>(
         self,
         request: &AuthRequest<'a>,
@@ -92,6 +109,7 @@ impl LimitAttribute {
         // Fallback values get a prefix to distinguish them.
         let user = || text(&identity.user);
         match self {
+            _ if self.unusable(identity).is_some() => Cow::Borrowed(UNUSABLE),
             Self::Ip => ip(),
             Self::User => user().unwrap_or_else(|| format!("ip:{}", ip()).into()),
             Self::Client => text(&identity.client)
@@ -140,6 +158,17 @@ impl RouteLimit {
         route: &'a str,
     ) -> impl Iterator<Item = Cow<'a, str>> {
         self.by.iter().map(move |(_, attribute)| attribute.value(request, identity, route))
+    }
+
+    /// The unusable claim without which it cannot be enforced, because that claim selects its
+    /// counter or its quota.
+    pub(super) fn blocking_claim<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
+        if identity.unusable.is_empty() || self.is_shadow || self.quota.is_none() {
+            return None;
+        }
+        let for_quota = (!self.tiers.is_empty()).then_some(LimitAttribute::Tier);
+        let mut needed = self.by.iter().map(|(_, attribute)| *attribute).chain(for_quota);
+        needed.find_map(|attribute| attribute.unusable(identity))
     }
 
     /// The entries of its descriptor in the domain of named limits: its name, and one for each
@@ -198,6 +227,18 @@ mod tests {
         assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
         assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
         assert_eq!(value(LimitAttribute::User, "10.0.0.1", &user), "ann");
+    }
+
+    #[test]
+    fn unusable_claim_has_no_fallback() {
+        let (field, error) = (IdentityField::User, crate::ValueError::Object);
+        let unusable = vec![UnusableClaim { field, path: "uid".into(), error }];
+        let nobody = Identity { unusable, ..Identity::default() };
+        let client = Identity { client: Some("shop".into()), ..nobody.clone() };
+        assert_eq!(value(LimitAttribute::User, "10.0.0.1", &nobody), UNUSABLE);
+        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &nobody), UNUSABLE);
+        assert_eq!(value(LimitAttribute::Client, "10.0.0.1", &client), "shop");
+        assert_eq!(value(LimitAttribute::Ip, "10.0.0.1", &nobody), "10.0.0.1");
     }
 
     #[test]

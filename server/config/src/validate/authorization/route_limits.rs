@@ -30,7 +30,7 @@ pub(super) fn all_named(tiers: &RawTiers, limits: &Rules) -> Box<[RouteLimit]> {
             Some(Tier { name: tier.as_str().into(), quota })
         };
         let tiers = tiers.iter().filter_map(number).collect();
-        Some(RouteLimit { name: Arc::clone(&name), by, tiers, quota })
+        Some(RouteLimit { name: Arc::clone(&name), by, tiers, quota, is_shadow: limit.shadow })
     });
     all.collect()
 }
@@ -122,8 +122,8 @@ impl Validator<'_> {
             };
             match by.iter().map(fact).collect::<Result<_, _>>() {
                 Ok(by) => {
-                    let quota = quota(limit);
-                    all.push(RouteLimit { name, by, tiers: Box::default(), quota });
+                    let (quota, is_shadow) = (quota(limit), limit.shadow);
+                    all.push(RouteLimit { name, by, tiers: Box::default(), quota, is_shadow });
                 }
                 Err(key) => {
                     let available =

@@ -56,7 +56,10 @@ impl Validator<'_> {
             let require =
                 self.require(&key_path.key("require"), &route.require, by_name, providers);
             let header_policy = self.header_policy(&key_path, raw, route, &reserved);
-            let limits = self.route_limits(&key_path, route, &raw.tiers, limits);
+            let mut limits = self.route_limits(&key_path, route, &raw.tiers, limits);
+            for limit in &mut limits {
+                limit.is_shadow |= raw.ratelimit.shadow_mode;
+            }
             let mut policy =
                 |key: &str, text: &str| self.policy(&key_path.key(key), text, &mut policies);
             let allow = policy("allow", &route.allow);
