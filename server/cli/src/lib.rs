@@ -144,7 +144,7 @@ enum Command {
     /// Start, inspect and control canary rollouts
     Canary(canary::CanaryArgs),
     /// Explain the decision for a request without charging any limit
-    Explain(explain::ExplainArgs),
+    Explain(Box<explain::ExplainArgs>),
     /// Convert the configuration of other software
     Import(import::ImportArgs),
     /// Show the state of a node
