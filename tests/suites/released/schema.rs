@@ -101,6 +101,10 @@ fn sample_values(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
             "integer" | "number" => values.push(json!(1)),
             "string" => {
                 values.extend(["0123456789abcdef0123456789abcdef", "a", "1"].map(Value::from));
+                // A pattern may list the words that it allows.
+                let pattern = schema["pattern"].as_str().unwrap_or_default();
+                let words = pattern.split(|c: char| !c.is_ascii_lowercase() && c != '_');
+                values.extend(words.filter(|word| word.len() > 1).map(Value::from));
             }
             "array" => {
                 values.push(json!([]));
@@ -200,6 +204,15 @@ mod tests {
             new["properties"].as_object_mut().unwrap().remove(key);
             assert!(count(&old, &new) > 0, "without {key}");
         }
+    }
+
+    #[test]
+    fn words_of_a_pattern_are_sampled() {
+        let list =
+            |words: &str| json!({"type": "string", "pattern": format!("^({words})(,({words}))*$")});
+        let old = list("allow|deny|ext_authz");
+        assert_eq!(count(&old, &list("allow|deny|ext_authz|error")), 0);
+        assert_eq!(count(&old, &list("allow|deny")), 1);
     }
 
     #[test]
