@@ -22,7 +22,8 @@ use crate::edge;
 /// Each peer is the file that its variable names, or else the program on PATH. Decision services:
 /// ratelimit (TOLLGATE_RATELIMIT) with redis-server (TOLLGATE_REDIS), throttlecrab-server
 /// (TOLLGATE_THROTTLECRAB), gubernator (TOLLGATE_GUBERNATOR). Proxies: envoy, haproxy, nginx, traefik
-/// and caddy (TOLLGATE_ENVOY and so on), which `cargo xtask bench` installs if it can.
+/// and caddy (TOLLGATE_ENVOY and so on). Install nginx and haproxy from your distribution; `cargo xtask
+/// bench` installs the others if it can.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     #[command(flatten)]

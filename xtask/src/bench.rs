@@ -63,7 +63,6 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
             Err(error) => eprintln!("xtask: without Envoy: {error:#}"),
         }
         let _ = setup::proxies(workspace);
-        setup::haproxy(workspace);
     }
     process::run(&mut driver)?;
     Ok(ExitCode::SUCCESS)
