@@ -40,6 +40,49 @@ tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
     assert_eq!(tiers, [("big", 9), ("pro", 7)]);
 }
 
+/// The tier `pro` on the limit `{rate: 600/m, MORE}`: its burst, and the warnings' paths.
+fn tier_burst(more: &str, tier: &str) -> Result<(u32, Vec<String>), String> {
+    let text = format!(
+        "limits: {{plan: {{rate: 600/m{more}}}}}\ntiers: {{pro: {{plan: {tier}}}}}\n\
+         routes: [{{id: a, require: none, limits: [plan]}}]"
+    );
+    let config =
+        Config::parse("t.yaml", &text, Path::new("")).map_err(|report| report.to_string())?;
+    let tiers = [&config.authorization.routes[0].1.limits[0], &config.authorization.named[0]];
+    assert_eq!(tiers[0].tiers, tiers[1].tiers);
+    Ok((
+        tiers[0].tiers[0].quota.burst(),
+        config.warnings.iter().map(|it| it.path.clone()).collect(),
+    ))
+}
+
+#[test]
+fn tier_sets_or_keeps_the_burst() {
+    assert_eq!(tier_burst("", "2/m"), Ok((2, vec![])));
+    assert_eq!(tier_burst(", burst: 20", "{rate: 2/m, burst: 3}"), Ok((3, vec![])));
+    for tier in ["2/m", "{rate: 2/m}"] {
+        assert_eq!(tier_burst(", burst: 20", tier), Ok((20, vec!["tiers.pro.plan".to_owned()])));
+    }
+    for (more, tier, error) in [
+        ("", "{rate: 2/m, burst: 0}", "a burst of 0"),
+        ("", "{rate: 2/m, brust: 2}", "did you mean `burst`"),
+        ("", "{rate: 2/s, burst: 2}", "expected a number in 1m"),
+        (", algorithm: fixed_window", "{rate: 2/m, burst: 2}", "`burst` goes with"),
+    ] {
+        let found = tier_burst(more, tier).unwrap_err();
+        assert!(found.contains(error) && found.matches("t.yaml").count() == 1, "{found}");
+    }
+}
+
+#[test]
+fn unused_tier_and_double_charge_warn() {
+    let text = "limits: {a: {rate: 1/m}, b: {rate: 1/m}}\ntiers: {pro: {b: 2/m}}\n\
+                authorization: {limits: [a, b]}\nroutes: [{id: r, require: none, limits: [a]}]";
+    let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
+    let paths: Vec<_> = config.warnings.iter().map(|warning| &warning.path).collect();
+    assert_eq!(paths, ["tiers.pro.b", "routes[0].limits[0]"]);
+}
+
 #[test]
 fn route_references_must_exist() {
     let route = |route: &str| errors(&format!("routes: [{{id: a, {route}}}]"));

@@ -43,6 +43,18 @@ pub(super) enum QuotaField {
 }
 
 impl QuotaSpec {
+    /// The settings of a limit with this quota, but with another number and burst.
+    pub(super) fn replacing(quota: &Quota, limit: u32, burst: Option<u32>) -> Self {
+        let algorithm = match quota.algorithm {
+            Algorithm::FixedWindow => RawAlgorithm::FixedWindow,
+            Algorithm::SlidingWindow => RawAlgorithm::SlidingWindow,
+            Algorithm::TokenBucket { .. } => RawAlgorithm::TokenBucket,
+        };
+        let Quota { penalty_max, cold_start, .. } = *quota;
+        let window = Some(Duration::from_nanos(quota.window.nanos()));
+        Self { limit, window, algorithm: Some(algorithm), burst, penalty_max, cold_start }
+    }
+
     /// The quota if it is valid; otherwise calls `report` for every error.
     pub(super) fn quota(&self, mut report: impl FnMut(QuotaField, String)) -> Option<Quota> {
         let mut is_valid = true;

@@ -18,6 +18,7 @@ mod provider;
 mod ratelimit;
 mod route;
 mod telemetry;
+mod tier;
 mod traffic;
 mod upstream;
 
@@ -61,12 +62,13 @@ pub(super) use self::provider::{
     RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
-pub(super) use self::route::{ROUTES_MAX, RawMatch, RawRoute, RawRouteUnavailable, RawTiers};
+pub(super) use self::route::{ROUTES_MAX, RawMatch, RawRoute, RawRouteUnavailable};
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,
 };
 pub use self::telemetry::{LogFormat, LogLevel};
+pub(super) use self::tier::{RawTierBucket, RawTiers};
 pub(super) use self::traffic::{
     FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN, ROLLOUTS_MAX, RawBreaker,
     RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
@@ -174,10 +176,10 @@ pub(super) struct RawConfig {
     /// providers and 64 names.
     pub(super) requirements: BTreeMap<String, RawRequirement>,
     /// Rates that replace those of named limits for clients in a tier, by tier and limit name:
-    /// `{pro: {plan: 10000/m}}`. Default: none.
+    /// `{pro: {plan: 10000/m}}` or `{pro: {plan: {rate: 10000/m, burst: 500}}}`. Default: none.
     ///
-    /// A rate must use the window of its limit. Clients without a listed tier get the limit's own
-    /// rate. A client that changes tier keeps its counter.
+    /// Tiers apply to the `limits` of routes. A rate must use the window of its limit. Clients
+    /// without a listed tier get the limit's own rate. A client that changes tier keeps its counter.
     pub(super) tiers: RawTiers,
     /// Routes for the edge and for external proxies (`ext_authz`, forward auth). A request that
     /// matches no route is denied. Default: none. Range: at most 10000 entries.

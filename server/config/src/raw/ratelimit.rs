@@ -12,7 +12,7 @@ pub(crate) struct RawRatelimit {
     /// Allows every request. Limits are still counted and reported. Default: false.
     pub(crate) shadow_mode: bool,
     /// Denies a request only if all of its limits are exceeded. A descriptor without a limit counts
-    /// as allowed. Default: false.
+    /// as allowed. Does not apply to routes. Default: false.
     pub(crate) quota_mode: bool,
     /// Merges rate-limit files of the same domain, in file order. Otherwise a domain may appear in
     /// only one file. Default: false.

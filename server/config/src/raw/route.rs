@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::tier::RawTiers;
 use super::{
     RawBodyEdits, RawCompose, RawCors, RawDeprecated, RawErrorFormat, RawForward, RawHeaderEdits,
     RawQueryEdits, RawRedirect, RawReply,
 };
-use crate::quantity::Rate;
 
 pub(crate) const ROUTES_MAX: usize = 10_000;
 
@@ -85,8 +85,8 @@ pub(crate) struct RawRoute {
     /// their order and digits.
     #[serde(default)]
     pub(crate) request_body: Option<RawBodyEdits>,
-    /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`. They do
-    /// not apply to rejected requests.
+    /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`. They
+    /// also act on the rate-limit headers. In a denial, they only remove or rename those.
     #[serde(default)]
     pub(crate) response_headers: RawHeaderEdits,
     /// Edits to the JSON bodies of 2xx responses. Needs `upstream`. Without this section, bodies
@@ -147,9 +147,6 @@ pub(crate) enum RawRouteUnavailable {
     /// Requests are allowed uncounted, with `X-RateLimit-Degraded: 1`.
     Allow,
 }
-
-/// Rates by tier and limit name: `{pro: {plan: 10000/m}}`.
-pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, Rate>>;
 
 /// Conditions that select a route.
 #[derive(Clone, Debug, Deserialize, Serialize)]

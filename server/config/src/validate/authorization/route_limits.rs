@@ -1,7 +1,8 @@
 //! Validates the limits that routes charge, and their per-tier quotas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_auth::{LimitAttribute, RouteLimit, Tier};
 use tollgate_core::limit::{Bound, Limit, NamedLimitRef, Quota, Rules};
@@ -9,8 +10,9 @@ use tollgate_core::limit::{Bound, Limit, NamedLimitRef, Quota, Rules};
 use super::Validator;
 use crate::document::KeyPath;
 use crate::named_limits;
-use crate::quantity::{HumanDuration, Rate};
-use crate::raw::{RawRoute, RawTiers};
+use crate::quantity::HumanDuration;
+use crate::quota::QuotaSpec;
+use crate::raw::{RawConfig, RawRoute, RawTierBucket, RawTiers};
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 
@@ -25,8 +27,8 @@ pub(super) fn all_named(tiers: &RawTiers, limits: &Rules) -> Box<[RouteLimit]> {
         let fact = |key: &Arc<str>| Some((Arc::clone(key), LimitAttribute::from_key(key)?));
         let by = by.iter().map(fact).collect::<Option<_>>()?;
         let quota = quota(limit);
-        let number = |(tier, rates): (&String, &BTreeMap<String, Rate>)| {
-            let quota = quota?.with_limit(rates.get(&*name)?.hits)?;
+        let number = |(tier, rates): (&String, &BTreeMap<String, _>)| {
+            let quota = tier_quota(&quota?, RawTierBucket::from(*rates.get(&*name)?)).ok()?;
             Some(Tier { name: tier.as_str().into(), quota })
         };
         let tiers = tiers.iter().filter_map(number).collect();
@@ -40,6 +42,24 @@ const fn quota(limit: &Limit) -> Option<Quota> {
         Bound::Limited(quota) => Some(quota),
         Bound::Unlimited => None,
     }
+}
+
+/// A tier's quota for a limit. It uses the limit's own bucket, so usage survives a change of tier.
+fn tier_quota(own: &Quota, RawTierBucket { rate, burst }: RawTierBucket) -> Result<Quota, String> {
+    let window = Duration::from_nanos(own.window.nanos());
+    if rate.per != window {
+        let window = HumanDuration(window);
+        return Err(format!(
+            "expected a number in {window}, the limit's own length of time, found {rate}"
+        ));
+    }
+    if burst.is_none() {
+        let too_fast = || "a token bucket refills at 1000000000 hits a second at most".to_owned();
+        return own.with_limit(rate.hits).ok_or_else(too_fast);
+    }
+    let mut error = String::new();
+    let quota = QuotaSpec::replacing(own, rate.hits, burst).quota(|_, message| error = message);
+    quota.ok_or(error)
 }
 
 impl Validator<'_> {
@@ -70,7 +90,7 @@ impl Validator<'_> {
             for ((tier, rates), key_path) in overrides {
                 let Some(rate) = rates.get(&*one.name) else { continue };
                 let key_path = key_path.key(tier);
-                own.extend(self.tier(&key_path.key(&one.name), tier, *rate, limit));
+                own.extend(self.tier(&key_path.key(&one.name), tier, (*rate).into(), limit));
             }
             one.tiers = own.into();
         }
@@ -140,31 +160,54 @@ impl Validator<'_> {
         all
     }
 
-    /// A tier's quota for a limit. It uses the limit's own bucket, so usage survives a change of
-    /// tier.
     fn tier(
         &mut self,
         key_path: &KeyPath<'_>,
         name: &str,
-        rate: Rate,
+        raw: RawTierBucket,
         limit: &Limit,
     ) -> Option<Tier> {
-        let quota = quota(limit)?;
-        let window = std::time::Duration::from_nanos(quota.window.nanos());
-        if rate.per != window {
+        let own = quota(limit)?;
+        let quota =
+            tier_quota(&own, raw).map_err(|error| self.report_once(key_path, error)).ok()?;
+        let (rate, burst) = (raw.rate, own.burst());
+        if raw.burst.is_none() && burst != own.limit && ![0, own.limit].contains(&rate.hits) {
             let message = format!(
-                "expected a number in {}, the limit's own length of time, found {rate}",
-                HumanDuration(window)
+                "the tier changes the rate to {rate}, but keeps the limit's burst of {burst}"
             );
-            self.report_once(key_path, message);
-            return None;
+            let help =
+                format!("write `{{rate: {rate}, burst: N}}`; `burst: {burst}` keeps it as it is");
+            self.warn(key_path, message, help);
         }
-        let Some(quota) = quota.with_limit(rate.hits) else {
-            let message = "a token bucket refills at 1000000000 hits a second at most";
-            self.report_once(key_path, message);
-            return None;
-        };
         Some(Tier { name: name.into(), quota })
+    }
+
+    /// Warns of global tiers that no route applies, and of limits that a request pays twice.
+    pub(super) fn warn_of_limit_uses(&mut self, raw: &RawConfig) {
+        let charged: BTreeSet<_> = raw.routes.iter().flat_map(|route| &route.limits).collect();
+        let (tiers, routes) = (KeyPath::Root.key("tiers"), KeyPath::Root.key("routes"));
+        for (tier, rates) in &raw.tiers {
+            for limit in rates.keys().filter(|limit| !charged.contains(limit)) {
+                let message = format!(
+                    "has no effect, because no route charges the limit `{}`",
+                    excerpt(limit)
+                );
+                let help = "add the limit to a route's `limits`; tiers apply nowhere else";
+                self.warn(&tiers.key(tier).key(limit), message, help);
+            }
+        }
+        for (index, route) in raw.routes.iter().enumerate() {
+            let limits = route.limits.iter().enumerate();
+            for (at, limit) in limits.filter(|(_, limit)| raw.authorization.limits.contains(limit))
+            {
+                let message = format!(
+                    "each request spends two hits of `{}`, because `authorization.limits` lists it too",
+                    excerpt(limit)
+                );
+                let help = "remove it from one of the two lists";
+                self.warn(&routes.index(index).key("limits").index(at), message, help);
+            }
+        }
     }
 
     /// Global tiers may apply to only some routes, but must name limits that exist.

@@ -39,6 +39,7 @@ impl Validator<'_> {
             return Vec::new();
         }
         self.refuse_unknown_limits(&raw.tiers, limits);
+        self.warn_of_limit_uses(raw);
         let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
         let mut policies = PolicyCache::new();
         for (index, route) in raw.routes.iter().enumerate() {

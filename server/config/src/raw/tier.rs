@@ -1,0 +1,70 @@
+//! Raw tiers: other quotas for named limits.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
+use serde::de::{self, MapAccess};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::quantity::Rate;
+
+/// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
+pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
+
+/// A rate such as `10000/m`, or a rate with a burst.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(untagged)]
+pub(crate) enum RawTierQuota {
+    Rate(Rate),
+    Bucket(RawTierBucket),
+}
+
+/// A tier's rate and burst.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RawTierBucket {
+    /// Hits per period, in the window of the limit. Required.
+    pub(crate) rate: Rate,
+    /// Capacity of the token bucket. Default: the limit's `burst` if that differs from the hits in
+    /// its rate, else the hits in this `rate`. Range: 1 to 4294967295.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u32", range(min = 1, max = u32::MAX)))]
+    pub(crate) burst: Option<u32>,
+}
+
+impl From<RawTierQuota> for RawTierBucket {
+    fn from(quota: RawTierQuota) -> Self {
+        match quota {
+            RawTierQuota::Rate(rate) => Self { rate, burst: None },
+            RawTierQuota::Bucket(bucket) => bucket,
+        }
+    }
+}
+
+/// By hand, because an untagged enum loses the position and cause of an error.
+impl<'de> Deserialize<'de> for RawTierQuota {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = RawTierQuota;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a rate such as `600/m`, or `{rate: 600/m, burst: 20}`")
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+                Rate::deserialize(StrDeserializer::new(text)).map(RawTierQuota::Rate)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+                RawTierBucket::deserialize(MapAccessDeserializer::new(map))
+                    .map(RawTierQuota::Bucket)
+            }
+        }
+        deserializer.deserialize_any(Visitor)
+    }
+}
