@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::bucket::Outcome;
-use crate::limit::{Limit, Quota};
+use crate::charge::Charge;
+use crate::limit::{Limit, Mode, Quota};
 use crate::plan::{Item, Operation, Plan};
 
 /// Whether a request may pass.
@@ -31,6 +32,8 @@ pub struct Status<'a> {
     pub available: u32,
     /// Does not reject by itself.
     pub quota_mode: bool,
+    /// Its limit counts but never denies.
+    pub shadow: bool,
 }
 
 /// The limit behind a status.
@@ -53,6 +56,14 @@ pub struct Modes {
     pub quota: bool,
 }
 
+impl Modes {
+    /// The modes that apply to `plan`.
+    #[inline]
+    pub(crate) const fn for_plan(self, plan: &Plan<'_>) -> Self {
+        Self { quota: self.quota && !plan.ignores_quota_mode, ..self }
+    }
+}
+
 /// The result for a whole request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision<'a> {
@@ -63,7 +74,7 @@ pub struct Decision<'a> {
     /// One status per descriptor, in request order.
     pub statuses: Vec<Status<'a>>,
     /// Time until the request would pass without further hits: the longest wait among the enforced
-    /// limits that are over, if any.
+    /// limits that are over, or that the denied request itself has exhausted.
     pub retry_after: Option<Duration>,
     /// The request can never pass: it needs more hits than a limit allows at once.
     pub exceeds_limit: bool,
@@ -73,6 +84,7 @@ impl<'a> Decision<'a> {
     /// Combines the ledger's outcomes. `outcomes` belong to the plan's operations, in order; an
     /// operation without an outcome counts as over, so that a fault never reads as allowed.
     pub fn new(plan: &Plan<'a>, outcomes: &[Outcome], modes: Modes) -> Self {
+        let modes = modes.for_plan(plan);
         let limits = |range: Range<usize>| {
             plan.operations.get(range).unwrap_or_default().iter().map(LimitInfo::from)
         };
@@ -80,13 +92,42 @@ impl<'a> Decision<'a> {
         let statuses: Vec<_> = plan.items.iter().map(status).collect();
         let over = is_over(statuses.iter().copied());
         let overall = if over && !modes.shadow { Code::OverLimit } else { Code::Ok };
-        let enforced =
+        let is_enforced =
             |operation: &Operation<'_>| operation.limit.is_none_or(|limit| !limit.shadow);
-        let over_and_enforced = plan.operations.iter().zip(outcomes).filter(|(op, _)| enforced(op));
-        let retry_after = over_and_enforced.filter_map(|(_, outcome)| outcome.retry_after).max();
+        let enforced = plan.operations.iter().zip(outcomes).filter(|(op, _)| is_enforced(op));
+        let wait = |(operation, outcome): (_, &Outcome)| match outcome.retry_after {
+            None if over && !modes.quota => wait_after_spending(operation, outcome),
+            wait => wait,
+        };
+        let retry_after = enforced.filter_map(wait).max();
         let exceeds_limit = over && exceeds(plan, &statuses);
         Self { overall, shadowed: over && modes.shadow, statuses, retry_after, exceeds_limit }
     }
+
+    /// Turns the result of a peek at named limits into the decision that one more hit would get.
+    /// A peek alone passes a fixed window that is exactly full, as in envoyproxy/ratelimit.
+    pub fn deny_if_exhausted(&mut self, modes: Modes) {
+        for status in &mut self.statuses {
+            if let Some(current) = status.current.filter(|_| status.is_exhausted()) {
+                status.code = Code::OverLimit;
+                self.retry_after = self.retry_after.max(Some(current.reset_after));
+                self.exceeds_limit |= current.quota.limit == 0;
+                self.shadowed = modes.shadow;
+                self.overall = if modes.shadow { Code::Ok } else { Code::OverLimit };
+            }
+        }
+    }
+}
+
+/// The wait for a limit that allowed a denied request, but has too little left for its retry.
+/// Outside an atomic domain, the hits of such a request stay spent.
+#[cold]
+fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<Duration> {
+    let Charge::Hits(hits) = operation.charge else { return None };
+    // With leases, `remaining` is only the holder's slice.
+    let is_binding = operation.limit.is_none_or(|it| !it.quota_mode && it.mode == Mode::Exact);
+    (is_binding && u64::from(outcome.remaining) < hits)
+        .then(|| operation.quota.wait_for(hits, outcome.reset_after))
 }
 
 /// Whether the request would be over if nothing was spent of any limit.
@@ -106,23 +147,25 @@ fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
     }))
 }
 
-impl<'a> Decision<'a> {
-    /// The status that headers describe: the last one that rejects by itself, else the one with the
-    /// least left; only statuses with a limit count.
-    pub fn tightest(&self) -> Option<&Status<'a>> {
-        let counted = || self.statuses.iter().filter(|status| status.current.is_some());
-        let rejects = |status: &&Status<'_>| status.code == Code::OverLimit && !status.quota_mode;
-        counted().rfind(rejects).or_else(|| counted().min_by_key(|status| status.remaining))
-    }
-}
-
 impl Status<'_> {
+    /// Whether it has an enforced limit with no hits left.
+    pub const fn is_exhausted(&self) -> bool {
+        self.current.is_some() && !self.shadow && self.available == 0
+    }
+
     fn wait(&self) -> Duration {
         self.current.as_ref().map_or(Duration::ZERO, |current| current.reset_after)
     }
 
     fn without_limit(quota_mode: bool) -> Self {
-        Self { code: Code::Ok, current: None, remaining: 0, available: 0, quota_mode }
+        Self {
+            code: Code::Ok,
+            current: None,
+            remaining: 0,
+            available: 0,
+            quota_mode,
+            shadow: false,
+        }
     }
 }
 
@@ -167,7 +210,7 @@ pub(crate) fn status<'a, I: Iterator<Item = LimitInfo<'a>>>(
 }
 
 /// Picks the status of a descriptor with several limits: the exceeded limit with the longest wait,
-/// else the one with the least remaining.
+/// else the one with the least remaining, and of those the last to reset.
 fn tightest<'a>(
     limits: impl Iterator<Item = LimitInfo<'a>>,
     outcomes: &[Outcome],
@@ -180,7 +223,9 @@ fn tightest<'a>(
             (Code::Ok, Code::OverLimit) => true,
             (Code::OverLimit, Code::Ok) => false,
             (Code::OverLimit, Code::OverLimit) => status.wait() > so_far.wait(),
-            (Code::Ok, Code::Ok) => status.remaining < so_far.remaining,
+            (Code::Ok, Code::Ok) => {
+                (status.remaining, so_far.wait()) < (so_far.remaining, status.wait())
+            }
         });
         if is_tighter {
             tightest = Some(status);
@@ -203,6 +248,7 @@ fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Mode
         remaining: if over { 0 } else { outcome.map_or(0, |outcome| outcome.remaining) },
         available,
         quota_mode: modes.quota || quota_mode,
+        shadow,
     }
 }
 

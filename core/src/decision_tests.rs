@@ -148,54 +148,19 @@ fn missing_outcome_counts_as_over() {
 }
 
 #[test]
-fn headers_describe_the_tightest_status() {
-    let status = |code, remaining, quota_mode| Status {
-        code,
-        current: Some(CurrentLimit {
-            quota: Quota::per_unit(remaining + 10, Unit::Minute),
-            name: None,
-            reset_after: Duration::ZERO,
-        }),
-        remaining,
-        available: remaining,
-        quota_mode,
-    };
-    let described = |statuses: Vec<Status<'static>>| {
-        let decision = Decision {
-            overall: Code::Ok,
-            shadowed: false,
-            statuses,
-            retry_after: None,
-            exceeds_limit: false,
-        };
-        decision.tightest().and_then(|status| status.current).map(|current| current.quota.limit)
-    };
-    let (ok, over) = (Code::Ok, Code::OverLimit);
-    assert_eq!(described(vec![Status::without_limit(false)]), None);
-    assert_eq!(described(vec![status(ok, 3, false), status(ok, 1, false)]), Some(11));
-    let first = status(ok, 1, false);
-    let second = Status {
-        current: Some(CurrentLimit {
-            quota: Quota::per_unit(99, Unit::Minute),
-            ..first.current.unwrap()
-        }),
-        ..first
-    };
-    assert_eq!(described(vec![first, second]), Some(11), "the first of equals");
-    let c = status(over, 0, false);
-    let d = Status {
-        current: Some(CurrentLimit {
-            quota: Quota::per_unit(77, Unit::Minute),
-            ..c.current.unwrap()
-        }),
-        ..c
-    };
-    assert_eq!(described(vec![status(ok, 3, false), c, d]), Some(77), "the last denial");
-    assert_eq!(
-        described(vec![status(ok, 3, false), status(over, 0, true)]),
-        Some(10),
-        "least left"
-    );
+fn denial_waits_for_limits_that_it_exhausts() {
+    let (short, long) = (Quota::per_unit(1, Unit::Second), Quota::per_unit(1, Unit::Hour));
+    let bucket = Quota { limit: 60, algorithm: Algorithm::TokenBucket { burst: 60 }, ..long };
+    let mut plan = plan_of(short, 1, None);
+    plan.items.push(Item::Counted(1..2));
+    plan.operations.push(plan.operations[0]);
+    for (quota, remaining, wait) in [(long, 0, 3_600), (long, 1, 37), (bucket, 0, 60)] {
+        plan.operations[1].quota = quota;
+        let spent =
+            Outcome { reset_after: Duration::from_secs(3_600), ..outcome(false, remaining) };
+        let decision = Decision::new(&plan, &[outcome(true, 0), spent], Modes::default());
+        assert_eq!(decision.retry_after, Some(Duration::from_secs(wait)), "{quota:?}");
+    }
 }
 
 #[test]

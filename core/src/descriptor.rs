@@ -54,6 +54,15 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
+    /// Whether a descriptor has negative hits or Envoy's `limit` override.
+    #[inline]
+    pub fn has_refund_or_override(&self) -> bool {
+        self.descriptors.iter().any(|descriptor| {
+            matches!(descriptor.charge, Some(Charge::Refund(_)))
+                || matches!(descriptor.limit_override, Some(Override::PerUnit { .. }))
+        })
+    }
+
     /// What `descriptor` charges: its own number if it has one (zero looks without spending), else
     /// the request's, at least one. Capped at [`HITS_ADDEND_MAX`].
     pub fn charge_of(&self, descriptor: &Descriptor<'_>) -> Charge {

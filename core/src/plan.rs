@@ -198,6 +198,8 @@ pub struct Plan<'a> {
     pub items: Vec<Item<'a>>,
     /// What to charge, in the request's order.
     pub operations: Vec<Operation<'a>>,
+    /// Every limit must allow the request, whatever the global quota mode says.
+    pub ignores_quota_mode: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -208,13 +210,14 @@ impl<'a> Plan<'a> {
         }
         let Some(domain) = set.domain(request.domain) else {
             let items = vec![Item::Unmatched; request.descriptors.len()];
-            return Self { domain: None, items, operations: Vec::new() };
+            return Self { items, ..Self::default() };
         };
         let count = request.descriptors.len();
         let mut plan = Self {
             domain: Some(domain),
             items: Vec::with_capacity(count),
             operations: Vec::with_capacity(count),
+            ignores_quota_mode: false,
         };
         let mut replaced = Vec::new();
         for descriptor in request.descriptors {

@@ -28,8 +28,8 @@ use crate::decide::{Allowed, Decide};
 use crate::failure::EdgeError;
 use crate::framing::{ActiveRequest, FramingError};
 use crate::grpc::{grpc_status, is_grpc};
-use crate::headers::hop_by_hop;
 use crate::headers::request_id::{IdGenerator, is_valid_id};
+use crate::headers::{hop_by_hop, rate_limit};
 use crate::http2_request::{BodyDiscarder, validate_headers};
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
@@ -325,12 +325,6 @@ pub(crate) fn finalize_response(
         headers.insert(http::header::CACHE_CONTROL, HeaderValue::from_static("private"));
     }
     ctx.route.response_headers.apply(headers, ctx);
-    if !allowed.limit_headers.is_empty() {
-        // One more for the request ID.
-        let _ = headers.try_reserve(allowed.limit_headers.len() + 1);
-    }
-    for (name, value) in allowed.limit_headers {
-        headers.insert(name, value);
-    }
+    rate_limit::add(headers, allowed.limit_headers, &ctx.route.response_headers);
     response
 }

@@ -10,6 +10,7 @@ use crate::decide::{Decide, DecisionRequest, Verdict};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::grpc::is_grpc;
+use crate::headers::rate_limit;
 use crate::preflight;
 use crate::request_context::NO_ROUTE;
 use crate::request_trace::RequestTrace;
@@ -83,7 +84,8 @@ impl<D: Decide> Edge<D> {
         }
         let allowed = match verdict {
             Verdict::Allowed(allowed) => allowed,
-            Verdict::Denied { response, reason } => {
+            Verdict::Denied { mut response, reason } => {
+                rate_limit::edit_denial(response.headers_mut(), &ctx.route.response_headers);
                 exchange.record.reason = reason;
                 exchange.record.status = response.status();
                 return Ok(ResponseBody::local(response));

@@ -86,9 +86,11 @@ impl DecideResponse {
             remaining: status.remaining,
             available: status.available,
             quota_mode: status.quota_mode,
+            shadow: status.shadow,
         };
         Self {
             error: String::new(),
+            permission: String::new(),
             allowed: decision.overall == Code::Ok,
             shadowed: decision.shadowed,
             exceeds_limit: decision.exceeds_limit,
@@ -106,13 +108,13 @@ impl DecideResponse {
     ) -> Option<(Decision<'a>, Now)> {
         let code = |allowed| if allowed { Code::Ok } else { Code::OverLimit };
         let status = |status: &Status| {
-            let Status { remaining, available, quota_mode, .. } = *status;
+            let Status { remaining, available, quota_mode, shadow, .. } = *status;
             let (name, reset_after) =
                 (find_name(&status.name), Duration::from_nanos(status.reset_after));
             let quota = status.quota.map(Quota::try_from).transpose().ok()?;
             let current = quota.map(|quota| CurrentLimit { quota, name, reset_after });
             let code = code(status.allowed);
-            Some(decision::Status { code, current, remaining, available, quota_mode })
+            Some(decision::Status { code, current, remaining, available, quota_mode, shadow })
         };
         let decision = Decision {
             overall: code(self.allowed),

@@ -14,6 +14,7 @@ mod bounds;
 pub mod edge;
 #[cfg(feature = "envoy")]
 pub mod json;
+pub mod limit_headers;
 #[cfg(feature = "cluster")]
 pub mod log;
 #[cfg(feature = "cluster")]

@@ -91,6 +91,7 @@ routes:
         let response = proxy.get("/few", &[]).await?;
         ensure!(response.status == status, "not {status} but {response:?}");
         ensure!(response.headers.contains_key("retry-after") == (status == 429), "{response:?}");
+        ensure!(response.headers.contains_key("x-should-retry") == (status == 429), "{response:?}");
     }
     let response = proxy.get("/nowhere", &[]).await?;
     ensure!(

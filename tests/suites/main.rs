@@ -96,6 +96,7 @@ mod ledger_shares;
 mod manual;
 mod metrics_reference;
 mod native;
+mod negative_hits;
 mod noisy_neighbours;
 mod observed_cluster;
 mod operators;

@@ -1,5 +1,6 @@
 //! Authentication, authorization and rate limiting in one ext_authz call from a real Envoy.
 
+use http::HeaderName;
 use serde_json::{Value, json};
 use tollgate_tests::envoy;
 use tollgate_tests::envoy_authz::ExtAuthz;
@@ -53,6 +54,7 @@ async fn tier_and_global_limits_both_apply() -> anyhow::Result<()> {
         assert_eq!(refused.header("x-ratelimit-limit"), Some("3"));
         assert_eq!(refused.header("x-ratelimit-remaining"), Some("0"));
         assert!(refused.header("retry-after").is_some_and(|wait| wait != "0"), "{refused:?}");
+        assert_eq!(refused.header("x-should-retry"), Some("false"), "{refused:?}");
         assert!(refused.header("ratelimit").is_some_and(|all| all.contains("\"plan\";r=0")));
         // A higher tier gets more, and more still with a route override, but never beyond the
         // global limit.
@@ -105,8 +107,12 @@ async fn clients_learn_what_they_have_left() -> anyhow::Result<()> {
         let fixture = AuthzFixture::start_with(&binary, ROUTES, LIMITS, |bootstrap, _| bootstrap);
         let fixture = fixture.await?;
         let ann = fixture.bearer("ann", &no_claims())?;
+        let upstreams = (HeaderName::from_static("ratelimit"), "\"upstream\";r=7".parse()?);
+        fixture.upstream.set_headers([upstreams].into_iter().collect());
         let response = fixture.envoy.get("/counted/1", &[("authorization", &ann)]).await?;
         assert_eq!(response.status, 200);
+        let items = format!("{:?}", Vec::from_iter(response.headers.get_all("ratelimit")));
+        assert!(items.contains("upstream") && items.contains("plan"), "{items}");
         assert_eq!(response.header("x-ratelimit-limit"), Some("3"), "{response:?}");
         assert_eq!(response.header("x-ratelimit-remaining"), Some("2"));
         let policies = response.header("ratelimit-policy").unwrap_or_default();

@@ -1,16 +1,14 @@
-//! Rate limit response headers.
+//! Adds a decision's rate-limit headers to a response.
 
-use std::time::Duration;
+use std::cmp::Reverse;
 
-use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use http::header::{HeaderMap, HeaderName, HeaderValue};
+use tollgate_core::limit::HeaderStyle as CoreStyle;
+use tollgate_core::limit::headers::{X_LIMIT, X_REMAINING, X_RESET};
+use tollgate_core::time::Wall;
+use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 
-use crate::{CountedLimit, Decision, Status};
-
-const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
-const X_LIMIT: HeaderName = HeaderName::from_static("x-ratelimit-limit");
-const X_REMAINING: HeaderName = HeaderName::from_static("x-ratelimit-remaining");
-const X_RESET: HeaderName = HeaderName::from_static("x-ratelimit-reset");
+use crate::{Decision, Status};
 
 /// The rate-limit headers of a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,89 +23,77 @@ pub enum HeaderStyle {
     Off,
 }
 
-/// Adds the headers of `style`; none where no limit matched.
+/// Adds the headers of `style`; none where no limit matched. The inner service's own list items
+/// stay, and so do its `X-RateLimit-*` headers if they are tighter.
 pub(super) fn add(headers: &mut HeaderMap, decision: &Decision, style: HeaderStyle) {
+    let write = |headers: &mut HeaderMap, style| {
+        let statuses = decision.statuses().iter().enumerate();
+        let limits: Vec<_> = statuses.filter_map(|(index, status)| state(index, status)).collect();
+        let add = |name, value| append(headers, name, value);
+        limit_headers::write(&limits, style, DEFAULT_NAMES, Wall::default(), add);
+    };
     match style {
         HeaderStyle::Off => {}
-        HeaderStyle::RateLimit => {
-            set(headers, POLICY, list(decision, policy_item));
-            set(headers, RATELIMIT, list(decision, remaining_item));
-        }
+        HeaderStyle::RateLimit => write(headers, CoreStyle::Draft11),
         HeaderStyle::XRateLimit => {
-            let Some((status, limit)) = tightest(decision) else { return };
-            set(headers, X_LIMIT, limit.burst.to_string());
-            set(headers, X_REMAINING, status.remaining.to_string());
-            set(headers, X_RESET, ceil_seconds(status.reset_after).to_string());
+            let mut own = HeaderMap::new();
+            write(&mut own, CoreStyle::XRateLimit);
+            if !own.is_empty() && slack(headers).is_none_or(|inner| Some(inner) > slack(&own)) {
+                headers.remove(X_LIMIT);
+                headers.remove(X_RESET);
+                headers.extend(own);
+            }
         }
     }
 }
 
-/// Sets `Retry-After` in whole seconds, at least one, and returns that value.
-pub(super) fn add_retry_after(headers: &mut HeaderMap, wait: Option<Duration>) -> u64 {
-    let seconds = wait.map_or(1, ceil_seconds).max(1);
-    set(headers, RETRY_AFTER, seconds.to_string());
-    seconds
+/// Adds the headers that say when to retry.
+pub(super) fn add_retry(headers: &mut HeaderMap, retry: Retry) {
+    retry.write(|name, value| append(headers, name, value));
 }
 
 /// When a denied request would pass.
-pub(super) fn retry_delay(decision: &Decision) -> Option<Duration> {
+pub(super) fn retry(decision: &Decision) -> Retry {
     let denying = decision.statuses().iter().filter(|status| !status.allowed);
-    decision.retry_after().or_else(|| denying.map(|status| status.reset_after).max())
+    let wait = decision.retry_after().or_else(|| denying.map(|status| status.reset_after).max());
+    Retry::new(decision.exceeds_limit(), wait)
 }
 
-fn set(headers: &mut HeaderMap, name: HeaderName, value: String) {
-    // Skip invalid header values; limit names are already sanitized.
-    if let Some(value) = Some(value).filter(|value| !value.is_empty())
-        && let Ok(value) = HeaderValue::try_from(value)
-    {
-        headers.insert(name, value);
+fn append(headers: &mut HeaderMap, name: &str, value: String) {
+    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        headers.append(name, value);
     }
 }
 
-/// The last status that denies by itself, else the one with the least left.
-fn tightest(decision: &Decision) -> Option<(&Status, &CountedLimit)> {
-    let counted = || {
-        let statuses = decision.statuses().iter();
-        statuses.filter_map(|status| Some((status, status.limit.as_ref()?)))
-    };
-    let denies = |(status, _): &(&Status, _)| !status.allowed && !status.quota_mode;
-    counted().rfind(denies).or_else(|| counted().min_by_key(|(status, _)| status.remaining))
+/// Orders `X-RateLimit-*` headers from the tightest: the least left, then the last to reset.
+fn slack(headers: &HeaderMap) -> Option<(u64, Reverse<Option<u64>>)> {
+    let number = |name| headers.get(name)?.to_str().ok()?.parse().ok();
+    Some((number(X_REMAINING)?, Reverse(number(X_RESET))))
 }
 
-/// A structured-field list of one item for each status that matched a limit.
-fn list(decision: &Decision, item: fn(&str, &Status, &CountedLimit) -> String) -> String {
-    let mut list = Vec::new();
-    for (index, status) in decision.statuses().iter().enumerate() {
-        let Some(limit) = &status.limit else { continue };
-        let name =
-            if limit.name.is_empty() { format!("limit-{index}") } else { sanitize(&limit.name) };
-        list.push(item(&name, status, limit));
-    }
-    list.join(", ")
-}
-
-fn policy_item(name: &str, _: &Status, limit: &CountedLimit) -> String {
-    format!("\"{name}\";q={};w={}", limit.limit, limit.window.as_secs().max(1))
-}
-
-fn remaining_item(name: &str, status: &Status, _: &CountedLimit) -> String {
-    format!("\"{name}\";r={};t={}", status.remaining, ceil_seconds(status.reset_after))
-}
-
-/// Restricts a name to what a structured-field string holds unescaped: printable ASCII without
-/// quote and backslash.
-fn sanitize(name: &str) -> String {
-    let fits = |c: char| (' '..='~').contains(&c) && c != '"' && c != '\\';
-    name.chars().map(|c| if fits(c) { c } else { '_' }).collect()
-}
-
-fn ceil_seconds(duration: Duration) -> u64 {
-    duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
+fn state(index: usize, status: &Status) -> Option<LimitState<'_>> {
+    let limit = status.limit.as_ref()?;
+    Some(LimitState {
+        name: &limit.name,
+        index,
+        limit: limit.limit,
+        burst: limit.burst,
+        window: limit.window,
+        remaining: status.remaining,
+        reset_after: status.reset_after,
+        is_over: !status.allowed,
+        // The decision API does not say.
+        is_shadow: false,
+        quota_mode: status.quota_mode,
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::CountedLimit;
 
     fn status(name: &str, allowed: bool, remaining: u32) -> Status {
         let window = Duration::from_secs(60);
@@ -156,8 +142,8 @@ mod tests {
         assert_eq!(actual[0], ("x-ratelimit-limit".into(), "7".into()));
         assert_eq!(actual[1], ("x-ratelimit-remaining".into(), "2".into()));
         assert_eq!(actual[2], ("x-ratelimit-reset".into(), "2".into()));
-        let denied = decision(vec![status("a", true, 0), status("b", false, 1)]);
-        assert_eq!(headers(&denied, HeaderStyle::XRateLimit)[1].1, "1");
+        let denied = decision(vec![status("a", true, 1), status("b", false, 2)]);
+        assert_eq!(headers(&denied, HeaderStyle::XRateLimit)[1].1, "2");
     }
 
     #[test]
@@ -169,15 +155,22 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_rounds_up_from_one() {
-        let mut headers = HeaderMap::new();
-        assert_eq!(add_retry_after(&mut headers, None), 1);
-        assert_eq!(add_retry_after(&mut headers, Some(Duration::ZERO)), 1);
-        assert_eq!(add_retry_after(&mut headers, Some(Duration::from_millis(2001))), 3);
-        assert_eq!(headers[RETRY_AFTER], "3");
-        assert_eq!(
-            retry_delay(&decision(vec![status("a", false, 0)])),
-            Some(Duration::from_millis(1500))
-        );
+    fn inner_headers_stay_if_tighter() {
+        let allowed = decision(vec![status("a", true, 3)]);
+        for (inner, expected) in [("0", "0"), ("9", "3"), ("many", "3")] {
+            let mut headers = HeaderMap::new();
+            append(&mut headers, X_REMAINING, inner.to_owned());
+            append(&mut headers, "ratelimit", "\"inner\";r=0".to_owned());
+            add(&mut headers, &allowed, HeaderStyle::XRateLimit);
+            add(&mut headers, &allowed, HeaderStyle::RateLimit);
+            assert!(headers.get_all(X_REMAINING).iter().eq([expected]), "{headers:?}");
+            assert!(headers.get_all("ratelimit").iter().eq(["\"inner\";r=0", "\"a\";r=3;t=2"]));
+        }
+    }
+
+    #[test]
+    fn retry_falls_back_to_the_reset() {
+        let denied = decision(vec![status("a", false, 0)]);
+        assert_eq!(retry(&denied), Retry::After(Duration::from_millis(1500)));
     }
 }

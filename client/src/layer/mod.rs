@@ -32,7 +32,8 @@
 //! | an outage, with [`OnError::Pass`] | the inner service's |
 //! | any other error, such as overload or an unknown limit | 503 with `Retry-After` |
 //!
-//! `Retry-After` is in whole seconds, rounded up, and at least 1. A rejection has the body
+//! `Retry-After` is in whole seconds, rounded up, and at least 1. If the wait is above a minute, or
+//! if no wait helps, the response has `x-should-retry: false`. A rejection has the body
 //! `{"error": CODE, "message": TEXT}`. The code is `over_limit` for a denial, and otherwise the
 //! [error code](Error::word).
 //!

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
+use tollgate_proto::limit_headers::Retry;
 
 use super::{HeaderStyle, headers};
 use crate::{Decision, Error, Reason};
@@ -11,11 +12,11 @@ use crate::{Decision, Error, Reason};
 pub(super) fn denied(decision: &Decision, style: HeaderStyle) -> Response<Bytes> {
     let mut fields = HeaderMap::new();
     headers::add(&mut fields, decision, style);
-    let message = if decision.exceeds_limit() {
-        "the request costs more than the limit ever allows".to_owned()
-    } else {
-        let seconds = headers::add_retry_after(&mut fields, headers::retry_delay(decision));
-        format!("too many requests; the next one passes in {seconds} s")
+    let retry = headers::retry(decision);
+    headers::add_retry(&mut fields, retry);
+    let message = match retry.seconds() {
+        None => "the request costs more than the limit ever allows".to_owned(),
+        Some(seconds) => format!("too many requests; the next one passes in {seconds} s"),
     };
     response(StatusCode::TOO_MANY_REQUESTS, fields, "over_limit", &message)
 }
@@ -48,7 +49,7 @@ pub(super) fn undecided(error: &Error) -> Response<Bytes> {
     };
     let mut fields = HeaderMap::new();
     if is_retryable {
-        headers::add_retry_after(&mut fields, error.retry_after());
+        headers::add_retry(&mut fields, Retry::new(false, error.retry_after()));
     }
     response(status, fields, error.word(), message)
 }

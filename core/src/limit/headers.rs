@@ -20,9 +20,11 @@ pub const RATE_LIMIT: &str = "RateLimit";
 pub const DEGRADED: &str = "X-RateLimit-Degraded";
 /// When to retry.
 pub const RETRY_AFTER: &str = "Retry-After";
+/// `false` stops the automatic retries of common SDKs, which ignore a long `Retry-After`.
+pub const SHOULD_RETRY: &str = "x-should-retry";
 
 /// All of them.
-pub const ALL: [&str; 10] = [
+pub const ALL: [&str; 11] = [
     LIMIT,
     REMAINING,
     RESET,
@@ -33,4 +35,10 @@ pub const ALL: [&str; 10] = [
     RATE_LIMIT,
     DEGRADED,
     RETRY_AFTER,
+    SHOULD_RETRY,
 ];
+
+/// Whether the header is a list, to which each hop adds its own limits.
+pub fn is_list(name: &str) -> bool {
+    name.eq_ignore_ascii_case(RATE_LIMIT) || name.eq_ignore_ascii_case(POLICY)
+}

@@ -159,6 +159,15 @@ impl Quota {
         }
     }
 
+    /// How long until `hits` fit into a bucket that lacks them and resets fully after
+    /// `reset_after`. For a sliding window, that is an upper bound.
+    pub fn wait_for(&self, hits: u64, reset_after: Duration) -> Duration {
+        let Algorithm::TokenBucket { burst } = self.algorithm else { return reset_after };
+        let interval = self.window.nanos() / u64::from(self.limit.max(1));
+        let spare = u64::from(burst).saturating_sub(hits);
+        reset_after.saturating_sub(Duration::from_nanos(interval.saturating_mul(spare)))
+    }
+
     /// The quota for each of `nodes` independent nodes: limit and burst are divided and rounded
     /// down, but a non-zero one stays at least one. The nodes together can therefore exceed a limit
     /// smaller than their number. Buckets always start fresh, or no node would allow anything.

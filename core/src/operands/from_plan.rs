@@ -26,7 +26,8 @@ impl Plan<'_> {
 
     /// How the outcomes of its operations combine.
     pub fn combiner(&self, modes: Modes) -> Combiner {
-        Combiner { items: self.items.iter().map(DescriptorMatch::from).collect(), modes }
+        let items = self.items.iter().map(DescriptorMatch::from).collect();
+        Combiner { items, modes: modes.for_plan(self) }
     }
 
     /// For each operation: whether its descriptor fixes the cost, whatever the commit reports.

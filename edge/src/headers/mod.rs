@@ -3,6 +3,7 @@
 pub(crate) mod edits;
 pub(crate) mod forwarded;
 pub(crate) mod hop_by_hop;
+pub(crate) mod rate_limit;
 pub(crate) mod request_id;
 mod rfc7239;
 pub(crate) mod trace;

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use tollgate_core::limit::headers::is_list;
+
 use super::{
     BoolValue, CheckResponse, DeniedHttpResponse, HeaderAppendAction, HeaderValue,
     HeaderValueOption, HttpResponse, HttpStatus, OkHttpResponse, Status, Struct, Value, ValueKind,
@@ -53,7 +55,7 @@ impl CheckResponseView<'_> {
     /// The owned message.
     pub fn to_message(&self) -> CheckResponse {
         let options = |headers: &[TextPair<'_>]| {
-            headers.iter().map(|(name, value)| header_option(name, value)).collect()
+            headers.iter().map(|(name, value)| header_option(name, value, false)).collect()
         };
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let (status, http) = match &self.http {
@@ -63,10 +65,12 @@ impl CheckResponseView<'_> {
                 query_parameters_to_remove,
                 response_headers,
             } => {
+                let added = response_headers.iter();
+                let added = added.map(|(name, value)| header_option(name, value, is_list(name)));
                 let ok = OkHttpResponse {
                     headers: options(headers),
                     headers_to_remove: owned(headers_to_remove),
-                    response_headers_to_add: options(response_headers),
+                    response_headers_to_add: added.collect(),
                     query_parameters_to_remove: owned(query_parameters_to_remove),
                     ..OkHttpResponse::default()
                 };
@@ -104,9 +108,9 @@ impl CheckResponseView<'_> {
             } => {
                 response.message(1, |_| {});
                 response.message(3, |ok| {
-                    encode_headers(ok, 2, headers);
+                    encode_headers(ok, 2, headers, |_| false);
                     headers_to_remove.iter().for_each(|name| ok.present_string(5, name));
-                    encode_headers(ok, 6, response_headers);
+                    encode_headers(ok, 6, response_headers, is_list);
                     query_parameters_to_remove.iter().for_each(|name| ok.present_string(8, name));
                 });
             }
@@ -117,7 +121,7 @@ impl CheckResponseView<'_> {
                 });
                 response.message(2, |denied| {
                     denied.message(1, |http| http.varint(1, *status));
-                    encode_headers(denied, 2, headers);
+                    encode_headers(denied, 2, headers, |_| false);
                     denied.string(3, body);
                 });
             }
@@ -136,29 +140,42 @@ impl CheckResponseView<'_> {
     }
 }
 
-/// A header that overwrites the incoming one; Envoy reads one of the two flags, depending on its
-/// version.
-fn header_option(name: &str, value: &str) -> HeaderValueOption {
+/// A header that is appended to the existing one or overwrites it; Envoy reads one of the two
+/// flags, depending on its version.
+fn header_option(name: &str, value: &str, appends: bool) -> HeaderValueOption {
     let (key, value) = (name.to_owned(), value.to_owned());
     #[expect(deprecated, reason = "Envoy up to 1.40 reads only this one")]
     HeaderValueOption {
         header: Some(HeaderValue { key, value, ..HeaderValue::default() }),
-        append: Some(BoolValue { value: false }),
-        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
+        append: Some(BoolValue { value: appends }),
+        append_action: append_action(appends).into(),
         keep_empty_value: false,
     }
 }
 
+const fn append_action(appends: bool) -> HeaderAppendAction {
+    match appends {
+        true => HeaderAppendAction::AppendIfExistsOrAdd,
+        false => HeaderAppendAction::OverwriteIfExistsOrAdd,
+    }
+}
+
 /// Encodes a [`header_option`] for each.
-fn encode_headers(message: &mut Encoder<'_>, number: u32, headers: &[TextPair<'_>]) {
+fn encode_headers(
+    message: &mut Encoder<'_>,
+    number: u32,
+    headers: &[TextPair<'_>],
+    appends: impl Fn(&str) -> bool,
+) {
     for (name, value) in headers {
+        let appends = appends(name);
         message.message(number, |option| {
             option.message(1, |header| {
                 header.string(1, name);
                 header.string(2, value);
             });
-            option.message(2, |_| {});
-            option.varint(3, HeaderAppendAction::OverwriteIfExistsOrAdd as u32);
+            option.message(2, |append| append.varint(1, appends));
+            option.varint(3, append_action(appends) as u32);
         });
     }
 }

@@ -10,6 +10,13 @@ pub struct DecideRequest {
     /// How long the agent waits.
     #[prost(uint64, tag = "4")]
     pub timeout: u64,
+    /// These are the limits of a route, so `ratelimit.quota_mode` does not apply.
+    #[prost(bool, tag = "5")]
+    pub is_route: bool,
+    /// The `Authorization` header of the agent's caller, empty if it sent none. Negative hits and
+    /// overrides need that caller's permissions, or the agent's own if this is absent.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub caller_authorization: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -57,6 +64,9 @@ pub struct DecideResponse {
     pub statuses: ::prost::alloc::vec::Vec<Status>,
     #[prost(message, optional, tag = "7")]
     pub at: ::core::option::Option<super::super::log::v1::Now>,
+    /// The permission that the caller lacks, if that is the error.
+    #[prost(string, tag = "8")]
+    pub permission: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Status {
@@ -75,6 +85,8 @@ pub struct Status {
     pub available: u32,
     #[prost(bool, tag = "7")]
     pub quota_mode: bool,
+    #[prost(bool, tag = "8")]
+    pub shadow: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewRequest {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use tollgate_core::decision::{Code, CurrentLimit, Status};
 use tollgate_core::limit::{Quota, Unit};
-use tollgate_core::time::{LogTime, Wall};
+use tollgate_core::time::{LogTime, NANOS_PER_SECOND, Wall};
 
 use super::*;
 
@@ -21,14 +22,15 @@ fn headers_named(style: HeaderStyle, names: &HeaderNames, over: bool) -> Vec<(St
             reset_after: Duration::from_millis(36_100),
         }),
         remaining,
-        available: 3,
+        available: remaining,
         quota_mode: false,
+        shadow: false,
     };
     let overall = if over { Code::OverLimit } else { Code::Ok };
     let left = if over { 0 } else { 1 };
     let statuses = vec![status(5, left, over, Some(&name)), status(100, 60, false, None)];
     let retry_after = over.then_some(Duration::from_secs(90));
-    let exceeds_limit = over;
+    let exceeds_limit = false;
     let decision = Decision { overall, shadowed: false, statuses, retry_after, exceeds_limit };
     let epoch = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);
     let now = Now { log: LogTime::default(), epoch };
@@ -84,8 +86,8 @@ fn every_added_header_is_listed() {
 #[test]
 fn denial_includes_retry_after() {
     for style in [HeaderStyle::RateLimit, HeaderStyle::XRateLimit, HeaderStyle::Draft11] {
-        let last = headers(style, true).pop().unwrap();
-        assert_eq!(last, ("Retry-After".to_owned(), "90".to_owned()));
+        let retry = pairs(&[("Retry-After", "90"), ("x-should-retry", "false")]);
+        assert!(headers(style, true).ends_with(&retry));
     }
 }
 

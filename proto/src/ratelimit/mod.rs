@@ -10,7 +10,7 @@ mod view;
 mod write;
 
 pub use crate::Bounds;
-pub use headers::{HeaderNames, add_headers, encode_headers, for_each_header};
+pub use headers::{HeaderNames, add_headers, encode_headers};
 pub use metadata::dynamic_metadata;
 pub use read::{RequestError, descriptors, entries};
 pub use view::RequestView;

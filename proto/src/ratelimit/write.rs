@@ -5,6 +5,7 @@ use std::time::Duration;
 use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
 use tollgate_core::limit::Unit;
 
+use crate::limit_headers::ceil_seconds;
 use crate::protobuf::Encoder;
 use crate::rls::RateLimitResponse;
 use crate::rls::rate_limit_response::rate_limit::Unit as WireUnit;
@@ -69,11 +70,6 @@ fn whole_seconds(duration: Duration) -> crate::rls::Duration {
     crate::rls::Duration { seconds, nanos: 0 }
 }
 
-/// Whole seconds, rounded up so that waiting that long outlasts the window.
-pub(super) fn ceil_seconds(duration: Duration) -> u64 {
-    duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
-}
-
 fn code(code: Code) -> WireCode {
     match code {
         Code::Ok => WireCode::Ok,
@@ -115,6 +111,7 @@ mod tests {
             remaining: 0,
             available: 2,
             quota_mode: false,
+            shadow: false,
         };
         let free = Status {
             code: Code::Ok,
@@ -122,6 +119,7 @@ mod tests {
             remaining: u32::MAX,
             available: u32::MAX,
             quota_mode: false,
+            shadow: false,
         };
         let decision = Decision {
             overall: Code::OverLimit,

@@ -7,15 +7,11 @@ use tollgate_api::view::{
     ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthnResult, CredentialError, DenialKind, Fingerprint, Headers, Identity,
-    ROUTE_KEY, Verdict,
+    AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, ROUTE_KEY, Verdict,
 };
-use tollgate_core::decision::Code;
-use tollgate_core::descriptor::Request;
-use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_edge::Route;
-use tollgate_service::authorize::MatchedLimits;
-use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
+use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits};
+use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format;
 
 use super::error::ApiError;
@@ -59,7 +55,7 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         Some(route) => authorizer.explain(route, &auth, now).await,
         None => Vec::new(),
     };
-    let counters = counters(decider, &active, &auth, &verdict).await?;
+    let limits = preview_limits(decider, &active, &auth, &verdict).await?;
     let route = active.authorization.table.routes.iter();
     let mut route = route.filter(|(_, route)| Some(&route.id) == verdict.route);
     let route = route.next().map(|(_, route)| route);
@@ -76,56 +72,29 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         omissions: omissions(&verdict, route),
         ..explain_verdict(&auth, &verdict, providers)
     };
-    Ok(apply_limits(explained, counters))
+    Ok(apply_limits(explained, limits))
 }
 
-/// Previews the global and per-route limits without spending.
-async fn counters(
-    decider: &Decider,
-    active: &ActiveConfig,
-    auth: &AuthRequest<'_>,
-    verdict: &Verdict<'_>,
-) -> Result<Vec<MetCounter>, ApiError> {
-    let anonymous = Identity::default();
-    let route = verdict.route.map_or("", |route| &**route);
-    let mut counters = Vec::new();
-    let of_route = verdict.outcome.as_ref().ok();
-    let of_route = of_route.map(|allowed| (allowed.limits(), &**allowed.identity()));
-    for (limits, identity) in
-        [(&*active.authorization.before, &anonymous)].into_iter().chain(of_route)
-    {
-        let matched = MatchedLimits::new(limits, auth, identity, route);
-        let entries = matched.entries();
-        let descriptors = matched.descriptors(&entries, identity, None);
-        let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let previewed = decider.preview(active, &request, CallOptions::default()).await?;
-        let found = previewed.plan.operations.iter().zip(&previewed.current);
-        let found = limits.iter().zip(found).zip(&previewed.decision.statuses);
-        counters.extend(found.map(|((limit, (operation, found)), status)| MetCounter {
-            limit: limit.name.to_string(),
-            number: operation.quota.limit,
-            hits: found.before,
-            remaining: status.remaining,
-            reset_after_seconds: time_format::seconds(found.reset_after),
-            is_over: status.code == Code::OverLimit,
-        }));
-    }
-    Ok(counters)
-}
-
-/// Turns an allowed result into a denial if a limit is exhausted.
-fn apply_limits(explained: ExplainedRequest, counters: Vec<MetCounter>) -> ExplainedRequest {
-    let is_over = explained.allowed && counters.iter().any(|counter| counter.is_over);
+/// Adds the counters, and replaces the verdict if limits deny the request.
+fn apply_limits(explained: ExplainedRequest, limits: LimitPreview) -> ExplainedRequest {
+    let counter = |counter: PreviewedCounter| MetCounter {
+        limit: counter.limit,
+        number: counter.number,
+        hits: counter.hits,
+        remaining: counter.remaining,
+        reset_after_seconds: time_format::seconds(counter.reset_after),
+        is_over: counter.is_over,
+        shadow: counter.is_shadow,
+    };
+    let counters = limits.counters.into_iter().map(counter).collect();
     let explained = ExplainedRequest { counters, ..explained };
-    if !is_over {
-        return explained;
-    }
-    let kind = DenialKind::Limited;
+    let Some(denied) = limits.denied else { return explained };
     ExplainedRequest {
         allowed: false,
-        status: kind.status(),
-        result: kind.code().to_owned(),
-        reason: Some("limit".to_owned()),
+        status: denied.kind.status(),
+        result: denied.kind.code().to_owned(),
+        reason: Some(denied.reason.to_owned()),
+        detail: None,
         upstream_headers: Vec::new(),
         ..explained
     }
@@ -224,3 +193,7 @@ fn identity(identity: &Identity) -> IdentityView {
         anonymous: identity.is_anonymous,
     }
 }
+
+#[cfg(test)]
+#[path = "explain_request_tests.rs"]
+mod tests;

@@ -370,7 +370,7 @@ fn active() -> ActiveConfig {
 }
 
 /// Access control with an unrelated token store.
-fn unrelated_access() -> AccessControl {
+pub(super) fn unrelated_access() -> AccessControl {
     AccessControl::open(None, Vec::new(), Arc::new(ManualClock::default())).unwrap()
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tollgate_api::role::{ListenerPermissions, Permission};
 use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::bucket::Bucket;
 use tollgate_core::decision::Code;
@@ -18,8 +19,10 @@ use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_service::decide::testing::{LedgerKind, on_both};
-use tollgate_service::decide::{ActiveConfig, CallOptions, Decider};
+use tollgate_service::decide::{ActiveConfig, CallOptions, Credential, Decider};
 use tollgate_testing::block_on::BlockOn as _;
+
+use crate::fixture::unrelated_access;
 
 const RULE_SETS: u64 = 50;
 const REQUESTS: usize = 200;
@@ -106,6 +109,15 @@ fn reserve_or_settle(decider: &Decider, rng: &mut Rng, open: &mut Vec<Reservatio
     }
 }
 
+/// The options of a caller that may refund and override named limits.
+fn permitted() -> CallOptions {
+    let public = [Permission::Refund, Permission::InlineLimits].into_iter().collect();
+    let listener = ListenerPermissions { listener: "decide", public };
+    let credential =
+        Credential { access: Arc::new(unrelated_access()), listener, authorization: None };
+    CallOptions { credential: Some(Box::new(credential)), ..CallOptions::default() }
+}
+
 fn assert_agreement(decider: &Decider, rng: &mut Rng, case: &str) -> Coverage {
     let owned = OwnedRequest::new(rng);
     let entries: Vec<Vec<Entry<'_>>> = owned.entries();
@@ -116,7 +128,7 @@ fn assert_agreement(decider: &Decider, rng: &mut Rng, case: &str) -> Coverage {
     let before = (decider.totals(), buckets(decider));
     let previewed = decider.preview(&active, &request, CallOptions::default()).block_on().unwrap();
     assert_eq!((decider.totals(), buckets(decider)), before, "{case}: a preview left a trace");
-    let checked = decider.check(&active, &request, CallOptions::default()).block_on().unwrap();
+    let checked = decider.check(&active, &request, permitted()).block_on().unwrap();
     // All of it: codes, what remains, when it resets, which limit is reported.
     assert_eq!(previewed.decision, checked.decision, "{case}: {request:?}");
     let operations = &checked.plan.operations;

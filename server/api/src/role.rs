@@ -51,9 +51,9 @@ impl fmt::Display for Role {
 #[value(rename_all = "snake_case")]
 #[cfg_attr(feature = "schema", schemars(inline))]
 pub enum Permission {
-    /// Send inline limits with a request.
+    /// Send inline limits with a request, or override a named limit with Envoy's `limit`.
     InlineLimits,
-    /// Return spent hits to a counter.
+    /// Return spent hits to a named limit, by a refund or by negative hits.
     Refund,
     /// Reset a counter.
     Reset,

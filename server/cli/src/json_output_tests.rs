@@ -225,6 +225,7 @@ fn an_explained_request_has_its_fields() {
     };
     let provider = ProviderSays { provider: text(), says: text(), reason: some(), detail: some() };
     let counter = MetCounter {
+        shadow: false,
         limit: text(),
         number: 1,
         hits: 1,

@@ -3,6 +3,7 @@
 use http::StatusCode;
 use tollgate_listen::budget::BudgetError;
 use tollgate_proto::ratelimit::RequestError;
+use tollgate_registry::access::{AccessError, AuthnError};
 use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::statistics::Statistics;
 use tonic::Status;
@@ -51,7 +52,9 @@ impl CallError {
             Self::Malformed(_)
             | Self::Refused(_)
             | Self::OverBudget(_)
-            | Self::Unavailable(DecideError::NotLoaded) => statistics.count_service_error(),
+            | Self::Unavailable(DecideError::NotLoaded | DecideError::Access(_)) => {
+                statistics.count_service_error();
+            }
             Self::Unavailable(_) => statistics.count_store_error(),
         }
     }
@@ -60,6 +63,11 @@ impl CallError {
     pub fn http_status(&self) -> StatusCode {
         match self {
             Self::Malformed(_) | Self::Refused(_) => StatusCode::BAD_REQUEST,
+            Self::Unavailable(DecideError::Access(error)) => match error {
+                AccessError::Unauthenticated(AuthnError::Stale) => StatusCode::SERVICE_UNAVAILABLE,
+                AccessError::Unauthenticated(_) => StatusCode::UNAUTHORIZED,
+                AccessError::Forbidden(_) => StatusCode::FORBIDDEN,
+            },
             Self::Unavailable(DecideError::Internal) => StatusCode::INTERNAL_SERVER_ERROR,
             Self::OverBudget(_) | Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         }
@@ -76,7 +84,11 @@ impl From<CallError> for Status {
             CallError::Malformed(_) | CallError::Refused(_) => Self::invalid_argument(text),
             CallError::OverBudget(error) => error.into(),
             CallError::Unavailable(DecideError::Internal) => Self::internal(text),
-            CallError::Unavailable(_) => Self::unavailable(text),
+            CallError::Unavailable(_) => match error.http_status() {
+                StatusCode::UNAUTHORIZED => Self::unauthenticated(text),
+                StatusCode::FORBIDDEN => Self::permission_denied(text),
+                _ => Self::unavailable(text),
+            },
         }
     }
 }

@@ -75,10 +75,8 @@ impl KeyThrottle {
         max: InvalidKeyLimit,
         now: Monotonic,
     ) -> Option<Duration> {
-        let (window, now) = (saturating_nanos(max.per), now.as_nanos());
-        let (step, end) = (window / u64::from(max.keys.get()), now.saturating_add(window));
-        let slot = self.hasher.hash_one(source.map(Origin::from)) % SLOTS as u64;
-        let slot = self.slots.get(usize::try_from(slot).ok()?)?;
+        let (slot, now) = (self.slot(source)?, now.as_nanos());
+        let (step, end) = step_and_end(max, now);
         let counted = slot.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |until| {
             let next = until.max(now).saturating_add(step);
             (next <= end).then_some(next)
@@ -92,6 +90,23 @@ impl KeyThrottle {
             tracing::warn!(event = "wrong_keys_slowed", number, address);
         }
         Some(Duration::from_nanos(until.saturating_add(step).saturating_sub(end)))
+    }
+
+    /// Whether [`Self::count`] would return a wait.
+    pub(crate) fn is_throttled(
+        &self,
+        source: Option<IpAddr>,
+        max: InvalidKeyLimit,
+        now: Monotonic,
+    ) -> bool {
+        let (step, end) = step_and_end(max, now.as_nanos());
+        self.slot(source)
+            .is_some_and(|slot| slot.load(Ordering::Relaxed).saturating_add(step) > end)
+    }
+
+    fn slot(&self, source: Option<IpAddr>) -> Option<&AtomicU64> {
+        let slot = self.hasher.hash_one(source.map(Origin::from)) % SLOTS as u64;
+        self.slots.get(usize::try_from(slot).ok()?)
     }
 
     /// Reserves a delay, if time and capacity allow.
@@ -108,6 +123,12 @@ impl KeyThrottle {
         let permit = Arc::clone(&self.permits).try_acquire_owned().ok()?;
         Some(Delay { duration, _permit: permit })
     }
+}
+
+/// What one invalid key adds to a slot, and the most that a slot may hold, in nanoseconds.
+fn step_and_end(max: InvalidKeyLimit, now: u64) -> (u64, u64) {
+    let window = saturating_nanos(max.per);
+    (window / u64::from(max.keys.get()), now.saturating_add(window))
 }
 
 impl Delay {

@@ -21,10 +21,6 @@ use tollgate_service::http::{DecideHttp, NativeHttp};
 use tollgate_service::native::{self, LeaseService, NativeApi};
 use tollgate_telemetry::activity::Api;
 
-fn rate_limit(config: &Config, decider: &Arc<Decider>, api: Api) -> RateLimit {
-    RateLimit::new(Arc::clone(decider), config.bounds.request_bounds(), api)
-}
-
 /// The adapter of the decide listener.
 pub(super) fn native(
     config: &Config,
@@ -49,7 +45,7 @@ pub(super) fn decide_http(
     let (statistics, clock) = (decider.statistics(), decider.clock());
     let authorize = AuthzService::new(Arc::clone(decider), Api::ForwardAuth);
     DecideHttp {
-        rate_limit: rate_limit(config, decider, Api::Json),
+        rate_limit: RateLimit::beside(&native, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         native: NativeHttp::new(native, statistics.native.stopwatch(Arc::clone(clock))),
         state,
@@ -78,7 +74,7 @@ pub(super) fn decide(
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
-    let (rate_limit, health) = (rate_limit(config, decider, Api::Rls), health.service());
+    let (rate_limit, health) = (RateLimit::beside(&native, Api::Rls), health.service());
     let authorization = AuthzService::new(Arc::clone(decider), Api::ExtAuthz);
     let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
     let leases = LeaseService::new(native.clone(), config.listeners.lease_from.clone().into());

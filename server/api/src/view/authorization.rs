@@ -171,6 +171,9 @@ pub struct MetCounter {
     pub reset_after_seconds: f64,
     /// Whether the request would exceed the limit.
     pub is_over: bool,
+    /// Whether the limit only counts, because of `shadow` or `ratelimit.shadow_mode`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shadow: bool,
 }
 
 /// A provider's result for a request.

@@ -131,7 +131,11 @@ pub(super) fn text(explained: &ExplainedRequest, style: &Style) -> String {
             format!("{remaining} left after this one")
         };
         let reset = human_time(counter.reset_after_seconds);
-        line("limit", &format!("{limit}: {hits} of {number} spent, {left}, as new in {reset}"));
+        let shadow = if counter.shadow { " (shadow)" } else { "" };
+        line(
+            "limit",
+            &format!("{limit}{shadow}: {hits} of {number} spent, {left}, as new in {reset}"),
+        );
     }
     for header in &explained.upstream_headers {
         line("upstream", &format!("{}: {}", header.name, header.value));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use tollgate_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
@@ -14,12 +15,13 @@ use tollgate_proto::agent::{
 };
 use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_registry::Registry;
+use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
-use crate::decide::{CallOptions, CallSource, DecideError, LeaseRequest};
+use crate::decide::{CallOptions, CallSource, Credential, DecideError, LeaseRequest};
 use crate::native::{NativeError, Shared};
 
 /// Serves agents.
@@ -67,6 +69,16 @@ fn descriptors<'e>(
     descriptors.iter().zip(entries).map(|(one, entries)| one.read(entries)).collect()
 }
 
+/// The permission to name in an access error. For an invalid token, the more common one stands in.
+fn missing_permission(error: DecideError) -> Option<Permission> {
+    let DecideError::Access(error) = error else { return None };
+    Some(match error {
+        AccessError::Unauthenticated(AuthnError::MissingFor(permission))
+        | AccessError::Forbidden(ForbiddenError::Permission(permission)) => permission,
+        _ => Permission::Refund,
+    })
+}
+
 fn malformed() -> Status {
     Status::invalid_argument("the request is malformed, or beyond a bound of this node")
 }
@@ -78,6 +90,7 @@ impl Agents for AgentService {
         request: Request<DecideRequest>,
     ) -> Result<Response<DecideResponse>, Status> {
         self.authorize(&request)?;
+        let own = request.metadata().as_ref().get(AUTHORIZATION);
         let (message, decider) = (request.get_ref(), &self.shared.decider);
         time_slice::wait_if_large(message.descriptors.len()).await;
         let entries = self.entries(&message.domain, &message.descriptors).ok_or_else(malformed)?;
@@ -87,8 +100,17 @@ impl Agents for AgentService {
         let deadline =
             Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
         let source = Some(CallSource { api: Api::Native, parent: None });
-        let (active, options) =
-            (decider.active(), CallOptions { deadline, idempotency_key: None, source });
+        let authorization = match message.caller_authorization.as_deref() {
+            None => own.cloned(),
+            Some([]) => None,
+            Some(header) => Some(HeaderValue::from_bytes(header).map_err(|_| malformed())?),
+        };
+        let credential = request.has_refund_or_override().then(|| {
+            let access = Arc::clone(&self.shared.access);
+            Box::new(Credential { access, listener: self.listener, authorization })
+        });
+        let (active, is_route) = (decider.active(), message.is_route);
+        let options = CallOptions { deadline, idempotency_key: None, source, is_route, credential };
         let decide = async {
             let checked = decider.check(&active, &request, options).await?;
             Ok(DecideResponse::new(&checked.decision, checked.now))
@@ -97,6 +119,7 @@ impl Agents for AgentService {
         let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
         let failed = |error: DecideError| DecideResponse {
             error: error.reason().to_owned(),
+            permission: missing_permission(error).map_or("", Permission::name).to_owned(),
             ..Default::default()
         };
         Ok(Response::new(response.unwrap_or_else(failed)))

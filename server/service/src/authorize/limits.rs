@@ -1,21 +1,23 @@
-//! Charges a request's rate limits as part of its authorization.
+//! Charges a request's rate limits as part of its authorization, or previews them for `explain`.
 //!
-//! All limits of its route are charged, or none: a request that is denied has spent nothing.
+//! There are three sets: the limits before authentication, those on failed authentications, and
+//! those of the route. A set is charged whole or not at all, and all three deny by the same code.
 
-use std::borrow::Cow;
-use std::sync::Arc;
 use std::time::Duration;
 
+use smallvec::SmallVec;
 use tollgate_auth::{
     AuthRequest, Denial, DenialKind, Identity, NO_CREDENTIALS, RouteLimit, Verdict,
 };
-use tollgate_core::decision::{Code, Decision};
-use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
+use tollgate_core::decision::Decision;
+use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
-use tollgate_core::time::{Monotonic, Now};
-use tollgate_proto::ratelimit::for_each_header;
+use tollgate_core::time::{Monotonic, Wall};
+use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 
-use crate::decide::{ActiveConfig, CallOptions, Decider, Tightest};
+use super::matched_limits::MatchedLimits;
+use super::preview::PreviewLog;
+use crate::decide::{ActiveConfig, CallOptions, DecideError, Decider, Tightest};
 
 /// Rate limit response headers.
 pub(crate) type Headers = Vec<(&'static str, String)>;
@@ -23,85 +25,99 @@ pub(crate) type Headers = Vec<(&'static str, String)>;
 /// The header styles sent to clients: the conventional one and the IETF draft.
 const STYLES: [HeaderStyle; 2] = [HeaderStyle::XRateLimitEpoch, HeaderStyle::Draft11];
 
-/// Headers that both styles have at most.
-const HEADERS_MAX: usize = 6;
+/// Headers of both styles and of a denial.
+const HEADERS_MAX: usize = 7;
 
-/// The result of charging a request's limits.
-pub(super) struct LimitResult {
-    pub(super) headers: Headers,
-    pub(super) denied: Option<Denial>,
-    /// How long until the exhausted limits reset.
-    exhausted_for: Option<Duration>,
+/// What the limits that a request has met so far say.
+#[derive(Default)]
+pub(super) struct LimitResult<'a> {
+    pub(super) denied: Option<LimitDenial>,
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
+    /// The limits that the client must obey.
+    states: SmallVec<[LimitState<'a>; 2]>,
+    /// Time until each of them has a hit left.
+    wait: Duration,
+    /// The time of the latest charge.
+    now: Wall,
+    /// The route's limits could not be charged, and it allows such requests.
+    is_degraded: bool,
 }
 
-/// A verdict, and what its limits add to it.
-pub(super) struct LimitedVerdict<'v> {
-    pub(super) verdict: Verdict<'v>,
-    pub(super) headers: Headers,
-    pub(super) tightest: Option<Tightest>,
+/// Why limits deny a request.
+#[derive(Clone, Copy)]
+pub(super) enum LimitDenial {
+    /// One is exhausted; with the reason code.
+    Over(&'static str, Retry),
+    /// They could not be charged.
+    Unavailable(DecideError),
 }
 
-impl<'v> LimitedVerdict<'v> {
-    /// A verdict that no limit has a part in.
-    pub(super) const fn unlimited(verdict: Verdict<'v>, headers: Headers) -> Self {
-        Self { verdict, headers, tightest: None }
-    }
-}
-
-/// Limits paired with one request's values for their keys.
-pub struct MatchedLimits<'a> {
-    limits: &'a [RouteLimit],
-    /// Those of each limit, one after the other.
-    values: Vec<Cow<'a, str>>,
-}
-
-impl<'a> MatchedLimits<'a> {
-    /// Collects the values for `limits` from the request, identity and route.
-    pub fn new(
-        limits: &'a [RouteLimit],
-        request: &AuthRequest<'a>,
-        identity: &'a Identity,
-        route: &'a str,
-    ) -> Self {
-        let mut values = Vec::with_capacity(limits.iter().map(|limit| limit.by.len()).sum());
-        limits.iter().for_each(|limit| values.extend(limit.values(request, identity, route)));
-        Self { limits, values }
-    }
-
-    /// The entries of the limits' descriptors, one after the other.
-    pub fn entries(&self) -> Vec<Entry<'_>> {
-        let mut entries = Vec::with_capacity(self.limits.len() + self.values.len());
-        let mut rest = &*self.values;
-        for limit in self.limits {
-            let (values, others) = rest.split_at(limit.by.len().min(rest.len()));
-            entries.extend(limit.entries(values));
-            rest = others;
+impl LimitDenial {
+    pub(super) fn to_denial(self) -> Denial {
+        match self {
+            Self::Over(reason, _) => Denial::new(DenialKind::Limited, reason),
+            Self::Unavailable(error) => Denial::new(DenialKind::Unavailable, error.reason()),
         }
-        entries
+    }
+}
+
+impl<'a> LimitResult<'a> {
+    /// The response headers.
+    pub(super) fn headers(&self) -> Headers {
+        if self.is_degraded {
+            return vec![(names::DEGRADED, "1".to_owned())];
+        }
+        if self.states.is_empty() {
+            return Headers::new();
+        }
+        let mut headers = Headers::with_capacity(HEADERS_MAX);
+        let mut add = |name, value| headers.push((name, value));
+        for style in STYLES {
+            limit_headers::write(&self.states, style, DEFAULT_NAMES, self.now, &mut add);
+        }
+        if let Some(LimitDenial::Over(_, retry)) = self.denied {
+            retry.max(Retry::After(self.wait)).write(add);
+        }
+        headers
     }
 
-    /// A descriptor for each limit, with the quota that `identity` has; `entries` are
-    /// [`MatchedLimits::entries`].
-    pub fn descriptors<'e>(
-        &self,
-        entries: &'e [Entry<'e>],
-        identity: &Identity,
-        charge: Option<Charge>,
-    ) -> Vec<Descriptor<'e>> {
-        let mut rest = entries;
-        let descriptor = |limit: &RouteLimit| {
-            // Its name stands before its values.
-            let (entries, others) = rest.split_at((1 + limit.by.len()).min(rest.len()));
-            rest = others;
-            Descriptor { entries, limit_override: limit.override_for(identity), charge }
-        };
-        self.limits.iter().map(descriptor).collect()
+    /// Adds the decision on one set of limits.
+    fn add(
+        &mut self,
+        limits: impl Iterator<Item = &'a RouteLimit>,
+        decision: &Decision<'_>,
+        reason: &'static str,
+    ) {
+        let is_first = self.states.is_empty();
+        for (limit, status) in limits.zip(&decision.statuses) {
+            let Some(state) = LimitState::new(0, status) else { continue };
+            if !is_first {
+                // A limit that is in two sets shows its later state.
+                self.states.retain(|earlier| *earlier.name != *limit.name);
+            }
+            self.states.push(LimitState { name: &limit.name, ..state });
+            if let Some(current) =
+                status.current.filter(|_| status.is_exhausted() && !state.is_over)
+            {
+                self.wait = self.wait.max(current.quota.wait_for(1, current.reset_after));
+            }
+        }
+        self.denied = Retry::for_decision(decision).map(|retry| LimitDenial::Over(reason, retry));
+    }
+
+    /// Keeps an earlier shadow limit that is over, unless this one is over too.
+    fn add_tightest(&mut self, tightest: Option<Tightest>) {
+        let is_over =
+            |one: Option<Tightest>| one.is_some_and(|it| it.outcome.retry_after.is_some());
+        if self.denied.is_some() || is_over(tightest) || !is_over(self.tightest) {
+            self.tightest = tightest;
+        }
     }
 }
 
 /// The limits that apply to one request.
+#[derive(Clone, Copy)]
 pub(super) struct RequestLimits<'a> {
     pub(super) decider: &'a Decider,
     pub(super) active: &'a ActiveConfig,
@@ -109,68 +125,66 @@ pub(super) struct RequestLimits<'a> {
     pub(super) previous: Option<&'a ActiveConfig>,
     pub(super) request: &'a AuthRequest<'a>,
     pub(super) deadline: Option<Monotonic>,
+    /// If present, nothing is spent and the counters are recorded here.
+    pub(super) preview: Option<&'a PreviewLog>,
 }
 
-impl RequestLimits<'_> {
-    /// Charges the limits that apply before authentication; `None` if there are none.
-    pub(super) async fn before_auth(&self) -> Option<LimitResult> {
+/// One set of limits, and what a request does to it.
+#[derive(Clone, Copy)]
+struct LimitUse<'l, 'r> {
+    limits: &'l [RouteLimit],
+    identity: &'r Identity,
+    route: &'r str,
+    /// Spends nothing, and denies if a limit is exhausted.
+    is_peek: bool,
+}
+
+impl<'a> RequestLimits<'a> {
+    /// Applies the limits that come before authentication.
+    pub(super) async fn before_auth(&self, result: &mut LimitResult<'a>) {
         let authorization = &self.active.authorization;
-        let (before, failed) = (&authorization.before, &authorization.failed);
-        if !before.is_empty() {
-            let result = self.charge(before, &Identity::default(), "", None).await;
-            if result.denied.is_some() {
-                return Some(result);
+        if !authorization.before.is_empty() {
+            self.charge_anonymous(&authorization.before, false, result).await;
+        }
+        if !authorization.failed.is_empty() && result.denied.is_none() {
+            // After too many failures, even a correct credential is refused.
+            let mut failed = LimitResult { wait: result.wait, ..LimitResult::default() };
+            self.charge_anonymous(&authorization.failed, true, &mut failed).await;
+            // These limits do not pace a client that authenticates, so only a denial shows them.
+            if failed.denied.is_some() {
+                *result = failed;
+            } else if failed.tightest.is_some_and(|it| it.outcome.retry_after.is_some()) {
+                result.add_tightest(failed.tightest);
             }
         }
-        if failed.is_empty() {
-            return None;
-        }
-        // After too many failures, even a correct credential is refused.
-        let peek = Some(Charge::Hits(0));
-        let result = self.charge(failed, &Identity::default(), "", peek).await;
-        let Some(wait) = result.exhausted_for else { return Some(result) };
-        let mut headers = result.headers;
-        headers.push((names::RETRY_AFTER, wait.as_secs().saturating_add(1).to_string()));
-        // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
-        // Valid credentials are rejected too.
-        let denied = Some(Denial::new(DenialKind::Limited, "failed_before"));
-        Some(LimitResult { headers, denied, ..result })
     }
 
-    /// The verdict after all limits of its route were charged, or none.
-    pub(super) async fn after_auth<'v>(&self, verdict: Verdict<'v>) -> LimitedVerdict<'v> {
+    /// Applies the limits that follow from the verdict.
+    pub(super) async fn after_auth(&self, verdict: &'a Verdict<'_>, result: &mut LimitResult<'a>) {
         let allowed = match &verdict.outcome {
-            Ok(allowed) if !allowed.limits().is_empty() => allowed,
-            Ok(_) => return LimitedVerdict::unlimited(verdict, Headers::new()),
+            Ok(allowed) if allowed.limits().is_empty() => return,
+            Ok(allowed) => allowed,
             Err(denied) => {
+                *result = LimitResult::default();
                 let failed = &self.active.authorization.failed;
                 let is_failed =
                     denied.kind == DenialKind::Unauthenticated && denied.reason != NO_CREDENTIALS;
                 if is_failed && !failed.is_empty() {
-                    self.charge(failed, &Identity::default(), "", None).await;
+                    self.charge_anonymous(failed, false, &mut LimitResult::default()).await;
                 }
-                return LimitedVerdict::unlimited(verdict, Headers::new());
+                return;
             }
         };
         let route = verdict.route.map_or("", |route| &**route);
-        let identity = Arc::clone(allowed.identity());
-        let result = match self.previous {
-            None => self.charge(allowed.limits(), &identity, route, None).await,
-            Some(previous) => {
-                // Boxed, because few requests take this path.
-                Box::pin(self.charge_previous(previous, allowed.limits(), &identity, route)).await
-            }
-        };
-        let LimitResult { headers, denied, tightest, .. } = result;
-        match denied {
-            Some(denied) if denied.kind == DenialKind::Unavailable && allowed.fails_open() => {
-                LimitedVerdict::unlimited(verdict, vec![(names::DEGRADED, "1".to_owned())])
-            }
-            Some(denied) => {
-                let verdict = Verdict { outcome: Err(denied), ..verdict };
-                LimitedVerdict { verdict, headers, tightest }
-            }
-            None => LimitedVerdict { verdict, headers, tightest },
+        let (limits, identity) = (allowed.limits(), &**allowed.identity());
+        let limits = LimitUse { limits, identity, route, is_peek: false };
+        match self.previous {
+            None => self.charge(limits, limits.limits.iter(), result).await,
+            // Boxed, because few requests take this path.
+            Some(previous) => Box::pin(self.charge_previous(previous, limits, result)).await,
+        }
+        if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
+            *result = LimitResult { is_degraded: true, ..LimitResult::default() };
         }
     }
 
@@ -179,77 +193,81 @@ impl RequestLimits<'_> {
     /// denial do not matter.
     async fn charge_previous(
         &self,
-        previous: &ActiveConfig,
-        limits: &[RouteLimit],
-        identity: &Identity,
-        route: &str,
-    ) -> LimitResult {
-        let (mut current, mut removed) = (Vec::new(), Vec::new());
-        for limit in limits {
-            match self.active.authorization.limit(&limit.name, route) {
-                Some(newest) => current.push(newest.clone()),
-                None => removed.push(limit.clone()),
+        previous: &'a ActiveConfig,
+        all: LimitUse<'a, '_>,
+        result: &mut LimitResult<'a>,
+    ) {
+        let newest = |limit: &RouteLimit| self.active.authorization.limit(&limit.name, all.route);
+        let current: Vec<_> = all.limits.iter().filter_map(newest).collect();
+        let removed: Vec<_> = all.limits.iter().filter(|limit| newest(limit).is_none()).collect();
+        for (active, limits) in [(previous, removed), (self.active, current)] {
+            if limits.is_empty() || result.denied.is_some() {
+                continue;
             }
+            let owned: Vec<_> = limits.iter().copied().cloned().collect();
+            let this = Self { active, ..*self };
+            this.charge(LimitUse { limits: &owned, ..all }, limits.into_iter(), result).await;
+            // Its limit's id would mean another limit in the active configuration.
+            result.tightest.take_if(|_| std::ptr::eq(active, previous));
         }
-        if !removed.is_empty() {
-            let Self { decider, request, deadline, .. } = *self;
-            let limits =
-                RequestLimits { decider, active: previous, previous: None, request, deadline };
-            let result = limits.charge(&removed, identity, route, None).await;
-            if current.is_empty() || result.denied.is_some() {
-                // Its limit's id means another limit in the active configuration.
-                return LimitResult { tightest: None, ..result };
-            }
-        }
-        self.charge(&current, identity, route, None).await
     }
 
-    /// Charges limits, or only looks at them if `charge` says zero hits.
+    async fn charge_anonymous(
+        &self,
+        limits: &'a [RouteLimit],
+        is_peek: bool,
+        result: &mut LimitResult<'a>,
+    ) {
+        let identity = &Identity::default();
+        self.charge(LimitUse { limits, identity, route: "", is_peek }, limits.iter(), result).await;
+    }
+
+    /// Decides on one set of limits. `originals` are the same limits, and lend `result` their names.
     async fn charge(
         &self,
-        limits: &[RouteLimit],
-        identity: &Identity,
-        route: &str,
-        charge: Option<Charge>,
-    ) -> LimitResult {
+        LimitUse { limits, identity, route, is_peek }: LimitUse<'_, '_>,
+        originals: impl Iterator<Item = &'a RouteLimit>,
+        result: &mut LimitResult<'a>,
+    ) {
         let matched = MatchedLimits::new(limits, self.request, identity, route);
         let entries = matched.entries();
-        let descriptors = matched.descriptors(&entries, identity, charge);
+        let descriptors =
+            matched.descriptors(&entries, identity, is_peek.then_some(Charge::Hits(0)));
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let options = CallOptions { deadline: self.deadline, ..CallOptions::default() };
-        match self.decider.check(self.active, &request, options).await {
-            Ok(checked) => {
-                let is_over = checked.decision.overall == Code::OverLimit;
-                // Error: A limit of the route or of `authorization.limits` is exhausted.
-                // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
-                let denied = is_over.then(|| Denial::new(DenialKind::Limited, "limit"));
-                let spent = checked.decision.statuses.iter().filter(|one| one.remaining == 0);
-                let exhausted_for = spent.filter_map(|one| Some(one.current?.reset_after)).max();
-                LimitResult {
-                    headers: headers(&checked.decision, checked.now),
-                    denied,
-                    exhausted_for,
-                    tightest: Tightest::find(&checked.plan, &checked.outcomes),
-                }
+        let options =
+            CallOptions { deadline: self.deadline, is_route: true, ..CallOptions::default() };
+        let Self { decider, active, .. } = *self;
+        let mut previewed;
+        let checked = match self.preview {
+            None => decider.check(active, &request, options).await,
+            Some(log) => {
+                previewed = descriptors.clone();
+                Box::pin(log.preview(decider, active, &mut previewed, options)).await
             }
-            Err(error) => {
-                let denied = Some(Denial::new(DenialKind::Unavailable, error.reason()));
-                LimitResult { headers: Headers::new(), denied, exhausted_for: None, tightest: None }
-            }
+        };
+        let mut checked = match checked {
+            Ok(checked) => checked,
+            Err(error) => return result.denied = Some(LimitDenial::Unavailable(error)),
+        };
+        let reason = if is_peek {
+            checked.decision.deny_if_exhausted(active.responses.modes);
+            // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
+            // Valid credentials are rejected too.
+            "failed_before"
+        } else {
+            // Error: A limit of the route or of `authorization.limits` is exhausted.
+            // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
+            "limit"
+        };
+        if let Some(log) = self.preview {
+            log.record(limits, &checked, is_peek);
         }
+        result.now = checked.now.epoch;
+        result.add(originals, &checked.decision, reason);
+        result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
     }
 }
 
-fn headers(decision: &Decision<'_>, now: Now) -> Headers {
-    let mut headers = Headers::with_capacity(HEADERS_MAX);
-    for style in STYLES {
-        // Both have names of their own.
-        for_each_header(decision, style, [""; 3], now, |name, value| {
-            // Both styles emit `Retry-After`.
-            if !headers.iter().any(|(existing, _)| *existing == name) {
-                headers.push((name, value));
-            }
-        });
-    }
-    headers
-}
+#[cfg(test)]
+#[path = "limits_tests.rs"]
+mod tests;

@@ -11,10 +11,12 @@ mod decision_log;
 mod envoy;
 mod forward_auth;
 mod limits;
+mod matched_limits;
 mod observe;
 mod passthrough;
 #[cfg(test)]
 mod path_tests;
+mod preview;
 mod route_version;
 mod shared_state;
 #[cfg(any(test, feature = "testing"))]
@@ -22,11 +24,12 @@ mod shared_state;
 pub mod testing;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
-use tollgate_core::limit::headers::RETRY_AFTER;
 use tollgate_core::time::Monotonic;
 use tollgate_core::trace::TraceContext;
+use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
@@ -39,10 +42,10 @@ pub(crate) use self::envoy::{
     denied as envoy_denial, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
-pub use self::limits::MatchedLimits;
-use self::limits::{Headers, LimitResult, LimitedVerdict, RequestLimits};
+use self::limits::{Headers, LimitResult, RequestLimits};
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
+pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
 use self::route_version::RouteVersion;
 pub use self::route_version::{EDGE_KEY, IDENTITY_KEY, ROUTE_HASH_KEY};
 pub use self::shared_state::SharedAuthState;
@@ -181,19 +184,21 @@ impl AuthzService {
     ) -> (R, Option<Delay>) {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let (now, previous) = (self.decider.clock().wall(), version.previous());
-        let limits = RequestLimits { decider: &self.decider, active, previous, request, deadline };
-        let limited = match (limits.before_auth().await, version.denial()) {
-            (Some(LimitResult { headers, denied: Some(denied), tightest, .. }), _) => {
-                LimitedVerdict { verdict: early_denial(denied), headers, tightest }
-            }
-            (_, Some(denied)) => {
-                let headers = vec![("Retry-After", "1".to_owned())];
-                LimitedVerdict::unlimited(early_denial(denied), headers)
-            }
-            _ => {
+        let (decider, preview) = (&*self.decider, None);
+        let limits = RequestLimits { decider, active, previous, request, deadline, preview };
+        let mut verdict;
+        let (mut headers, tightest, denied) = {
+            let mut limited = LimitResult::default();
+            limits.before_auth(&mut limited).await;
+            let mut stale = None;
+            if let Some(denied) = limited.denied {
+                verdict = early_denial(denied.to_denial());
+            } else if let Some(denied) = version.denial() {
+                (verdict, stale) = (early_denial(denied), Some(Retry::After(Duration::ZERO)));
+            } else {
                 let newest = &active.authorization.authorizer;
                 let routes = previous.map_or(newest, |previous| &previous.authorization.authorizer);
-                let verdict = match self.decider.nodes() {
+                let authorized = match self.decider.nodes() {
                     None => routes.authorize_with(newest, request, now).await,
                     // Boxed, so that a node's future stays small.
                     Some(nodes) => {
@@ -201,10 +206,18 @@ impl AuthzService {
                             .await
                     }
                 };
-                limits.after_auth(self.passthrough.enforce(request, verdict)).await
+                verdict = self.passthrough.enforce(request, authorized);
+                limits.after_auth(&verdict, &mut limited).await;
             }
+            let mut headers = limited.headers();
+            if let Some(retry) = stale {
+                retry.write(|name, value| headers.push((name, value)));
+            }
+            (headers, limited.tightest, limited.denied)
         };
-        let LimitedVerdict { mut verdict, mut headers, tightest } = limited;
+        if let Some(denied) = denied {
+            verdict.outcome = Err(denied.to_denial());
+        }
         let delay =
             self.throttle(&active.authorization, request, deadline, &mut verdict, &mut headers);
         let id = self.log.next_id();
@@ -232,7 +245,7 @@ impl AuthzService {
         self.metrics.count_slowed();
         denied.kind = DenialKind::Limited;
         denied.challenges.clear();
-        headers.push((RETRY_AFTER, wait.as_secs().saturating_add(1).to_string()));
+        Retry::After(wait).write(|name, value| headers.push((name, value)));
         throttle.delay(self.delay_policy, deadline, now)
     }
 

@@ -24,6 +24,6 @@ pub fn decider(clock: Arc<dyn Clock>) -> Arc<Decider> {
 pub fn load(decider: &Decider, sources: &SharedAuthState, file: &str) {
     let config = Config::parse("t.yaml", file, Path::new("")).unwrap();
     let authorization = authorization(&config.authorization, sources);
-    let active = ActiveConfig::new(config.domains().unwrap(), ResponseOptions::default(), &SECRET);
+    let active = ActiveConfig::new(config.domains().unwrap(), config.responses, &SECRET);
     decider.replace(active.with_authorization(Arc::new(authorization)));
 }

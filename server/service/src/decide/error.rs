@@ -2,6 +2,7 @@
 
 use tollgate_core::command::CommandError;
 use tollgate_core::store::StoreFullError;
+use tollgate_registry::access::{AccessError, AuthnError};
 
 use super::replicated_ledger::LedgerError;
 
@@ -41,6 +42,9 @@ pub enum DecideError {
     /// No more idempotency keys can be remembered. Nothing was executed.
     #[error("too many idempotency keys are stored")]
     IdempotencyFull,
+    /// The request has negative hits or an override that its caller may not send.
+    #[error("cannot apply negative hits or a `limit` override to a named limit: {0}")]
+    Access(#[from] AccessError),
     /// The cluster could not decode the call, or its response did not match. Report a bug.
     #[error("internal error")]
     Internal,
@@ -73,6 +77,9 @@ impl DecideError {
             Self::TimedOut => "timed_out",
             Self::Conflict => "idempotency_conflict",
             Self::IdempotencyFull => "idempotency_full",
+            Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => "stale_tokens",
+            Self::Access(AccessError::Unauthenticated(_)) => "unauthenticated",
+            Self::Access(AccessError::Forbidden(_)) => "permission_denied",
             Self::Internal => "internal",
         }
     }

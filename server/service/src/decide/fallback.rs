@@ -15,6 +15,7 @@ use tollgate_core::store::{Bounds, StoreFullError};
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
+use super::permissions::is_named_refund;
 use super::{
     ActiveConfig, ChargeResult, DecideError, Decider, LedgerError, LocalLedger, is_atomic,
 };
@@ -131,6 +132,7 @@ impl Decider {
 fn policy_for(operation: &Operation<'_>, modes: Modes) -> OnUnavailable {
     let Some(limit) = operation.limit else { return OnUnavailable::Error };
     match (limit.on_unavailable, operation.charge) {
+        _ if is_named_refund(operation) => OnUnavailable::Error,
         (OnUnavailable::Error, _) if limit.shadow || modes.shadow => OnUnavailable::Allow,
         // A refund is never over the limit.
         (OnUnavailable::Deny, Charge::Refund(_)) => OnUnavailable::Allow,

@@ -8,7 +8,7 @@ use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_proto::agent::DecideRequest;
 
 use super::node_client::TIMEOUT_DEFAULT;
-use super::{ActiveConfig, ChargeResult, DecideError, Decider, NodeClient};
+use super::{ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, NodeClient};
 
 /// The part of a caller's time that is kept for answering it, so that `on_unavailable` applies and
 /// not its own failure mode.
@@ -28,14 +28,21 @@ impl Decider {
         request: &Request<'_>,
         plan: &Plan<'a>,
         active: &ActiveConfig,
-        deadline: Option<Monotonic>,
+        options: CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let timeout = self.forward_timeout(deadline);
+        let timeout = self.forward_timeout(options.deadline);
+        // The agent's own permissions must not serve its callers.
+        let caller_authorization = request.has_refund_or_override().then(|| {
+            let header = options.credential.and_then(|credential| credential.authorization);
+            header.map_or_else(Vec::new, |header| header.as_bytes().to_vec())
+        });
         let message = DecideRequest {
             domain: request.domain.to_owned(),
             descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: request.hits_addend,
             timeout: saturating_nanos(timeout),
+            is_route: options.is_route,
+            caller_authorization,
         };
         match nodes.decide(message, timeout).await {
             Ok(response) => {

@@ -7,6 +7,7 @@
 
 mod active_config;
 mod any_ledger;
+pub(crate) mod audit_counter;
 mod config_history;
 mod error;
 mod fallback;
@@ -17,6 +18,7 @@ mod node_client;
 mod observe;
 mod open_reservations;
 mod origins;
+mod permissions;
 mod preview;
 mod refund;
 mod replicated_ledger;
@@ -61,6 +63,7 @@ pub(crate) use node_client::transport_error;
 pub(crate) use observe::Observation;
 pub use observe::{CallSource, Tightest};
 pub use open_reservations::OpenReservation;
+pub use permissions::Credential;
 pub use preview::PreviewResult;
 pub use refund::{RefundResult, ResetCounter};
 pub use replicated_ledger::{LedgerError, LedgerReply, ReplicatedStore};
@@ -92,6 +95,10 @@ pub struct CallOptions {
     pub idempotency_key: Option<Idempotency>,
     /// Who requests the decision; `None` where it is a part of another, which is reported instead.
     pub source: Option<CallSource>,
+    /// The limits are those of a route, so `ratelimit.quota_mode` does not apply.
+    pub is_route: bool,
+    /// The caller's credential, for a request with negative hits or overrides.
+    pub credential: Option<Box<Credential>>,
 }
 
 /// The outcomes of the charges and the resulting decision.
@@ -290,8 +297,12 @@ impl Decider {
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.map(|source| self.begin(source));
         let mut plan = Plan::new(&active.limits, request);
+        plan.ignores_quota_mode = options.is_route;
         let charged = match (&self.ledger, &self.nodes) {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
+            (_, None) if request.has_refund_or_override() => {
+                Box::pin(self.charge_guarded(request, &plan, active, options)).await
+            }
             (Ledger::Local(ledger), None) => charge(ledger, &plan, active, self.local_now()),
             _ if let Some(leased) = self.charge_leases(request, &mut plan, active, &options) => {
                 Ok(leased)
@@ -301,7 +312,7 @@ impl Decider {
                 pin_in_place(|| self.charge_replicated(ledger, &plan, active, options)).await
             }
             (_, Some(nodes)) => {
-                Box::pin(self.charge_at_node(nodes, request, &plan, active, options.deadline)).await
+                Box::pin(self.charge_at_node(nodes, request, &plan, active, options)).await
             }
         };
         let charged = match charged {

@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use http::{HeaderValue, Uri};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tollgate_api::role::Permission;
 use tollgate_core::lease::Grant;
 use tollgate_core::limit::Quota;
 use tollgate_edge::Service;
@@ -16,6 +17,7 @@ use tollgate_proto::agent::{
     DecideRequest, DecideResponse, DescriptorRenewal, ReadRecordsRequest, ReadRecordsResponse,
     RenewRequest, RenewResult,
 };
+use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
@@ -90,7 +92,7 @@ impl NodeClient {
         let send = async |channel, request| AgentsClient::new(channel).decide(request).await;
         let response = self.call(message, self.token.as_ref(), timeout, send).await;
         let response = response.map_err(|status| transport_error(&status))?;
-        if response.error.is_empty() { Ok(response) } else { Err(node_error(&response.error)) }
+        if response.error.is_empty() { Ok(response) } else { Err(node_error(&response)) }
     }
 
     /// Renews leases; empty if no node answered.
@@ -143,11 +145,17 @@ pub(crate) fn transport_error(status: &Status) -> DecideError {
     }
 }
 
-/// The error of a node's reason code.
-fn node_error(reason: &str) -> DecideError {
+/// The error in a node's response.
+fn node_error(DecideResponse { error: reason, permission, .. }: &DecideResponse) -> DecideError {
     use DecideError::{LedgerFull, NoLeader, NotLoaded, NotSent, Overloaded, Removed, TimedOut};
     let known = [LedgerFull, NotLoaded, Overloaded, NoLeader, NotSent, Removed, TimedOut];
-    match known.into_iter().find(|error| error.reason() == reason) {
+    let permission = Permission::ALL.into_iter().find(|one| one.name() == permission);
+    let access = permission.into_iter().flat_map(|permission| -> [AccessError; 3] {
+        let (missing, stale) = (AuthnError::MissingFor(permission), AuthnError::Stale);
+        [missing.into(), stale.into(), ForbiddenError::Permission(permission).into()]
+    });
+    let access = access.map(DecideError::Access);
+    match known.into_iter().chain(access).find(|error| error.reason() == reason) {
         // The cluster goes on without that node.
         Some(Removed) => DecideError::NoNode,
         error => error.unwrap_or(DecideError::Internal),

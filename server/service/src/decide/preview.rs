@@ -41,7 +41,8 @@ impl Decider {
         request: &Request<'a>,
         options: CallOptions,
     ) -> Result<PreviewResult<'a>, DecideError> {
-        let plan = Plan::new(&active.limits, request);
+        let mut plan = Plan::new(&active.limits, request);
+        plan.ignores_quota_mode = options.is_route;
         let (current, outcomes) = match &self.ledger {
             Ledger::Local(ledger) => preview_local(ledger, &plan, active, self.local_now()),
             Ledger::Replicated(_) if plan.operations.is_empty() => (Vec::new(), Vec::new()),

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
 use tollgate_proto::Encoder;
@@ -16,8 +18,9 @@ use tollgate_telemetry::trace::Tracer;
 use tonic::Status;
 
 use crate::call_info::CallInfo;
-use crate::decide::{CallOptions, CallSource, Decider};
+use crate::decide::{CallOptions, CallSource, Credential, Decider};
 use crate::error::CallError;
+use crate::native::{NativeApi, Shared};
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
@@ -26,12 +29,22 @@ pub struct RateLimit {
     bounds: Bounds,
     api: Api,
     decisions: DecisionMetrics,
+    /// That of a caller without a token. If absent, no caller has a permission.
+    anonymous: Option<Credential>,
 }
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
     pub fn new(decider: Arc<Decider>, bounds: Bounds, api: Api) -> Self {
-        Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()) }
+        Self { decider, bounds, api, decisions: DecisionMetrics::new(api.name()), anonymous: None }
+    }
+
+    /// An adapter on the listener of `native`, whose callers have the same permissions.
+    pub fn beside(native: &NativeApi, api: Api) -> Self {
+        let (Shared { decider, access, bounds }, listener) =
+            (native.shared.clone(), native.listener);
+        let anonymous = Some(Credential { access, listener, authorization: None });
+        Self { anonymous, ..Self::new(decider, bounds, api) }
     }
 
     /// Reads callers' trace contexts.
@@ -49,7 +62,17 @@ impl RateLimit {
         message: &RateLimitRequest,
         call: CallInfo,
     ) -> Result<RateLimitResponse, CallError> {
-        let answer = self.decide(message, call).await;
+        self.answer_caller(message, call, &HeaderMap::new()).await
+    }
+
+    /// The same for a caller whose `headers` may have a token.
+    pub(crate) async fn answer_caller(
+        &self,
+        message: &RateLimitRequest,
+        call: CallInfo,
+        headers: &HeaderMap,
+    ) -> Result<RateLimitResponse, CallError> {
+        let answer = self.decide(message, call, headers).await;
         match &answer {
             Ok(response) => self.decisions.count(response),
             Err(error) => self.count_error(error),
@@ -58,7 +81,7 @@ impl RateLimit {
     }
 
     /// Answers an encoded message and appends the encoded response to `buffer`. `None`, at once and
-    /// with nothing counted, if the message needs [`Self::answer`] or a time slice.
+    /// with nothing counted, if the message needs [`Self::answer`], a credential or a time slice.
     pub async fn answer_encoded(
         &self,
         message: &[u8],
@@ -76,6 +99,9 @@ impl RateLimit {
             return None;
         }
         let request = view.request(&descriptors);
+        if request.has_refund_or_override() && self.decider.needs_credential(&active, &request) {
+            return None;
+        }
         let checked = match self.decider.check(&active, &request, self.options(call)).await {
             Ok(checked) => checked,
             Err(error) => {
@@ -96,7 +122,7 @@ impl RateLimit {
 
     fn options(&self, call: CallInfo) -> CallOptions {
         let source = Some(CallSource { api: self.api, parent: call.parent });
-        CallOptions { deadline: call.deadline, idempotency_key: None, source }
+        CallOptions { deadline: call.deadline, source, ..CallOptions::default() }
     }
 
     /// Whether an answer may have to wait for other nodes.
@@ -114,6 +140,7 @@ impl RateLimit {
         &self,
         message: &RateLimitRequest,
         call: CallInfo,
+        headers: &HeaderMap,
     ) -> Result<RateLimitResponse, CallError> {
         let entries = ratelimit::entries(message, &self.bounds)?;
         let descriptors = ratelimit::descriptors(message, &entries)?;
@@ -123,7 +150,13 @@ impl RateLimit {
             hits_addend: message.hits_addend,
         };
         let active = self.decider.active();
-        let checked = self.decider.check(&active, &request, self.options(call)).await?;
+        let anonymous = self.anonymous.as_ref().filter(|_| request.has_refund_or_override());
+        let credential = anonymous.map(|anonymous| {
+            let authorization = headers.get(AUTHORIZATION).cloned();
+            Box::new(Credential { authorization, ..anonymous.clone() })
+        });
+        let options = CallOptions { credential, ..self.options(call) };
+        let checked = self.decider.check(&active, &request, options).await?;
         let mut response = ratelimit::response(&checked.decision);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);
@@ -145,8 +178,8 @@ impl RateLimitService for RateLimit {
     ) -> Result<tonic::Response<RateLimitResponse>, Status> {
         time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
         let call = CallInfo::from_grpc(&request, self.tracer());
-        let answer =
-            async { Ok(tonic::Response::new(self.answer(request.get_ref(), call).await?)) };
+        let answer = self.answer_caller(request.get_ref(), call, request.metadata().as_ref());
+        let answer = async { Ok(tonic::Response::new(answer.await?)) };
         catch_panic_async(answer, || Err(Status::internal("internal error"))).await
     }
 }

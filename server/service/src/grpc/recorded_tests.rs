@@ -53,7 +53,7 @@ fn recorded_form(response: &RateLimitResponse) -> Json {
         .response_headers_to_add
         .iter()
         .map(|header| (header.key.to_lowercase(), header.value.clone()))
-        .filter(|(key, _)| key != "ratelimit-reset" && key != "retry-after")
+        .filter(|(key, _)| !["ratelimit-reset", "retry-after", "x-should-retry"].contains(&&**key))
         .collect();
     serde_json::json!({
         "overall": response.overall_code,

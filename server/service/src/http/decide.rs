@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use http::header::WWW_AUTHENTICATE;
 use http::request::Parts;
-use http::{Method, StatusCode};
+use http::{HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
 use tollgate_api::openapi;
 use tollgate_auth::{Denial, DenialKind, network_contains};
@@ -46,16 +47,12 @@ impl Handler for DecideHttp {
     async fn handle(&self, head: Parts, body: Body) -> FullResponse {
         match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
-            ("/json", _) => self.decide(self.call_info(&head), body).await,
+            ("/json", _) => with_peer(&head, self.decide(&head, body)).await,
             ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
             (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
             ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
             (path, _) if path.starts_with("/v1/") => {
-                let response = self.native.handle(&head, body);
-                match head.extensions.get() {
-                    Some(peer) => call_peer::scope(*peer, response).await,
-                    None => response.await,
-                }
+                with_peer(&head, self.native.handle(&head, body)).await
             }
             // Any method: Envoy asks with that of the request.
             (path, _) if let Some(form) = ProxyKind::from_path(path) => {
@@ -74,14 +71,15 @@ impl DecideHttp {
         CallInfo { deadline: None, parent: self.rate_limit.tracer().parent(&head.headers) }
     }
 
-    async fn decide(&self, call: CallInfo, body: Body) -> FullResponse {
+    async fn decide(&self, head: &Parts, body: Body) -> FullResponse {
         let mut timer = self.stopwatch.start(None);
-        let response = self.decide_json(call, body).await;
+        let response = self.decide_json(head, body).await;
         timer.finish();
         response
     }
 
-    async fn decide_json(&self, call: CallInfo, body: Body) -> FullResponse {
+    async fn decide_json(&self, head: &Parts, body: Body) -> FullResponse {
+        let call = self.call_info(head);
         let body = match body.read().await {
             Ok(body) => body,
             Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
@@ -92,7 +90,7 @@ impl DecideHttp {
         let result = async {
             let unreadable = |what| self.count_error(CallError::Malformed(what));
             let message = json::parse_request(&body).map_err(unreadable)?;
-            let response = self.rate_limit.answer(&message, call).await?;
+            let response = self.rate_limit.answer_caller(&message, call, &head.headers).await?;
             let status = match response.overall_code() {
                 Code::Ok => StatusCode::OK,
                 Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
@@ -158,8 +156,20 @@ impl DecideHttp {
     }
 }
 
+/// Lets the logs of a call name its peer.
+async fn with_peer(head: &Parts, response: impl Future<Output = FullResponse>) -> FullResponse {
+    match head.extensions.get() {
+        Some(peer) => call_peer::scope(*peer, response).await,
+        None => response.await,
+    }
+}
+
 fn refuse(error: &CallError) -> FullResponse {
-    respond::error(error.http_status(), error.reason(), &error.to_string())
+    let mut response = respond::error(error.http_status(), error.reason(), &error.to_string());
+    if response.status() == StatusCode::UNAUTHORIZED {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    response
 }
 
 impl HttpServer<DecideHttp> {

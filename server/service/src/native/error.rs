@@ -260,6 +260,7 @@ impl From<DecideError> for NativeError {
             DecideError::Conflict => Self::IdempotencyConflict,
             DecideError::IdempotencyFull => Self::IdempotencyFull,
             DecideError::NotSent => Self::DeadlineExceeded,
+            DecideError::Access(error) => error.into(),
             DecideError::Internal => Self::Internal,
             error => Self::Unavailable { error, executed: error.may_be_executed() },
         }

@@ -61,7 +61,7 @@ impl CallContext<'_> {
     fn options(&self) -> CallOptions {
         let deadline = self.deadline.map(|Deadline(end)| end);
         let source = Some(CallSource { api: Api::Native, parent: self.parent });
-        CallOptions { deadline, idempotency_key: None, source }
+        CallOptions { deadline, source, ..CallOptions::default() }
     }
 }
 
@@ -79,10 +79,10 @@ pub struct Shared {
 /// Answers the messages of the native API.
 #[derive(Clone)]
 pub struct NativeApi {
-    shared: Shared,
+    pub(crate) shared: Shared,
     idempotency: Arc<ShardedCache>,
     decisions: DecisionMetrics,
-    listener: ListenerPermissions,
+    pub(crate) listener: ListenerPermissions,
 }
 
 impl NativeApi {

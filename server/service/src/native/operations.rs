@@ -1,21 +1,20 @@
 //! Reservations, refunds and resets.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use tollgate_api::role::Permission;
 use tollgate_core::descriptor::Request;
-use tollgate_core::key::{Key, ReservationId};
-use tollgate_core::plan::{Label, Operation, Plan};
+use tollgate_core::key::ReservationId;
+use tollgate_core::plan::Plan;
 use tollgate_proto::v1::{
     self, CancelRequest, CancelResponse, CheckResponse, CommitRequest, CommitResponse,
     FieldErrorKind, RefundRequest, ReserveRequest, ReserveResponse, ResetRequest, ResetResponse,
 };
 use tollgate_registry::access::Caller;
-use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_registry::audit::{self, Action};
 
 use super::{CallContext, NativeApi, NativeError};
-use crate::decide::{ActiveConfig, CallOptions};
+use crate::decide::{ActiveConfig, CallOptions, CheckResult, audit_counter};
 
 impl NativeApi {
     /// `ReserveRequest`.
@@ -177,11 +176,8 @@ impl NativeApi {
             let refunded = self.shared.decider.refund(active, request, options);
             let refunded = audit::track(refunded, |error| error.may_be_executed(), unknown).await?;
             if !refunded.is_replay {
-                let operations = &refunded.checked.plan.operations;
-                for (operation, outcome) in operations.iter().zip(&refunded.checked.outcomes) {
-                    let hits: [&dyn Display; 2] = [&outcome.before, &outcome.after];
-                    audit_counter(audit::write, caller, Action::Refund, operation, hits);
-                }
+                let CheckResult { plan, outcomes, .. } = &refunded.checked;
+                audit_counter::refunded(caller, plan.operations.iter().zip(outcomes));
             }
             Ok(v1::response(&refunded.checked.decision, subject))
         })
@@ -215,14 +211,7 @@ impl NativeApi {
         });
         let counters = counters.await?;
         for one in &counters {
-            audit::write(&AuditEvent {
-                who: &caller.actor,
-                action: Action::CounterReset,
-                target: &key_text(one.key),
-                label: &Label::printable(&one.text),
-                before: &one.hits,
-                after: &0,
-            });
+            audit_counter::reset(&caller, one);
         }
         // At most one a descriptor's limit, far within u32.
         Ok(ResetResponse { counters: u32::try_from(counters.len()).unwrap_or(u32::MAX) })
@@ -231,33 +220,10 @@ impl NativeApi {
 
 /// Writes an audit event for every counter that a request may have changed.
 fn audit_unknown(caller: &Caller, action: Action, active: &ActiveConfig, request: &Request<'_>) {
-    for operation in &Plan::new(&active.limits, request).operations {
-        audit_counter(audit::write_unknown, caller, action, operation, [&audit::UNKNOWN; 2]);
-    }
-}
-
-fn audit_counter(
-    write: fn(&AuditEvent<'_>),
-    caller: &Caller,
-    action: Action,
-    operation: &Operation<'_>,
-    [before, after]: [&dyn Display; 2],
-) {
-    write(&AuditEvent {
-        who: &caller.actor,
-        action,
-        target: &key_text(operation.key),
-        label: &Label::printable(&operation.label.to_text()),
-        before,
-        after,
-    });
+    audit_counter::unknown(caller, action, Plan::new(&active.limits, request).operations.iter());
 }
 
 fn parse_id(text: &str) -> Result<ReservationId, NativeError> {
     // The digits are validated first.
     v1::reservation(text)?.parse().map_err(|_| NativeError::UnknownReservation)
-}
-
-fn key_text(key: Key) -> String {
-    format!("{:016x}{:016x}", key.high(), key.low())
 }

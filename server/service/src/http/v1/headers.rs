@@ -1,58 +1,41 @@
-//! Headers of a decision: `RateLimit-Policy` and `RateLimit`
-//! (draft-ietf-httpapi-ratelimit-headers-11), and `Retry-After` where it is denied and a
-//! wait helps.
+//! The rate-limit headers of a decision over HTTP.
 
-use http::HeaderName;
-use http::header::RETRY_AFTER;
-use tollgate_proto::v1::{CheckResponse, CountedLimit, LimitStatus, Verdict};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use tollgate_core::limit::HeaderStyle;
+use tollgate_core::time::Wall;
+use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
+use tollgate_proto::v1::{CheckResponse, LimitStatus, Verdict, duration};
 
-const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
-
-/// Maximum statuses in the headers: clients limit header size too.
-const STATUSES_MAX: usize = 16;
-
-/// The headers of an answer.
-pub(super) fn for_decision(response: &CheckResponse) -> Vec<(HeaderName, String)> {
-    let mut headers = Vec::new();
-    let counted = || {
-        let all = response.statuses.iter().enumerate();
-        all.filter_map(|(at, status)| Some((at, status, status.limit.as_ref()?))).take(STATUSES_MAX)
+/// Adds `RateLimit-Policy` and `RateLimit`, and for a denial the headers of its [`Retry`].
+pub(super) fn add(headers: &mut HeaderMap, response: &CheckResponse) {
+    let mut add = |name: &str, value: String| {
+        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+            headers.insert(name, value);
+        }
     };
-    let policies: Vec<_> = counted().map(|(at, _, limit)| policy(at, limit)).collect();
-    if !policies.is_empty() {
-        let remaining: Vec<_> =
-            counted().map(|(at, status, limit)| remaining(at, status, limit)).collect();
-        headers.push((POLICY, policies.join(", ")));
-        headers.push((RATELIMIT, remaining.join(", ")));
+    let statuses = response.statuses.iter().enumerate();
+    let limits: Vec<_> = statuses.filter_map(|(index, status)| state(index, status)).collect();
+    limit_headers::write(&limits, HeaderStyle::Draft11, DEFAULT_NAMES, Wall::default(), &mut add);
+    if response.verdict() == Verdict::Denied {
+        let wait = response.retry_after.as_ref().and_then(|wait| duration(wait).ok());
+        Retry::new(response.exceeds_limit, wait).write(add);
     }
-    if response.verdict() == Verdict::Denied && !response.exceeds_limit {
-        // At least a second: a client that waits that long finds the window over.
-        let wait = response.retry_after.as_ref().map_or(1, seconds_up).max(1);
-        headers.push((RETRY_AFTER, wait.to_string()));
-    }
-    headers
 }
 
-fn policy(at: usize, limit: &CountedLimit) -> String {
-    let window = limit.window.as_ref().map_or(0, |window| window.seconds).max(1);
-    format!("\"{}\";q={};w={window}", name(at, limit), limit.limit)
-}
-
-fn remaining(at: usize, status: &LimitStatus, limit: &CountedLimit) -> String {
-    let reset = status.reset_after.as_ref().map_or(0, seconds_up);
-    format!("\"{}\";r={};t={reset}", name(at, limit), status.remaining)
-}
-
-/// What a structured-field string may hold as it is: printable ASCII without quote and backslash.
-fn name(at: usize, limit: &CountedLimit) -> String {
-    if limit.name.is_empty() {
-        return format!("limit-{at}");
-    }
-    let fits = |c: char| (' '..='~').contains(&c) && c != '"' && c != '\\';
-    limit.name.chars().map(|c| if fits(c) { c } else { '_' }).collect()
-}
-
-fn seconds_up(duration: &prost_types::Duration) -> i64 {
-    duration.seconds + i64::from(duration.nanos > 0)
+fn state(index: usize, status: &LimitStatus) -> Option<LimitState<'_>> {
+    let limit = status.limit.as_ref()?;
+    let read = |time: Option<_>| time.and_then(|time| duration(&time).ok()).unwrap_or_default();
+    Some(LimitState {
+        name: &limit.name,
+        index,
+        limit: limit.limit,
+        burst: limit.burst,
+        window: read(limit.window),
+        remaining: status.remaining,
+        reset_after: read(status.reset_after),
+        is_over: status.verdict() == Verdict::Denied,
+        // The response does not say.
+        is_shadow: false,
+        quota_mode: status.quota_mode,
+    })
 }

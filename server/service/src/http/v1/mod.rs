@@ -15,6 +15,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tollgate_core::time::NANOS_PER_SECOND;
+use tollgate_proto::limit_headers::Retry;
 use tollgate_proto::v1;
 use tollgate_registry::access::AccessControl;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -222,11 +223,7 @@ fn status(reply: &v1::CheckResponse) -> StatusCode {
 }
 
 fn with_headers(mut reply: FullResponse, decision: &v1::CheckResponse) -> FullResponse {
-    for (name, value) in headers::for_decision(decision) {
-        if let Ok(value) = HeaderValue::try_from(value) {
-            reply.headers_mut().insert(name, value);
-        }
-    }
+    headers::add(reply.headers_mut(), decision);
     reply
 }
 
@@ -256,7 +253,7 @@ fn refuse(failure: &NativeError) -> FullResponse {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
     if let Some(wait) = failure.retry_after() {
-        headers.insert(RETRY_AFTER, HeaderValue::from(wait.as_secs().max(1)));
+        headers.extend(Retry::After(wait).seconds().map(|wait| (RETRY_AFTER, wait.into())));
     }
     reply
 }

@@ -1,0 +1,77 @@
+//! What a client that obeys the headers is told.
+
+use super::*;
+
+fn limit(name: &str, remaining: u32, reset_millis: u64) -> LimitState<'_> {
+    let (window, reset_after) = (Duration::from_secs(60), Duration::from_millis(reset_millis));
+    LimitState { name, limit: 5, burst: 5, window, remaining, reset_after, ..Default::default() }
+}
+
+/// The values of the headers, at 1000.9 s after the epoch.
+fn values(limits: &[LimitState<'_>], style: HeaderStyle) -> Vec<String> {
+    let (mut all, now) = (Vec::new(), Wall::from_nanos(1_000_900_000_000));
+    write(limits, style, DEFAULT_NAMES, now, |_, value| all.push(value));
+    all
+}
+
+#[test]
+fn last_reset_wins_among_equal_limits() {
+    let (short, long) = (limit("short", 0, 10_000), limit("long", 0, 3_600_000));
+    let over = |one| LimitState { is_over: true, ..one };
+    for limits in [[short, long], [long, short], [over(long), over(short)], [over(short), long]] {
+        assert_eq!(values(&limits, HeaderStyle::XRateLimit), ["5", "0", "3600"]);
+        assert_eq!(values(&limits, HeaderStyle::RateLimit), ["5", "0", "3600"]);
+    }
+    assert_eq!(values(&[short, limit("long", 1, 9_000_000)], HeaderStyle::XRateLimit)[2], "10");
+}
+
+#[test]
+fn limit_that_cannot_deny_comes_last() {
+    let (enforced, spent) = (limit("a", 3, 1_000), limit("b", 0, 9_000));
+    let shadow = LimitState { is_shadow: true, ..spent };
+    assert_eq!(values(&[shadow, enforced], HeaderStyle::XRateLimit), ["5", "3", "1"]);
+    assert_eq!(values(&[shadow], HeaderStyle::XRateLimit), ["5", "0", "9"]);
+    let quota = LimitState { quota_mode: true, is_over: true, ..spent };
+    let other = LimitState { quota_mode: true, ..enforced };
+    assert_eq!(values(&[quota, other], HeaderStyle::XRateLimit), ["5", "3", "1"]);
+    assert_eq!(values(&[quota, enforced], HeaderStyle::XRateLimit), ["5", "0", "9"]);
+}
+
+#[test]
+fn times_are_rounded_against_the_client() {
+    let one = LimitState { window: Duration::from_millis(1_500), ..limit("a", 0, 200) };
+    assert_eq!(values(&[one], HeaderStyle::XRateLimitEpoch)[2], "1002");
+    assert_eq!(values(&[one], HeaderStyle::Draft11), ["\"a\";q=5;w=2", "\"a\";r=0;t=1"]);
+}
+
+#[test]
+fn limit_of_zero_names_no_wait() {
+    let none = LimitState { limit: 0, is_over: true, ..limit("a", 0, 9_000) };
+    let limits = [none, limit("b", 0, 20_000)];
+    assert_eq!(values(&limits, HeaderStyle::XRateLimitEpoch), ["0", "0"]);
+    assert_eq!(values(&limits, HeaderStyle::Draft11)[1], "\"a\";r=0, \"b\";r=0;t=20");
+}
+
+#[test]
+fn long_list_keeps_the_tightest_limit() {
+    let mut limits: Vec<_> =
+        (0..40).map(|index| LimitState { index, ..limit("", 4, 1_000) }).collect();
+    limits[30].remaining = 0;
+    let list = values(&limits, HeaderStyle::Draft11).pop().unwrap();
+    assert_eq!(list.split(", ").count(), ITEMS_MAX + 1);
+    assert!(list.ends_with("\"limit-30\";r=0;t=1"), "{list}");
+}
+
+#[test]
+fn long_wait_stops_automatic_retries() {
+    let lines = |retry: Retry| {
+        let mut all = Vec::new();
+        retry.write(|name, value| all.push(format!("{name}: {value}")));
+        all
+    };
+    let after = |millis| lines(Retry::After(Duration::from_millis(millis)));
+    assert_eq!(after(0), ["Retry-After: 1"]);
+    assert_eq!(after(60_000), ["Retry-After: 60"]);
+    assert_eq!(after(60_001), ["Retry-After: 61", "x-should-retry: false"]);
+    assert_eq!(lines(Retry::Never), ["x-should-retry: false"]);
+}

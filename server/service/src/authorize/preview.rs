@@ -1,0 +1,115 @@
+//! Previews what limits would do to a request, for `explain`.
+//!
+//! It runs the steps of a decision, and only replaces each charge by a preview.
+
+use parking_lot::Mutex;
+use tollgate_auth::{AuthRequest, Denial, DenialKind, RouteLimit, Verdict};
+use tollgate_core::decision::Code;
+use tollgate_core::descriptor::{Charge, Descriptor, Request};
+use tollgate_core::limit::NAMED_DOMAIN;
+
+use super::limits::{LimitDenial, LimitResult, RequestLimits};
+use crate::decide::{ActiveConfig, CallOptions, CheckResult, DecideError, Decider, PreviewResult};
+
+/// What limits would do to a request.
+#[derive(Debug)]
+pub struct LimitPreview {
+    /// The denial that would replace the verdict, if any.
+    pub denied: Option<Denial>,
+    /// The counters that the request would meet, in order.
+    pub counters: Vec<PreviewedCounter>,
+}
+
+/// A counter that a request would meet.
+#[derive(Clone, Debug)]
+pub struct PreviewedCounter {
+    /// The limit's name.
+    pub limit: String,
+    /// The hits per window that apply to the request.
+    pub number: u32,
+    /// Hits counted so far.
+    pub hits: u64,
+    /// Hits that would be left.
+    pub remaining: u32,
+    /// Time until it resets.
+    pub reset_after: std::time::Duration,
+    /// Whether it would be exceeded.
+    pub is_over: bool,
+    /// Whether it would deny nothing.
+    pub is_shadow: bool,
+}
+
+/// Previews the limits of a request that gets this verdict. Nothing is spent.
+///
+/// # Errors
+/// [`DecideError`] if a counter cannot be read.
+pub async fn preview_limits(
+    decider: &Decider,
+    active: &ActiveConfig,
+    request: &AuthRequest<'_>,
+    verdict: &Verdict<'_>,
+) -> Result<LimitPreview, DecideError> {
+    let log = PreviewLog::default();
+    let (previous, deadline, preview) = (None, None, Some(&log));
+    let limits = RequestLimits { decider, active, previous, request, deadline, preview };
+    let mut result = LimitResult::default();
+    limits.before_auth(&mut result).await;
+    if result.denied.is_none() {
+        limits.after_auth(verdict, &mut result).await;
+    }
+    let denied = match (result.denied, &verdict.outcome, &active.authorization.wrong_keys) {
+        (Some(LimitDenial::Unavailable(error)), ..) => return Err(error),
+        (None, Err(denied), Some((throttle, max))) if denied.is_wrong_key => throttle
+            .is_throttled(request.source, *max, decider.clock().monotonic())
+            .then(|| Denial::new(DenialKind::Limited, denied.reason)),
+        (denied, ..) => denied.map(LimitDenial::to_denial),
+    };
+    Ok(LimitPreview { denied, counters: std::mem::take(&mut log.counters.lock()) })
+}
+
+/// The counters that a preview has met.
+#[derive(Default)]
+pub(super) struct PreviewLog {
+    counters: Mutex<Vec<PreviewedCounter>>,
+}
+
+impl PreviewLog {
+    /// Stands in for [`Decider::check`]. The outcomes are the counters as they are now.
+    pub(super) async fn preview<'a>(
+        &self,
+        decider: &Decider,
+        active: &'a ActiveConfig,
+        descriptors: &'a mut [Descriptor<'a>],
+        options: CallOptions,
+    ) -> Result<CheckResult<'a>, DecideError> {
+        // A limit that is in two sets would have lost a hit to the earlier one.
+        for descriptor in &mut *descriptors {
+            let name = descriptor.entries.first().map_or("", |entry| entry.value);
+            if self.counters.lock().iter().any(|one| one.limit == name && !one.is_over) {
+                let is_peek = descriptor.charge.is_some();
+                descriptor.charge = Some(Charge::Hits(if is_peek { 1 } else { 2 }));
+            }
+        }
+        let request = Request { domain: NAMED_DOMAIN, descriptors, hits_addend: 1 };
+        let PreviewResult { plan, current, decision } =
+            decider.preview(active, &request, options).await?;
+        Ok(CheckResult { plan, decision, outcomes: current, now: decider.now() })
+    }
+
+    /// Records the counters of a preview; of a peek, only those that are exhausted.
+    pub(super) fn record(&self, limits: &[RouteLimit], checked: &CheckResult<'_>, is_peek: bool) {
+        let CheckResult { plan, decision, outcomes, .. } = checked;
+        let found = plan.operations.iter().zip(outcomes);
+        let all = limits.iter().zip(found).zip(&decision.statuses);
+        let counters = all.map(|((limit, (operation, found)), status)| PreviewedCounter {
+            limit: limit.name.to_string(),
+            number: operation.quota.limit,
+            hits: found.before,
+            remaining: status.remaining,
+            reset_after: found.reset_after,
+            is_over: status.code == Code::OverLimit || found.remaining == 0,
+            is_shadow: status.shadow || decision.shadowed,
+        });
+        self.counters.lock().extend(counters.filter(|counter| !is_peek || counter.is_over));
+    }
+}
