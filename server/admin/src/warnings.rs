@@ -3,7 +3,7 @@
 //!
 //! They are not errors, because the configuration that defines a name may be loaded later.
 
-use tollgate_auth::Issuer;
+use tollgate_auth::{Issuer, QuotaOverride};
 use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
 use tollgate_core::plan::INLINE_LABEL;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -27,6 +27,19 @@ pub(super) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
     let help = help_unless_known(tier, tiers)?;
     let tier = excerpt(tier);
     Some(format!("no limit has numbers for the tier `{tier}`, so default quotas apply; {help}"))
+}
+
+/// Warns of a key's own rate that keeps the explicit burst of its limit.
+pub(super) fn burst(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
+    let QuotaOverride { limit, hits, .. } = own;
+    let quota = active.authorization.personal.iter().find(|one| *one.name == **limit)?.quota?;
+    let burst = quota.burst();
+    (burst != quota.limit && ![0, quota.limit].contains(hits)).then(|| {
+        format!(
+            "the key changes the rate of `{limit}`, but keeps its burst of {burst}; for another \
+             burst, use a tier with `{{rate: …, burst: …}}`"
+        )
+    })
 }
 
 /// Warns of a domain without rules.

@@ -8,7 +8,7 @@ use crate::fixture::Fixture;
 use crate::grpc_tests::{OPERATOR, call, run};
 
 const FILE: &str = "
-limits: {plan: {by: [client], limit: 10, window: 1h}}
+limits: {plan: {by: [client], limit: 10, window: 1h}, spiky: {by: [client], rate: 9/h, burst: 2}}
 tiers: {gold: {plan: 100/h}}
 providers:
   one: {jwt: {issuer: 'https://idp.example.com/', audiences: [api], keys: {inline: KEYS}}}
@@ -116,4 +116,10 @@ fn rate_for_removed_limit_warns() {
     assert!(listed.keys[0].warnings.concat().contains("`plan` has no effect"), "{listed:?}");
     let text = warnings(&fixture, "/v1/keys", &json!({"client": "a", "tier": "gold"}));
     assert!(text.contains("`gold`") && text.contains("none is configured"), "{text}");
+}
+
+#[test]
+fn rate_that_keeps_a_burst_warns() {
+    let key = json!({"client": "a", "limits": {"spiky": "500/h"}});
+    assert!(warnings(&fixture(), "/v1/keys", &key).contains("keeps its burst of 2"));
 }

@@ -101,8 +101,9 @@ impl Api {
     ) -> Result<KeyIssued, ApiError> {
         let (active, now) = (self.decider.active(), self.wall());
         let authorization = &active.authorization;
-        let warnings = self.request_warnings(&request.tier, request.expires_seconds);
+        let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
         let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
+        warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
         let row = |key: &ApiKey| KeyRow { warnings, ..row(key, now) };
         if dry_run {
             // The real key will get another ID.
@@ -179,6 +180,8 @@ impl Api {
         let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
         let change =
             KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
+        let overrides = change.numbers.iter().flatten();
+        warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
         let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
         if !dry_run {
             let log = |write: fn(&AuditEvent<'_>), before: &ApiKey, after: &ApiKey| {
