@@ -15,7 +15,7 @@ use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format;
 
 use super::error::ApiError;
-use super::{caller, services};
+use super::{caller, services, warnings};
 
 /// Explains the request in `body`, a [`ExplainInput`] in JSON.
 pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedRequest, ApiError> {
@@ -64,12 +64,19 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
     let table = &active.authorization.table;
     let service = services::selected(table, &auth, &verdict, decider.clock().monotonic());
     let legs = services::legs(table, &auth, &verdict, decider.clock().monotonic());
+    let mut omissions = omissions(&verdict, route);
+    if let Some(identity) = &assumed {
+        let tier = identity.tier.as_deref().filter(|_| !active.authorization.tiers.is_empty());
+        omissions.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
+        omissions
+            .extend(identity.overrides.iter().filter_map(|own| warnings::own_rate(&active, own)));
+    }
     let explained = ExplainedRequest {
         edge,
         service,
         legs,
         changes,
-        omissions: omissions(&verdict, route),
+        omissions,
         ..explain_verdict(&auth, &verdict, providers)
     };
     Ok(apply_limits(explained, limits))

@@ -29,6 +29,19 @@ pub(super) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
     Some(format!("no limit has numbers for the tier `{tier}`, so default quotas apply; {help}"))
 }
 
+/// Warns of a key's own rate that no limit accepts.
+pub(super) fn own_rate(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
+    let mut limits = active.authorization.personal.iter();
+    let is_accepted = limits.any(|one| *one.name == *own.limit && one.accepts(own));
+    (!is_accepted).then(|| {
+        format!(
+            "the key's rate for `{}` has no effect: no limit by client or user has that name and \
+             window",
+            excerpt(&own.limit)
+        )
+    })
+}
+
 /// Warns of a key's own rate that keeps the explicit burst of its limit.
 pub(super) fn burst(active: &ActiveConfig, own: &QuotaOverride) -> Option<String> {
     let QuotaOverride { limit, hits, .. } = own;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use tollgate_proto::v1::{Revocation, RevokeTokensRequest};
 use tollgate_service::authorize::{SharedAuthState, testing};
 
+use crate::explain_request;
 use crate::fixture::Fixture;
 use crate::grpc_tests::{OPERATOR, call, run};
 
@@ -122,4 +123,15 @@ fn rate_for_removed_limit_warns() {
 fn rate_that_keeps_a_burst_warns() {
     let key = json!({"client": "a", "limits": {"spiky": "500/h"}});
     assert!(warnings(&fixture(), "/v1/keys", &key).contains("keeps its burst of 2"));
+}
+
+#[test]
+fn explain_names_unknown_tier_and_limit() {
+    let caller = json!({"client": "a", "tier": "Gold", "limits": {"nope": "1/m"}});
+    let input = json!({"url": "http://a/", "caller": caller}).to_string();
+    run(async {
+        let explained = explain_request::explain(&fixture().decider, input.as_bytes()).await;
+        let notes = explained.unwrap().omissions.concat();
+        assert!(notes.contains("`Gold`") && notes.contains("`nope` has no effect"), "{notes}");
+    });
 }

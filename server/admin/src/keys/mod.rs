@@ -234,15 +234,7 @@ impl Api {
         let authorization = &active.authorization;
         // Where no tier has quotas, tiers serve policies or upstreams: one warning at creation does.
         let tier = key.tier.iter().filter(|_| !authorization.tiers.is_empty());
-        let is_ignored = |own: &&QuotaOverride| {
-            !authorization.personal.iter().any(|one| *one.name == *own.limit && one.accepts(own))
-        };
-        let ignored =
-            key.overrides.iter().filter(is_ignored).map(|QuotaOverride { limit, .. }| {
-                format!(
-                    "the key's rate for `{limit}` has no effect: that limit was removed or changed"
-                )
-            });
+        let ignored = key.overrides.iter().filter_map(|own| warnings::own_rate(&active, own));
         let warnings = tier.filter_map(|tier| warnings::tier(&active, tier)).chain(ignored);
         KeyRow { warnings: warnings.collect(), ..row(key, now) }
     }

@@ -116,7 +116,8 @@ pub struct ExplainedRequest {
     pub providers: Vec<ProviderSays>,
     /// The caller's identity, if known.
     pub identity: Option<IdentityView>,
-    /// Why an identity field, a header or a placeholder has no value.
+    /// Why an identity field, a header or a placeholder has no value, or why a value of `caller` has
+    /// no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<String>,
     /// Whether the shadow policy would deny the request. Null without a shadow policy.
