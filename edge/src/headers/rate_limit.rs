@@ -25,7 +25,8 @@ pub(crate) fn add(headers: &mut HeaderMap, mut own: Vec<Header>, edits: &HeaderE
     }
     if !edits.remove.is_empty() || !edits.rename.is_empty() || !edits.set.is_empty() {
         own.retain(|(name, _)| !is_set(edits, name.as_str()));
-        own = own.into_iter().filter_map(|header| edit(header, edits, headers)).collect();
+        own =
+            own.into_iter().filter_map(|(name, value)| edit(name, value, edits, headers)).collect();
     }
     // One more for the request ID.
     let _ = headers.try_reserve(own.len() + 1);
@@ -41,7 +42,7 @@ pub(crate) fn edit_denial(headers: &mut HeaderMap, edits: &HeaderEdits) {
         if names::ALL.iter().any(|own| name == own)
             && let Some(value) = headers.remove(name)
         {
-            let kept = edit((name.clone(), value), edits, headers);
+            let kept = edit(name.clone(), value, edits, headers);
             headers.extend(kept);
         }
     }
@@ -49,7 +50,12 @@ pub(crate) fn edit_denial(headers: &mut HeaderMap, edits: &HeaderEdits) {
 
 /// Removes or renames one header. If the upstream's header has taken the new name, this one keeps
 /// its own, so that a rename can set the upstream's header aside.
-fn edit((name, value): Header, edits: &HeaderEdits, headers: &HeaderMap) -> Option<Header> {
+fn edit(
+    name: HeaderName,
+    value: HeaderValue,
+    edits: &HeaderEdits,
+    headers: &HeaderMap,
+) -> Option<Header> {
     if edits.remove.contains(&name) {
         return None;
     }

@@ -85,8 +85,9 @@ pub(crate) struct RawRoute {
     /// their order and digits.
     #[serde(default)]
     pub(crate) request_body: Option<RawBodyEdits>,
-    /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`. They
-    /// also act on the rate-limit headers. In a denial, they only remove or rename those.
+    /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`.
+    ///
+    /// They also act on the rate-limit headers. In a denial, they only remove or rename those.
     #[serde(default)]
     pub(crate) response_headers: RawHeaderEdits,
     /// Edits to the JSON bodies of 2xx responses. Needs `upstream`. Without this section, bodies

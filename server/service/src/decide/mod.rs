@@ -8,6 +8,7 @@
 mod active_config;
 mod any_ledger;
 pub(crate) mod audit_counter;
+mod call_options;
 mod config_history;
 mod error;
 mod fallback;
@@ -33,14 +34,13 @@ use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use tollgate_config::OriginBounds;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::Idempotency;
 use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::key::KeySecret;
 use tollgate_core::plan::Plan;
 use tollgate_core::reservation::Reservations;
 use tollgate_core::store::Bounds;
-use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
+use tollgate_core::time::{Clock, LogClock, Now};
 use tollgate_runtime::boxed::pin_in_place;
 use tollgate_telemetry::activity::Activity;
 use tollgate_telemetry::metrics;
@@ -54,6 +54,7 @@ use self::origins::OriginLimiter;
 pub use crate::origin::Origin;
 pub use active_config::{ActiveConfig, UnavailableDomains};
 pub use any_ledger::Ledger;
+pub use call_options::CallOptions;
 pub use error::DecideError;
 pub(crate) use leases::LeaseRequest;
 pub use leases::is_silent;
@@ -84,21 +85,6 @@ pub struct CheckResult<'a> {
     pub outcomes: Vec<Outcome>,
     /// The time of the decision.
     pub now: Now,
-}
-
-/// Per-call options.
-#[derive(Clone, Debug, Default)]
-pub struct CallOptions {
-    /// When to stop waiting for a replicated ledger; without it that applies its own timeout.
-    pub deadline: Option<Monotonic>,
-    /// The replicated ledger executes the call only once per key.
-    pub idempotency_key: Option<Idempotency>,
-    /// Who requests the decision; `None` where it is a part of another, which is reported instead.
-    pub source: Option<CallSource>,
-    /// The limits are those of a route, so `ratelimit.quota_mode` does not apply.
-    pub is_route: bool,
-    /// The caller's credential, for a request with negative hits or overrides.
-    pub credential: Option<Box<Credential>>,
 }
 
 /// The outcomes of the charges and the resulting decision.
