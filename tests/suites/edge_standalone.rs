@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::Process;
 use tollgate_tests::skip::skip;
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, STOP_TIMEOUT, Tollgate};
@@ -279,10 +280,47 @@ async fn hot_restart_passes_every_listener() -> anyhow::Result<()> {
         }
         match (second, now) {
             (Some(before), Some(now)) => ensure!(before == now, "{before} and {now}"),
-            (Some(before), None) => ensure!(TcpStream::connect(before).await.is_err(), "{before}"),
+            (Some(before), None) => {
+                ensure!(TcpStream::connect(before).await.is_err(), "{before}");
+                let log = edge.process.log_tail();
+                ensure!(log.contains("hot_restart_addresses_dropped"), "{log}");
+            }
             _ => second = now,
         }
     }
+    Ok(())
+}
+
+/// Two edges of one user have the same admin socket path by default.
+#[tokio::test]
+async fn take_over_spares_an_unrelated_edge() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let node = Tollgate::builder().sections(&sections(upstream.address())).start().await?;
+    let dir = config_dir(node.decide_addr(), upstream.address())?;
+    let mut edge = StandaloneEdge::start(&dir, &[]).await?;
+    wait::until("the hot restart socket", TIMEOUT, async || {
+        match dir.path().join("admin.handover").exists() {
+            true => Probe::Ready(()),
+            false => Probe::NotYet(edge.process.log_tail()),
+        }
+    })
+    .await?;
+    let (file, port) = (dir.path().join("edge.yaml"), HeldPort::any()?);
+    let other = dir.path().join("other.yaml");
+    let listener = format!("edge: {{address: \"{}\"", port.address()?);
+    let config = fs::read_to_string(&file)?.replace("edge: {address: \"127.0.0.1:0\"", &listener);
+    fs::write(&other, config)?;
+    let mut command = binary::command()?;
+    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
+    command.args(["edge", "--take-over", "--config"]).arg(other);
+    let mut second = Process::start("second edge", &mut command)?;
+    ensure!(!second.wait_exit(TIMEOUT).await?.success());
+    let expected = format!("the running edge listens on {}", edge.address);
+    ensure!(second.log_tail().contains(&expected), "{}", second.log_tail());
+    ensure!(http::get(edge.address, "/open", &[]).await?.status == 200);
+    ensure!(edge.process.exited()?.is_none(), "{}", edge.process.log_tail());
+    // Its operators can still reach it.
+    std::os::unix::net::UnixStream::connect(dir.path().join("admin.sock"))?;
     Ok(())
 }
 

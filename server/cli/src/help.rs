@@ -74,7 +74,8 @@ new process reads its configuration and receives the listening sockets of the
 old one. Second, it finishes starting while the old process still serves. Third,
 it accepts connections, and the old process drains and exits with 0.
 
-Nothing changes if the configuration is invalid. If the new process exits before
+Nothing changes if the configuration is invalid, or if it has none of the
+running edge's addresses in `listeners.edge`. If the new process exits before
 the third step, the old one keeps serving but is no longer reachable by
 `tollgate` commands. If no edge is running, the new one starts normally.
 

@@ -7,6 +7,9 @@
 //! new ── READY ─────▶ old     the new one accepts; the old one drains and exits
 //! ```
 //!
+//! The new process first inspects the old one's sockets through a second path, which changes
+//! nothing. If it would take none of their addresses, the old process is an unrelated edge.
+//!
 //! A failure before READY leaves the old process as it was, except for its admin socket. Nodes
 //! cannot restart this way: their counters live in the process, or in the cluster that they leave.
 
@@ -54,6 +57,11 @@ fn path() -> PathBuf {
     socket::default_path().with_extension("handover")
 }
 
+/// The socket on which an edge shows its listening sockets without giving up anything.
+fn inspection_path() -> PathBuf {
+    socket::default_path().with_extension("inspect")
+}
+
 /// Sockets received from the old process, which serves until notified.
 #[derive(Debug)]
 pub(super) struct InheritedSockets {
@@ -75,6 +83,10 @@ impl InheritedSocket {
     }
 }
 
+fn join(addresses: impl Iterator<Item = SocketAddr>) -> String {
+    addresses.map(|address| address.to_string()).collect::<Vec<_>>().join(", ")
+}
+
 fn listens_at(socket: &TcpListener, requested: SocketAddr) -> bool {
     let Ok(own) = socket.local_addr() else { return false };
     let is_there = own.ip() == requested.ip()
@@ -85,7 +97,14 @@ fn listens_at(socket: &TcpListener, requested: SocketAddr) -> bool {
 
 impl InheritedSockets {
     /// Asks the edge that runs here for its sockets; nothing if there is none.
-    pub(super) fn request() -> anyhow::Result<Option<Self>> {
+    ///
+    /// # Errors
+    /// If that edge listens on none of the `requested` addresses, or the exchange fails.
+    pub(super) fn request(requested: &[SocketAddr]) -> anyhow::Result<Option<Self>> {
+        // An edge of an earlier version has no such socket, and is checked only below.
+        if let Ok(stream) = UnixStream::connect(socket::usable_path(inspection_path())?) {
+            Self::receive(stream, requested)?;
+        }
         let path = socket::usable_path(path())?;
         let stream = match UnixStream::connect(&path) {
             Ok(stream) => stream,
@@ -98,13 +117,29 @@ impl InheritedSockets {
                 return Ok(None);
             }
         };
-        stream.set_read_timeout(Some(PEER_TIMEOUT))?;
-        let sockets = receive(&stream).with_context(|| format!("{}", path.display()))?;
+        let sockets = Self::receive(stream, requested)?;
         // Event: This edge received the sockets of the running edge.
         tracing::info!(event = "hot_restart_started");
-        let ([first, admin], others) = sockets;
-        let edge = std::iter::once(first).chain(others).collect();
-        Ok(Some(Self { predecessor: stream, edge, admin: InheritedSocket(Some(admin)) }))
+        Ok(Some(sockets))
+    }
+
+    fn receive(stream: UnixStream, requested: &[SocketAddr]) -> anyhow::Result<Self> {
+        stream.set_read_timeout(Some(PEER_TIMEOUT))?;
+        let ([first, admin], others) =
+            receive(&stream).with_context(|| path().display().to_string())?;
+        let edge: Vec<_> = std::iter::once(first).chain(others).collect();
+        // The admin address does not count: unrelated edges share its default.
+        if !edge.iter().any(|socket| requested.iter().any(|address| listens_at(socket, *address))) {
+            let running = edge.iter().filter_map(|socket| socket.local_addr().ok());
+            anyhow::bail!(
+                "the running edge listens on {}, but this configuration listens on {}; to start \
+                 a second edge, give it its own TOLLGATE_ADMIN_SOCKET; to move an edge, keep one \
+                 of its addresses in `listeners.edge.others`",
+                join(running),
+                join(requested.iter().copied())
+            );
+        }
+        Ok(Self { predecessor: stream, edge, admin: InheritedSocket(Some(admin)) })
     }
 
     /// Takes the socket for each address, in the same order.
@@ -118,6 +153,12 @@ impl InheritedSockets {
                     self.edge.iter().position(|socket| is_turn && listens_at(socket, *requested));
                 *found = at.map(|at| self.edge.remove(at)).or(found.take());
             }
+        }
+        if !self.edge.is_empty() {
+            let addresses = join(self.edge.iter().filter_map(|socket| socket.local_addr().ok()));
+            // Event: The new configuration omits addresses of the running edge, which close when
+            // that edge exits. Action: If clients use them, add them to `listeners.edge.others`.
+            tracing::warn!(event = "hot_restart_addresses_dropped", addresses);
         }
         found
     }
@@ -158,13 +199,19 @@ impl HotRestart {
     }
 
     async fn serve(&self, sockets_sent: &Drain) -> anyhow::Result<()> {
-        // The one that this process took over from may still have it.
+        // The one that this process took over from may still have them.
+        let (inspection, _inspection_file) =
+            bind_when_free(&inspection_path(), PEER_TIMEOUT).await?.into_parts();
+        let inspection = tokio::net::UnixListener::from_std(inspection)?;
         let socket = bind_when_free(&path(), PEER_TIMEOUT).await?;
         let owner = socket.user();
         let (listener, _file) = socket.into_parts();
         let listener = tokio::net::UnixListener::from_std(listener)?;
         loop {
-            let (mut stream, _) = listener.accept().await?;
+            let (mut stream, is_inspection) = tokio::select! {
+                accepted = listener.accept() => (accepted?.0, false),
+                accepted = inspection.accept() => (accepted?.0, true),
+            };
             if socket::admitted_uid(&stream, owner).is_none() {
                 // Event: A process of another user tried to take over the sockets.
                 // Action: Run the new edge as the same user.
@@ -175,6 +222,9 @@ impl HotRestart {
                 // Event: A new edge failed to take over. This edge keeps serving.
                 // Action: Check the new edge's log, then repeat `tollgate edge --take-over`.
                 tracing::warn!(event = "hot_restart_failed", %error);
+                continue;
+            }
+            if is_inspection {
                 continue;
             }
             sockets_sent.start();

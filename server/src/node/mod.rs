@@ -79,7 +79,7 @@ pub(crate) fn run(
     let process = Process { components: role.components(&file, member), warnings };
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
-    let mut inherited = inherit_sockets(role)?;
+    let mut inherited = inherit_sockets(&config, role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
     let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
     let registry = Arc::new(registry(&config, role, Arc::clone(&any_clock)));
@@ -138,9 +138,12 @@ pub(crate) fn run(
 }
 
 /// The sockets of the edge that this process replaces, if it does.
-fn inherit_sockets(role: Role) -> anyhow::Result<Option<InheritedSockets>> {
+fn inherit_sockets(config: &Config, role: Role) -> anyhow::Result<Option<InheritedSockets>> {
     match role {
-        Role::Edge { takes_over: true } => InheritedSockets::request().context("taking over"),
+        Role::Edge { takes_over: true } => {
+            let addresses: Vec<_> = config.listeners.edges().map(|(address, _)| address).collect();
+            InheritedSockets::request(&addresses).context("taking over")
+        }
         _ => Ok(None),
     }
 }
