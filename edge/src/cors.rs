@@ -13,6 +13,7 @@ use http::{HeaderValue, Response, StatusCode};
 use tollgate_core::limit::headers;
 
 use crate::header_value::value;
+use crate::headers::join_vary;
 
 /// Headers always exposed, so that scripts can learn when to retry.
 static ALWAYS_EXPOSED: LazyLock<String> = LazyLock::new(|| {
@@ -79,6 +80,21 @@ impl Origin {
         }
     }
 
+    /// Whether it matches hosts that anyone can register, as `https://*shop.example` does.
+    pub fn is_unrestricted(&self) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Exact(_) => false,
+            // After a colon, the wildcard stands for the port.
+            Self::Wildcard(before, _) if before.ends_with(':') => false,
+            Self::Wildcard(_, suffix) => {
+                let host = suffix.split(':').next().unwrap_or_default().trim_end_matches('.');
+                let domain = host.split_once('.').map_or("", |(_, domain)| domain);
+                domain != "localhost" && !domain.contains('.')
+            }
+        }
+    }
+
     fn matches(&self, origin: &str) -> bool {
         match self {
             Self::Any => true,
@@ -127,6 +143,7 @@ impl Cors {
         }
         // Also for refused origins: a cache must not serve the response to another origin.
         headers.append(VARY, ORIGIN.into());
+        join_vary(headers);
         let Some(origin) = origin.filter(|_| self.allows(origin)) else { return };
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
         if self.credentials {

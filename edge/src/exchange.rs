@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::header::HeaderName;
 use http::request::Parts;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
@@ -34,7 +34,7 @@ use crate::http2_request::{BodyDiscarder, validate_headers};
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, method_not_allowed};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
-use crate::route_table::RouteTable;
+use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
 use crate::upstream::{Upload, Upstreams};
 
@@ -321,10 +321,13 @@ pub(crate) fn finalize_response(
     allowed: Allowed,
 ) -> Response<ResponseBody> {
     let headers = response.headers_mut();
-    if allowed.is_private && !headers.contains_key(http::header::CACHE_CONTROL) {
-        headers.insert(http::header::CACHE_CONTROL, HeaderValue::from_static("private"));
+    let Route { caching, response_headers, .. } = ctx.route;
+    let mut is_personal = caching.inspect(headers, &allowed);
+    if !response_headers.is_empty() {
+        response_headers.apply(headers, ctx);
+        is_personal = is_personal || caching.inspect_edited(headers, &allowed);
     }
-    ctx.route.response_headers.apply(headers, ctx);
-    rate_limit::add(headers, allowed.limit_headers, &ctx.route.response_headers);
+    caching.enforce(headers, is_personal);
+    rate_limit::add(headers, allowed.limit_headers, response_headers);
     response
 }

@@ -152,7 +152,8 @@ impl<D: Decide> Edge<D> {
         prefix.into_iter().for_each(|prefix| forwarded::append_prefix(headers, prefix));
         trace::propagate(headers, ctx.id, &self.ids);
         headers.insert(HOST, upstream_host(ctx, forward));
-        ctx.route.request_headers.apply(headers, ctx);
+        ctx.route.request_headers.apply_to_request(headers, ctx);
+        ctx.route.caching.prepare_request(ctx.method, headers);
         // Last, so that nothing overrides them.
         set_identity_headers(headers, allowed, &allowed.remove);
         ctx.route.request_headers.restore(&allowed.remove, headers, ctx);

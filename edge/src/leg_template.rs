@@ -98,6 +98,11 @@ impl LegTarget {
         self.parts().flat_map(TextTemplate::identity)
     }
 
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        self.parts().any(TextTemplate::is_personal)
+    }
+
     fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
         self.path.iter().chain(self.query.iter().map(|(_, value)| value))
     }

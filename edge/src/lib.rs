@@ -11,6 +11,8 @@
 
 mod access_record;
 mod buffer;
+mod cache_policy;
+mod caching;
 mod client;
 mod compose;
 mod connection;
@@ -31,6 +33,7 @@ mod http2;
 mod http2_request;
 mod https_redirect;
 mod leg_template;
+mod parameter_name;
 mod preflight;
 mod protocol;
 mod proxies;
@@ -52,6 +55,7 @@ mod transform_filter;
 mod upstream;
 
 pub use self::access_record::{AccessRecord, LegRecord, RequestObserver};
+pub use self::cache_policy::CachePolicy;
 pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
 pub use self::connection::{Settings, serve};

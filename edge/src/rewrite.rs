@@ -10,6 +10,7 @@ use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 
 use crate::failure::EdgeError;
+use crate::parameter_name::{escape_semicolons, is_read_as};
 use crate::request_context::RequestContext;
 
 /// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).
@@ -143,10 +144,14 @@ impl Rewrite {
             target.push('=');
             target.extend(utf8_percent_encode(&value, ENCODED));
         }
-        let own = |name: &str| self.query.iter().any(|(own, _)| **own == *name);
+        let own = |name: &str| self.query.iter().any(|(own, _)| is_read_as(name, own));
         for parameter in retained(query.unwrap_or_default(), own) {
             target.push(std::mem::replace(&mut before, '&'));
-            target.push_str(parameter);
+            if self.query.is_empty() {
+                target.push_str(parameter);
+            } else {
+                target.push_str(&escape_semicolons(parameter, own));
+            }
         }
         Some(target)
     }

@@ -14,8 +14,8 @@ use crate::traffic_split::EdgeRollout;
 use crate::transform::StatusMap;
 use crate::upstream::RouteBreaker;
 use crate::{
-    BodyEdits, Cors, DirectResponse, ErrorFormat, HeaderEdits, QueryEdits, Redirect, Rewrite,
-    Service, Transform, TrustedProxies, Versions,
+    BodyEdits, CachePolicy, Cors, DirectResponse, ErrorFormat, HeaderEdits, QueryEdits, Redirect,
+    Rewrite, Service, Transform, TrustedProxies, Versions,
 };
 
 /// All routes and their services.
@@ -84,6 +84,8 @@ pub struct Route {
     pub errors: Option<Box<ErrorFormat>>,
     /// The identity attributes that its templates use.
     pub identity: Box<[Arc<str>]>,
+    /// What shared caches must know about its responses.
+    pub caching: CachePolicy,
 }
 
 impl Route {

@@ -10,6 +10,7 @@ use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderValue, Method, Response, StatusCode};
 
 use crate::buffer::{BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip};
+use crate::caching;
 use crate::decide::{Allowed, Decide};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
@@ -20,8 +21,8 @@ use crate::route_table::Forward;
 use crate::routing::RoutedRequest;
 use crate::template::TemplateVars;
 use crate::transform::{
-    BodyEdits, ErrorFormat, Transform, TransformError, error_vars, is_json, request_readable,
-    strip_body_headers,
+    BodyEdits, ErrorFormat, Transform, TransformError, error_vars, is_json, json_request_type,
+    request_readable, strip_body_headers,
 };
 use crate::upstream::Upload;
 
@@ -91,11 +92,12 @@ impl<D: Decide> Edge<D> {
         if is_empty || !is_json(&message.headers) && edits.passes_non_json {
             return Ok(());
         }
-        if !is_json(&message.headers) {
+        let Some(content_type) = json_request_type(&message.headers) else {
             let message = "the route takes bodies of JSON";
-            // Error: The route transforms the request body, whose `Content-Type` is not JSON.
+            // Error: The route transforms the request body, whose `Content-Type` is not JSON
+            // or is ambiguous.
             return Err(EdgeError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", message));
-        }
+        };
         let encoding = Encoding::from_headers(&message.headers);
         let encoding =
             encoding.map_err(|error| TransformError::Buffer(error).to_request_error())?;
@@ -109,6 +111,10 @@ impl<D: Decide> Edge<D> {
             .and_then(|buffered| edits.apply(buffered, vars));
         let changed = changed.map_err(TransformError::to_request_error)?;
         strip_body_headers(&mut message.headers);
+        // With `others: pass`, a body without a type need not be JSON.
+        if !edits.passes_non_json || message.headers.contains_key(CONTENT_TYPE) {
+            message.headers.insert(CONTENT_TYPE, content_type);
+        }
         message.edited = Some(Upload::from_bytes(changed.into()));
         Ok(())
     }
@@ -193,9 +199,11 @@ impl<D: Decide> Edge<D> {
         let read = read.and_then(|buffered| decompress(buffered, encoding?, BODY_MAX));
         let error = error_vars(status, read.as_ref().map_or(b"", |buffered| &buffered.bytes));
         let vars = TemplateVars { error: Some(&error), ..TemplateVars::new(ctx) };
-        let text = format.body.text(&vars);
         strip_body_headers(&mut head.headers);
-        head.headers.insert(CONTENT_TYPE, format.content_type.clone());
+        let text = format.render(&vars, &mut head.headers);
+        if ctx.route.caching.has_personal_errors {
+            caching::make_private(&mut head.headers);
+        }
         Ok(ResponseBody::local(Response::from_parts(head, text.into())))
     }
 }

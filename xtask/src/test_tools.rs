@@ -1,4 +1,5 @@
-//! Finds the test tools that PyPI does not have: Chromium and its driver, and Prometheus.
+//! Finds the test tools that PyPI does not have: Chromium and its driver, Express, Go and
+//! Prometheus.
 //!
 //! Each comes from its variable, else from `PATH`, else from npm or Debian into the target folder.
 //! Nothing is installed on the machine itself. A test whose tool is missing is skipped by name.
@@ -13,8 +14,8 @@ use anyhow::{Context as _, Result, ensure};
 use crate::process;
 use crate::workspace::Workspace;
 
-/// Drives the browser, and checks accessibility in it.
-const NODE_PACKAGES: [&str; 2] = ["playwright-core@1.66.1", "axe-core@4.14.1"];
+/// They drive the browser, check accessibility in it, and serve as an upstream.
+const NODE_PACKAGES: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "express@5.3.0"];
 
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
@@ -22,9 +23,10 @@ const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 pub(crate) fn variables(workspace: &Workspace) -> Vec<(&'static str, OsString)> {
     let tools = workspace.target.join("tools");
     let debian = |name| on_path(name).or_else(|| warn(name, unpack_prometheus(&tools, name)));
-    let finders: [(_, &dyn Fn() -> Option<PathBuf>); 4] = [
+    let finders: [(_, &dyn Fn() -> Option<PathBuf>); 5] = [
         ("TOLLGATE_CHROMIUM", &|| BROWSERS.into_iter().find_map(on_path)),
-        ("TOLLGATE_NODE_MODULES", &|| warn("Playwright", node_modules(&tools))),
+        ("TOLLGATE_GO", &|| on_path("go")),
+        ("TOLLGATE_NODE_MODULES", &|| warn("Playwright and Express", node_modules(&tools))),
         ("TOLLGATE_PROMETHEUS", &|| debian("prometheus")),
         ("TOLLGATE_PROMTOOL", &|| debian("promtool")),
     ];

@@ -1,9 +1,10 @@
 //! JSON edits, always in this order: unwrap, keep, remove, rename, set, wrap.
 
 use super::name::Name;
-use super::node::{Node, NodeBudget, index};
+use super::node::{Node, NodeBudget};
 use super::pointer::Token;
-use super::{BudgetError, Json, Pointer};
+use super::shape::{self, Access, below};
+use super::{BudgetError, EditError, Json, Pointer};
 
 /// Changes to a value. `V` is what a new value is made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +38,14 @@ impl<V> Edits<V> {
         unwrap.is_none() && wrap.is_none() && lists.iter().all(|is_empty| *is_empty)
     }
 
+    /// Makes `remove`, `rename` and `set` also cover members whose names differ only in letter
+    /// case. `unwrap` and `keep` need no such rule: they drop whatever they do not name exactly.
+    pub fn ignore_case(&mut self) {
+        self.remove.iter_mut().for_each(Pointer::ignore_case);
+        self.rename.iter_mut().for_each(|(pointer, _)| pointer.ignore_case());
+        self.set.iter_mut().for_each(|(pointer, _)| pointer.ignore_case());
+    }
+
     /// Changes a value; `value` makes those that are set.
     ///
     /// # Errors
@@ -46,6 +55,28 @@ impl<V> Edits<V> {
         json: Json<'a>,
         value: impl Fn(&V) -> Json<'a>,
     ) -> Result<Json<'a>, BudgetError> {
+        self.run(json, value, |_, _, _, _| Ok(()))
+    }
+
+    /// Like [`Edits::apply`], for a sender who may try to evade the edits by the value's shape.
+    ///
+    /// # Errors
+    /// [`EditError`].
+    pub fn enforce<'a>(
+        &self,
+        json: Json<'a>,
+        value: impl Fn(&V) -> Json<'a>,
+    ) -> Result<Json<'a>, EditError> {
+        self.run(json, value, shape::check)
+    }
+
+    /// `check` sees the value before `remove`, `rename` and `set`, with the paths of that step.
+    fn run<'a, E: From<BudgetError>>(
+        &self,
+        json: Json<'a>,
+        value: impl Fn(&V) -> Json<'a>,
+        check: impl Fn(&mut Node<'a>, &[&[Token]], Access, &mut NodeBudget) -> Result<(), E>,
+    ) -> Result<Json<'a>, E> {
         let Json { mut root, mut budget } = json;
         if let Some(part) = &self.unwrap {
             let mut found = Node::null();
@@ -63,13 +94,18 @@ impl<V> Edits<V> {
         }
         if !self.remove.is_empty() {
             let removed: Vec<_> = self.remove.iter().map(Pointer::tokens).collect();
+            check(&mut root, &removed, Access::Existing, &mut budget)?;
             if !remove(&mut root, &removed, &mut budget)? {
                 root = Node::null();
             }
         }
+        let renamed: Vec<_> = self.rename.iter().map(|(pointer, _)| pointer.tokens()).collect();
+        check(&mut root, &renamed, Access::Existing, &mut budget)?;
         for (pointer, name) in &self.rename {
             rename(&mut root, pointer, name, &mut budget)?;
         }
+        let created: Vec<_> = self.set.iter().map(|(pointer, _)| pointer.tokens()).collect();
+        check(&mut root, &created, Access::Create, &mut budget)?;
         for (pointer, template) in &self.set {
             let value = value(template);
             budget.add(value.budget);
@@ -135,10 +171,8 @@ fn retain_children(
     // On failure the partly edited value is discarded.
     let mut failed = None;
     let mut stays = |node: &mut Node<'_>, is: &dyn Fn(&Token) -> bool, budget: &mut NodeBudget| {
-        let split = paths.iter().filter_map(|tokens| tokens.split_first());
-        let below: Vec<_> = split.filter(|(first, _)| is(first)).map(|(_, rest)| rest).collect();
         failed.is_none()
-            && filter(node, &below, budget).unwrap_or_else(|error| {
+            && filter(node, &below(paths, is), budget).unwrap_or_else(|error| {
                 failed = Some(error);
                 false
             })
@@ -149,11 +183,7 @@ fn retain_children(
     } else if let Some(elements) = node.elements(budget)? {
         let mut at = 0;
         elements.retain_mut(|node| {
-            let is_match = |token: &Token| match token {
-                Token::Wildcard => true,
-                Token::Name(name) => index(name) == Some(at),
-            };
-            let is_retained = stays(node, &is_match, budget);
+            let is_retained = stays(node, &|token| token.matches_index(at), budget);
             at += 1;
             is_retained
         });
@@ -170,19 +200,29 @@ fn rename(
     to: &str,
     budget: &mut NodeBudget,
 ) -> Result<(), BudgetError> {
-    let Some((last @ Token::Name(from), parents)) = pointer.tokens().split_last() else {
-        return Ok(());
+    let (source, from, target, parents) = match pointer.tokens().split_last() {
+        Some((last @ Token::Name(from), parents)) => (last, from, Token::Name(to.into()), parents),
+        Some((last @ Token::AnyCase(from), parents)) => {
+            (last, from, Token::AnyCase(to.into()), parents)
+        }
+        Some((Token::Wildcard, _)) | None => return Ok(()),
     };
     if **from == *to {
         return Ok(());
     }
     root.for_each(parents, budget, &mut |node, budget| {
         let Some(members) = node.members(budget)? else { return Ok(()) };
-        if members.iter().any(|(name, _)| last.matches(name)) {
-            members.retain(|(name, _)| name.decode() != to);
-            let renamed = members.iter_mut().find(|(name, _)| last.matches(name));
-            renamed.into_iter().for_each(|(name, _)| *name = Name::from_text(to));
-        }
+        let exact = members.iter().position(|(name, _)| name.decode() == **from);
+        let found = exact.or_else(|| members.iter().rposition(|(name, _)| source.matches(name)));
+        let Some(found) = found else { return Ok(()) };
+        let mut positions = 0..;
+        members.retain_mut(|(name, _)| {
+            if positions.next() == Some(found) {
+                *name = Name::from_text(to);
+                return true;
+            }
+            !source.matches(name) && !target.matches(name)
+        });
         Ok(())
     })
 }

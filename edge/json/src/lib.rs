@@ -21,13 +21,14 @@ mod name;
 mod node;
 mod parse;
 mod pointer;
+mod shape;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 
 pub use self::edits::Edits;
-pub use self::name::quote;
+pub use self::name::{fold_case, quote};
 use self::node::{Node, NodeBudget};
 pub use self::pointer::{Pointer, PointerError};
 
@@ -63,6 +64,17 @@ pub enum JsonError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has too many short members or elements")]
 pub struct BudgetError;
+
+/// Why [`Edits::enforce`] rejects a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EditError {
+    /// The value is too complex.
+    #[error(transparent)]
+    Budget(#[from] BudgetError),
+    /// The value has a shape that an edit would miss.
+    #[error("it does not have the structure that the edits expect")]
+    Shape,
+}
 
 impl<'a> Json<'a> {
     /// Reads a text.
@@ -103,11 +115,7 @@ impl<'a> Json<'a> {
 
     /// Whether it is an object.
     pub fn is_object(&self) -> bool {
-        match &self.root {
-            Node::Text(text) => text.starts_with('{'),
-            Node::Object(_) => true,
-            Node::List(_) => false,
-        }
+        self.root.is_object()
     }
 
     /// What a pointer leads to, as text: a string without its quotes, a number or boolean as it

@@ -70,7 +70,7 @@ impl<'a> Node<'a> {
         change: &mut dyn FnMut(&mut Self, &mut NodeBudget) -> Result<(), BudgetError>,
     ) -> Result<(), BudgetError> {
         let Some((token, rest)) = tokens.split_first() else { return change(self, budget) };
-        let Token::Name(key) = token else {
+        let (Token::Name(key) | Token::AnyCase(key)) = token else {
             return match (self.members(budget)?.is_some(), &mut *self) {
                 (_, Self::Object(all)) => {
                     all.iter_mut().try_for_each(|(_, one)| one.upsert(rest, budget, change))
@@ -92,13 +92,18 @@ impl<'a> Node<'a> {
             *self = Self::Object(Vec::new());
         }
         let Some(members) = self.members(budget)? else { return Ok(()) };
-        let existing = members.iter().position(|(name, _)| token.matches(name));
-        let position = existing.unwrap_or(members.len());
-        if existing.is_none() {
-            budget.take(1)?;
-            members.push((Name::from_text(key), Self::null()));
+        let is_exact = |name: &Name<'_>| name.decode() == **key;
+        if rest.is_empty() && matches!(token, Token::AnyCase(_)) {
+            members.retain(|(name, _)| is_exact(name) || !token.matches(name));
         }
-        members.get_mut(position).map_or(Ok(()), |(_, one)| one.upsert(rest, budget, change))
+        if !members.iter().any(|(name, _)| is_exact(name)) {
+            budget.take(1)?;
+            // Before any other spelling, which has the sender's values: most parsers keep the last.
+            let position = members.iter().position(|(name, _)| token.matches(name));
+            members.insert(position.unwrap_or(members.len()), (Name::from_text(key), Self::null()));
+        }
+        let mut matching = members.iter_mut().filter(|(name, _)| token.matches(name));
+        matching.try_for_each(|(_, one)| one.upsert(rest, budget, change))
     }
 }
 

@@ -12,6 +12,16 @@ pub fn quote(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_else(|_| "\"\"".to_owned())
 }
 
+/// A name as the most lenient parser compares it.
+///
+/// Go's `encoding/json` applies Unicode case folding, so U+212A (Kelvin) is `K` and U+017F (long s)
+/// is `S`. Java and .NET also take the Turkish `İ` and `ı` for `I`, and parsers in C stop at NUL.
+pub fn fold_case(name: &str) -> impl Iterator<Item = char> {
+    let letters = name.chars().take_while(|letter| *letter != '\0');
+    let letters = letters.map(|letter| if letter == 'İ' { 'I' } else { letter });
+    letters.flat_map(char::to_lowercase).flat_map(char::to_uppercase)
+}
+
 /// Decodes a JSON string; leaves it as written if it has lone surrogates.
 pub(super) fn unquote(text: &str) -> Cow<'_, str> {
     let inner = text.get(1..text.len().saturating_sub(1)).unwrap_or_default();
@@ -39,6 +49,11 @@ impl<'a> Name<'a> {
     /// The decoded name.
     pub(super) fn decode(&self) -> Cow<'_, str> {
         unquote(&self.0)
+    }
+
+    /// Whether it has half of a surrogate pair, which parsers keep, replace or drop.
+    pub(super) fn has_lone_surrogate(&self) -> bool {
+        self.0.contains('\\') && serde_json::from_str::<String>(&self.0).is_err()
     }
 
     /// The raw name.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 use super::BudgetError;
-use super::name::{Name, unquote};
+use super::name::{Name, fold_case, unquote};
 use super::parse::{elements, members};
 use super::pointer::Token;
 
@@ -57,6 +57,10 @@ impl<'a> Node<'a> {
 
     pub(super) fn is_null(&self) -> bool {
         matches!(self, Self::Text(text) if text == "null")
+    }
+
+    pub(super) fn is_object(&self) -> bool {
+        matches!(self, Self::Object(_)) || self.starts_with('{')
     }
 
     fn starts_with(&self, with: char) -> bool {
@@ -173,7 +177,7 @@ impl<'a> Node<'a> {
                 Token::Wildcard => {
                     elements.iter_mut().try_for_each(|one| one.for_each(rest, budget, visit))?;
                 }
-                Token::Name(name) => {
+                Token::Name(name) | Token::AnyCase(name) => {
                     let found = index(name).and_then(|index| elements.get_mut(index));
                     found.map_or(Ok(()), |one| one.for_each(rest, budget, visit))?;
                 }
@@ -210,6 +214,14 @@ impl Token {
         match self {
             Self::Wildcard => true,
             Self::Name(key) => name.decode() == **key,
+            Self::AnyCase(key) => fold_case(&name.decode()).eq(fold_case(key)),
+        }
+    }
+
+    pub(super) fn matches_index(&self, at: usize) -> bool {
+        match self {
+            Self::Wildcard => true,
+            Self::Name(key) | Self::AnyCase(key) => index(key) == Some(at),
         }
     }
 }

@@ -12,6 +12,8 @@ pub struct Pointer(Box<[Token]>);
 pub(super) enum Token {
     /// A member, or an element by its number.
     Name(Box<str>),
+    /// Like `Name`, and also the members whose names differ only in letter case.
+    AnyCase(Box<str>),
     /// All of them.
     Wildcard,
 }
@@ -70,6 +72,15 @@ impl Pointer {
         !self.0.contains(&Token::Wildcard)
     }
 
+    /// Makes its names match in any letter case.
+    pub(super) fn ignore_case(&mut self) {
+        for token in &mut self.0 {
+            if let Token::Name(name) = token {
+                *token = Token::AnyCase(std::mem::take(name));
+            }
+        }
+    }
+
     pub(super) fn tokens(&self) -> &[Token] {
         &self.0
     }
@@ -82,7 +93,9 @@ impl fmt::Display for Pointer {
         }
         self.0.iter().try_for_each(|token| match token {
             Token::Wildcard => f.write_str("/*"),
-            Token::Name(name) => write!(f, "/{}", name.replace('~', "~0").replace('/', "~1")),
+            Token::Name(name) | Token::AnyCase(name) => {
+                write!(f, "/{}", name.replace('~', "~0").replace('/', "~1"))
+            }
         })
     }
 }

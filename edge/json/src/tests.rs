@@ -1,6 +1,7 @@
 //! Tests edits and merges against a model on parsed values.
 
 mod bounds;
+mod evasion;
 mod model;
 
 use proptest::prelude::*;

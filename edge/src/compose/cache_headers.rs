@@ -4,6 +4,7 @@ use http::header::{CACHE_CONTROL, CONTENT_ENCODING, HeaderMap, VARY};
 use http::{HeaderName, HeaderValue};
 
 use crate::buffer::Encoding;
+use crate::headers::join_vary;
 
 /// Cache headers collected from all legs.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +55,7 @@ impl CacheHeaders {
         };
         headers.extend(strictest.map(|value| (CACHE_CONTROL, HeaderValue::from_static(value))));
         headers.extend(self.vary.into_iter().map(|value| (VARY, value)));
+        join_vary(headers);
         if self.is_gzip {
             headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         }
@@ -79,7 +81,7 @@ mod tests {
         }
         caching.write(&mut merged);
         assert_eq!(merged[CACHE_CONTROL], "private, no-cache");
-        assert_eq!(merged.get_all(VARY).iter().collect::<Vec<_>>(), ["Accept", "Cookie"]);
+        assert_eq!(merged.get_all(VARY).iter().collect::<Vec<_>>(), ["Accept, Cookie"]);
         assert!(!merged.contains_key(CONTENT_ENCODING));
     }
 }

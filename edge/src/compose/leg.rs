@@ -15,6 +15,7 @@ use tollgate_json::trim;
 
 use super::ComposeState;
 use super::target::RenderError;
+use crate::Service;
 use crate::access_record::LegRecord;
 use crate::buffer::{BufferError, BufferedBody, Encoding, decompress};
 use crate::decide::Decide;
@@ -29,7 +30,6 @@ use crate::template::TemplateVars;
 use crate::traffic_split::VersionSample;
 use crate::transform::{TransformError, has_body, request_readable};
 use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError};
-use crate::{HeaderEdits, Service};
 
 /// Request headers that describe the client's own exchange and do not apply to legs.
 const SINGLE_RESPONSE_HEADERS: [HeaderName; 5] =
@@ -300,8 +300,8 @@ impl ComposeState<'_> {
             Uri::try_from(target).map_err(|_| RenderError::Ambiguous { from_client: false })?;
         let mut headers = self.headers.clone();
         headers.insert(HOST, upstream_host(self.ctx, &leg.forward));
-        if leg.request_headers != HeaderEdits::default() {
-            leg.request_headers.apply(&mut headers, self.ctx);
+        if !leg.request_headers.is_empty() {
+            leg.request_headers.apply_to_request(&mut headers, self.ctx);
             // The client's values are gone already, unless a rename has brought one back.
             let renamed = leg.request_headers.rename.iter().map(|(_, to)| to);
             let remove = renamed.filter(|name| self.allowed.remove.contains(name)).cloned();

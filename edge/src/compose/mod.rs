@@ -34,6 +34,7 @@ use self::merge::{LegFailure, Part, merge_page};
 pub use self::preview::Preview;
 use crate::access_record::{AccessRecord, LegRecord};
 use crate::buffer::{BufferBudget, BufferedBody, gzip};
+use crate::caching::remove_cdn_directives;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::Dispatch;
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
@@ -161,6 +162,7 @@ impl<D: Decide> Edge<D> {
         let mut response = finalize_response(response, ctx, allowed);
         if is_partial {
             // A partial response must not be cached, whatever the route sets.
+            remove_cdn_directives(response.headers_mut());
             response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         }
         Ok(response)

@@ -34,6 +34,7 @@ fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
             edits: tollgate_json::Edits::default(),
             bytes_max: 1_000,
             passes_non_json: false,
+            checks_shape: false,
         },
         statuses: StatusMap::default(),
     }

@@ -2,7 +2,7 @@
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, TRAILER};
 
-use super::hop_by_hop;
+use super::{hop_by_hop, remove_if};
 use crate::request_context::RequestContext;
 use crate::template::HeaderTemplate;
 
@@ -24,6 +24,39 @@ impl HeaderEdits {
     /// message's writer.
     pub fn is_protected(name: &HeaderName) -> bool {
         [HOST, CONTENT_LENGTH, TRAILER].contains(name) || hop_by_hop::is_hop_by_hop(name.as_str())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.remove.is_empty()
+            && self.rename.is_empty()
+            && self.set.is_empty()
+            && self.add.is_empty()
+    }
+
+    /// The headers that it gives a value.
+    pub(crate) fn written(&self) -> impl Iterator<Item = &HeaderName> {
+        let values = self.set.iter().chain(&self.add).map(|(name, _)| name);
+        values.chain(self.rename.iter().map(|(_, to)| to))
+    }
+
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        self.set.iter().chain(&self.add).any(|(_, value)| value.is_personal())
+    }
+
+    /// Edits a request. Also removes the client's other spellings of the edited names: PHP and other
+    /// CGI servers read `x.debug` as `x-debug`.
+    #[inline]
+    pub(crate) fn apply_to_request(&self, headers: &mut HeaderMap, ctx: &RequestContext<'_>) {
+        if self.is_empty() {
+            return;
+        }
+        remove_if(headers, |sent| {
+            let renamed = self.rename.iter().map(|(from, _)| from);
+            let mut edited = self.remove.iter().chain(renamed).chain(self.written());
+            edited.any(|name| is_other_spelling(sent, name.as_str()))
+        });
+        self.apply(headers, ctx);
     }
 
     pub(crate) fn apply(&self, headers: &mut HeaderMap, ctx: &RequestContext<'_>) {
@@ -61,4 +94,10 @@ impl HeaderEdits {
             }
         }
     }
+}
+
+/// Whether two lower-case names differ, but only in their punctuation.
+fn is_other_spelling(sent: &str, name: &str) -> bool {
+    let fold = |byte: u8| if byte.is_ascii_alphanumeric() { byte } else { b'-' };
+    sent.len() == name.len() && sent != name && sent.bytes().map(fold).eq(name.bytes().map(fold))
 }

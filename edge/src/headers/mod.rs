@@ -10,7 +10,10 @@ pub(crate) mod trace;
 
 use std::borrow::Cow;
 
+use http::header::VARY;
 use http::{HeaderMap, HeaderValue};
+
+use crate::header_value::value;
 
 /// Removes matching headers. Requests have few headers and usually no match, so a scan is cheaper
 /// than lookups.
@@ -22,6 +25,16 @@ pub(crate) fn remove_if(headers: &mut HeaderMap, should_remove: impl Fn(&str) ->
         headers.keys().filter(|name| should_remove(name.as_str())).cloned().collect();
     for name in removed {
         headers.remove(name);
+    }
+}
+
+/// Leaves one `Vary` line. nginx before 1.23 reads only the last, so a line that the edge adds would
+/// hide the upstream's `Vary: Cookie`.
+pub(crate) fn join_vary(headers: &mut HeaderMap) {
+    if headers.get_all(VARY).iter().nth(1).is_some() {
+        let lines: Vec<_> = headers.get_all(VARY).iter().map(HeaderValue::as_bytes).collect();
+        let joined = value(lines.join(&b", "[..]));
+        headers.insert(VARY, joined);
     }
 }
 

@@ -1,11 +1,19 @@
 //! Header value templates.
 
 use http::HeaderValue;
+use percent_encoding::{AsciiSet, utf8_percent_encode};
 use tollgate_core::route::PathPattern;
 
-use super::{Scope, TemplateError, TemplateVars, TextTemplate};
+use super::{Builtin, Piece, Scope, TemplateError, TemplateVars, TextTemplate};
 use crate::header_value::value;
 use crate::request_context::RequestContext;
+
+/// Separators of list members and parameters in a header (RFC 9110 §5.6) that a normalized path may
+/// contain.
+const FIELD_SEPARATORS: &AsciiSet = &AsciiSet::EMPTY.add(b',').add(b';');
+
+/// Also those of a URL's query.
+const QUERY_SEPARATORS: &AsciiSet = &FIELD_SEPARATORS.add(b'&').add(b'=').add(b'+');
 
 /// A header value with placeholders for request variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +70,16 @@ impl HeaderTemplate {
         })
     }
 
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        match &self.0 {
+            Form::Fixed(_) => false,
+            Form::Dynamic(template) | Form::Sensitive(SensitiveTemplate(template)) => {
+                template.is_personal()
+            }
+        }
+    }
+
     /// The value for one request.
     pub(crate) fn render(&self, ctx: &RequestContext<'_>) -> HeaderValue {
         let template = match &self.0 {
@@ -71,7 +89,17 @@ impl HeaderTemplate {
         let vars = TemplateVars::new(ctx);
         let mut text = String::new();
         // Missing values render as empty.
-        template.pieces().iter().for_each(|piece| text.extend(piece.value(&vars)));
+        for piece in template.pieces() {
+            let part = piece.value(&vars).unwrap_or_default();
+            let is_path = matches!(piece, Piece::Captured(_) | Piece::Builtin(Builtin::Path));
+            // Amid other text, the client's path must not add a list member or a parameter.
+            if is_path && template.pieces().len() > 1 {
+                let set = if text.contains('?') { QUERY_SEPARATORS } else { FIELD_SEPARATORS };
+                text.extend(utf8_percent_encode(&part, set));
+            } else {
+                text.push_str(&part);
+            }
+        }
         let mut rendered = value(&text);
         rendered.set_sensitive(matches!(self.0, Form::Sensitive(_)));
         rendered

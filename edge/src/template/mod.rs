@@ -1,5 +1,6 @@
 //! Templates with request variables: `{client_ip} on {route}`.
 
+mod escape;
 mod header;
 mod json;
 mod syntax;
@@ -13,6 +14,7 @@ use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
 use tollgate_json::{Json, Pointer};
 
+pub(crate) use self::escape::Escape;
 pub use self::header::HeaderTemplate;
 pub use self::json::JsonTemplate;
 pub(crate) use self::syntax::split_outside_claims;
@@ -330,6 +332,11 @@ impl TextTemplate {
     /// Renders the template; `None` if a value is missing.
     pub(crate) fn render(&self, vars: &TemplateVars<'_>) -> Option<String> {
         self.0.iter().map(|piece| piece.value(vars)).collect()
+    }
+
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        self.0.iter().any(|it| matches!(it, Piece::Identity(_) | Piece::Builtin(Builtin::ClientIp)))
     }
 
     /// The identity attributes that it uses.

@@ -126,7 +126,7 @@ fn preflight_precedes_the_decision() {
     {
         let refused = preflight(other);
         assert!(status(&refused) == 204 && !refused.contains("access-control-allow"), "{other}");
-        assert!(refused.contains("vary: origin"), "{refused}");
+        assert!(header(&refused, "vary").unwrap().ends_with(", origin"), "{refused}");
     }
     let response = fixture.get("/new/7", "origin: https://a.shop.example\r\n");
     assert_eq!(header(&response, "access-control-allow-credentials"), Some("true"));

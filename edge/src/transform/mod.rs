@@ -4,20 +4,22 @@
 
 mod describe;
 mod error_format;
+mod media_type;
 mod query;
 mod status_map;
 
 use std::sync::Arc;
 
 use http::header::{
-    ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG,
-    HeaderMap, IF_RANGE, RANGE,
+    ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, ETAG, HeaderMap, IF_RANGE,
+    RANGE,
 };
 use http::{HeaderName, HeaderValue, StatusCode};
-use tollgate_json::{Edits, Json, JsonError, trim};
+use tollgate_json::{EditError, Edits, Json, JsonError, trim};
 
 pub use self::error_format::ErrorFormat;
 pub(crate) use self::error_format::error_vars;
+pub(crate) use self::media_type::{is_json, json_request_type};
 pub use self::query::QueryEdits;
 pub(crate) use self::status_map::has_body;
 pub use self::status_map::{StatusMap, StatusMatch};
@@ -53,6 +55,8 @@ pub struct BodyEdits {
     pub bytes_max: u64,
     /// Whether non-JSON bodies pass unchanged.
     pub passes_non_json: bool,
+    /// Whether a body is rejected if its shape would evade an edit.
+    pub checks_shape: bool,
 }
 
 /// Why a body transform failed.
@@ -61,6 +65,17 @@ pub(crate) enum TransformError {
     Buffer(BufferError),
     /// Invalid or too complex JSON.
     Json,
+    /// JSON whose shape would evade an edit.
+    Shape,
+}
+
+impl From<EditError> for TransformError {
+    fn from(error: EditError) -> Self {
+        match error {
+            EditError::Budget(_) => Self::Json,
+            EditError::Shape => Self::Shape,
+        }
+    }
 }
 
 impl From<BufferError> for TransformError {
@@ -73,6 +88,11 @@ impl BodyEdits {
     /// The identity attributes that it uses.
     pub(crate) fn identity(&self) -> impl Iterator<Item = Arc<str>> {
         self.edits.set.iter().flat_map(|(_, value)| value.identity())
+    }
+
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        self.edits.set.iter().any(|(_, value)| value.is_personal())
     }
 
     /// A body as it is after the changes.
@@ -90,8 +110,13 @@ impl BodyEdits {
         if self.edits.is_empty() && trim(&buffered.bytes).len() == buffered.bytes.len() {
             return Ok(buffered);
         }
-        let edited = self.edits.apply(json, |value| value.render(vars));
-        let text = edited.map_err(|_| TransformError::Json)?.to_string();
+        let render = |value: &JsonTemplate| value.render(vars);
+        let edited = if self.checks_shape {
+            self.edits.enforce(json, render)?
+        } else {
+            self.edits.apply(json, render).map_err(EditError::from)?
+        };
+        let text = edited.to_string();
         if text.len() as u64 > self.bytes_max {
             return Err(BufferError::TooLong.into());
         }
@@ -107,6 +132,12 @@ impl TransformError {
                 // Error: The route transforms the request body, which is invalid JSON or too
                 // complex.
                 (StatusCode::BAD_REQUEST, "json", "the body is no JSON, or has too much in it")
+            }
+            Self::Shape => {
+                let message = "the JSON body does not have the structure that this route expects";
+                // Error: The request body has an array or scalar where `request_body` expects an
+                // object, or that object has a `__proto__` member or a name that is not Unicode.
+                (StatusCode::BAD_REQUEST, "json_shape", message)
             }
             Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,
             Self::Buffer(BufferError::Full) => return overflow(),
@@ -133,7 +164,7 @@ impl TransformError {
     pub(crate) fn to_response_error(self) -> EdgeError {
         let (status, reason, message) = match self {
             // Error: The response to transform or compose is invalid JSON or too complex.
-            Self::Json => (
+            Self::Json | Self::Shape => (
                 StatusCode::BAD_GATEWAY,
                 "answer_not_json",
                 "the service's answer is no JSON, or has too much in it",
@@ -169,14 +200,6 @@ fn overflow() -> EdgeError {
         // Error: The edge's memory for buffered bodies is exhausted. `Retry-After` is 1.
         ..EdgeError::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
     }
-}
-
-/// Whether a body is JSON, or does not say what it is.
-pub(crate) fn is_json(headers: &HeaderMap) -> bool {
-    let Some(kind) = headers.get(CONTENT_TYPE) else { return true };
-    let kind = kind.to_str().unwrap_or_default().split(';').next().unwrap_or_default();
-    let kind = kind.trim().to_ascii_lowercase();
-    kind.ends_with("/json") || kind.ends_with("+json")
 }
 
 /// Requests a complete response in an encoding that the edge can decode.
@@ -215,20 +238,6 @@ pub(crate) fn strip_body_headers(headers: &mut HeaderMap) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn content_type_identifies_json() {
-        let is = |kind: &'static str| {
-            is_json(&HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]))
-        };
-        for kind in ["application/json", "text/json; charset=utf-8", "application/hal+JSON"] {
-            assert!(is(kind), "{kind}");
-        }
-        for kind in ["text/html", "application/x-ndjson", "application/jsonp", ""] {
-            assert!(!is(kind), "{kind}");
-        }
-        assert!(is_json(&HeaderMap::new()));
-    }
 
     #[test]
     fn gzip_follows_client_accept_encoding() {

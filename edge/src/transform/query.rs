@@ -6,8 +6,13 @@ use std::sync::Arc;
 use percent_encoding::utf8_percent_encode;
 use tollgate_core::query::decode;
 
+use crate::parameter_name::{escape_semicolons, is_read_as};
 use crate::rewrite::ENCODED;
 use crate::template::{TemplateVars, TextTemplate};
+
+/// Servers ignore parameters beyond a limit, usually 1,000 (Node.js, PHP). In a query with this many,
+/// the route's own parameters come first, so that a client cannot push them out.
+const PARAMETERS_READ_MIN: usize = 100;
 
 /// Query parameter edits, by decoded name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +25,8 @@ pub struct QueryEdits {
     pub set: Vec<(Box<str>, TextTemplate)>,
     /// Parameters to append.
     pub add: Vec<(Box<str>, TextTemplate)>,
+    /// Whether other spellings of a name, such as `Debug` and `debug[]`, are left alone.
+    pub exact_names: bool,
 }
 
 impl QueryEdits {
@@ -28,40 +35,68 @@ impl QueryEdits {
         self.set.iter().chain(&self.add).flat_map(|(_, value)| value.identity())
     }
 
+    /// Whether it inserts a value that identifies the caller.
+    pub(crate) fn is_personal(&self) -> bool {
+        self.set.iter().chain(&self.add).any(|(_, value)| value.is_personal())
+    }
+
     /// A path with its query after the changes. What is not named stays as it was spelled.
     pub(crate) fn apply(&self, target: &str, vars: &TemplateVars<'_>) -> String {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let mut all: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::new();
-        for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let name = parameter.split('=').next().unwrap_or_default();
-            all.push((decode(name), parameter.into()));
-        }
-        for name in &self.remove {
-            all.retain(|(key, _)| **key != **name);
-        }
-        for (from, to) in &self.rename {
-            if from != to && all.iter().any(|(key, _)| **key == **from) {
-                all.retain(|(key, _)| **key != **to);
-                for (name, parameter) in all.iter_mut().filter(|(key, _)| **key == **from) {
-                    let value = parameter.split_once('=').map(|(_, value)| value);
-                    let value = value.map_or_else(String::new, |value| format!("={value}"));
-                    *parameter = format!("{}{value}", utf8_percent_encode(to, ENCODED)).into();
-                    *name = Cow::Borrowed(to);
-                }
-            }
-        }
-        for (name, _) in &self.set {
-            all.retain(|(key, _)| **key != **name);
-        }
+        let mut all = self.edit_existing(query);
+        let existing = all.len();
         for (name, value) in self.set.iter().chain(&self.add) {
             // A missing value omits the parameter.
             if let Some(value) = value.render(vars) {
                 let name = utf8_percent_encode(name, ENCODED);
-                let parameter = format!("{name}={}", utf8_percent_encode(&value, ENCODED));
-                all.push((Cow::Borrowed(""), parameter.into()));
+                all.push(format!("{name}={}", utf8_percent_encode(&value, ENCODED)).into());
             }
         }
-        let all: Vec<_> = all.iter().map(|(_, parameter)| &**parameter).collect();
+        if query.matches(['&', ';']).count() >= PARAMETERS_READ_MIN {
+            all.rotate_left(existing);
+        }
         if all.is_empty() { path.to_owned() } else { format!("{path}?{}", all.join("&")) }
+    }
+
+    /// The raw parameters that remain of a query, under their new names.
+    fn edit_existing<'a>(&'a self, query: &'a str) -> Vec<Cow<'a, str>> {
+        let mut all: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::new();
+        for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+            let name = parameter.split('=').next().unwrap_or_default();
+            let is_controlled = |sent: &str| !self.exact_names && self.controls(sent);
+            all.push((decode(name), escape_semicolons(parameter, is_controlled)));
+        }
+        for name in &self.remove {
+            all.retain(|(key, _)| !self.matches(key, name));
+        }
+        for (from, to) in self.rename.iter().filter(|(from, to)| from != to) {
+            if all.iter().any(|(key, _)| self.matches(key, from)) {
+                all.retain(|(key, _)| self.matches(key, from) || !self.matches(key, to));
+            }
+            for (name, parameter) in all.iter_mut().filter(|(key, _)| self.matches(key, from)) {
+                // `tag[]` stays a list.
+                let keys = name.get(from.len()..).filter(|rest| rest.starts_with('['));
+                let renamed = format!("{to}{}", keys.unwrap_or_default());
+                let value = parameter.find('=').and_then(|at| parameter.get(at..));
+                let encoded = utf8_percent_encode(&renamed, ENCODED);
+                *parameter = format!("{encoded}{}", value.unwrap_or_default()).into();
+                *name = renamed.into();
+            }
+        }
+        for (name, _) in &self.set {
+            all.retain(|(key, _)| !self.matches(key, name));
+        }
+        all.into_iter().map(|(_, parameter)| parameter).collect()
+    }
+
+    fn matches(&self, sent: &str, name: &str) -> bool {
+        if self.exact_names { sent == name } else { is_read_as(sent, name) }
+    }
+
+    /// Whether an edit removes or overwrites the parameter.
+    fn controls(&self, sent: &str) -> bool {
+        let renamed = self.rename.iter().flat_map(|(from, to)| [from, to]);
+        let set = self.set.iter().map(|(name, _)| name);
+        self.remove.iter().chain(renamed).chain(set).any(|name| self.matches(sent, name))
     }
 }

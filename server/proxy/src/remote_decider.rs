@@ -150,6 +150,10 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
     let identity = request.identity.iter();
     let identity = identity.filter_map(|name| Some((Arc::clone(name), metadata(name)?.into())));
     let identity = identity.collect();
+    // A token can be valid and name neither a user nor a client.
+    let is_private = user.is_some()
+        || client.is_some()
+        || metadata("provider").is_some_and(|it| it != "anonymous");
     match response.http_response {
         Some(HttpResponse::OkResponse(ok)) if code == Some(0) => Verdict::Allowed(Allowed {
             reserved: Arc::default(),
@@ -157,7 +161,7 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
             set: headers(ok.headers).collect(),
             stripped_parameters: ok.query_parameters_to_remove,
             limit_headers: headers(ok.response_headers_to_add).collect(),
-            is_private: user.is_some() || client.is_some(),
+            is_private,
             user,
             client,
             first,

@@ -215,7 +215,7 @@ fn keep(node: &Value, retained: &[&[Token]]) -> Option<Value> {
         let split = retained.iter().filter_map(|tokens| tokens.split_first());
         let fits = |first: &Token| match first {
             Token::Wildcard => true,
-            Token::Name(name) => is(name),
+            Token::Name(name) | Token::AnyCase(name) => is(name),
         };
         split.filter(|(first, _)| fits(first)).map(|(_, rest)| rest).collect()
     };

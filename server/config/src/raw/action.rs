@@ -58,8 +58,8 @@ pub(crate) struct RawForward {
     /// `/xyz/bar`. A removed prefix is sent in `X-Forwarded-Prefix`.
     ///
     /// A parameter must fill a whole segment or query value. The client's query parameters are
-    /// kept, except those that this key sets. A request whose new path would be ambiguous gets 400
-    /// (`target`).
+    /// kept, except those that this key sets, in any spelling. A request whose new path would be
+    /// ambiguous gets 400 (`target`).
     #[serde(default)]
     pub(crate) path: String,
     /// Method sent to the upstream, in upper case. Default: the client's method.
@@ -150,7 +150,8 @@ pub(crate) struct RawHeaderEdits {
     ///
     /// Values can contain `{client_ip}`, `{host}`, `{method}`, `{path}` (without the query),
     /// `{scheme}`, `{request_id}` and `{route}`. `{:NAME}` inserts a parameter of `match.path`, and
-    /// `{{` inserts `{`.
+    /// `{{` inserts `{`. Amid other text, a path's `,` and `;` are percent-encoded, and after a `?`
+    /// also its `&`, `=` and `+`.
     ///
     /// `${env:NAME}` and `${file:PATH}` insert a secret. See `docs/edge.md#variables-and-files`.
     pub(crate) set: BTreeMap<String, String>,
@@ -176,6 +177,7 @@ pub(crate) struct RawCors {
     /// Allows requests with cookies or other browser credentials. Default: false.
     ///
     /// Use it only with named origins: with `*`, any site could act for a signed-in user.
+    /// `tollgate check` warns about such patterns.
     pub(crate) credentials: bool,
     /// Time for which browsers may cache a preflight response. Default: 10m. Range: 0s to 1d.
     pub(crate) max_age: HumanDuration,

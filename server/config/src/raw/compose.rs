@@ -149,8 +149,8 @@ pub(crate) struct RawBodyEdits {
     /// JSON values to set or add, by JSON pointer. Default: none.
     ///
     /// Strings can contain `{identity.NAME}`, `{claims.NAME}`, `{query.NAME}` and the placeholders
-    /// of header edits, and remain strings. An array or string in the way of a new member stays
-    /// unchanged.
+    /// of header edits, and remain strings. In a response, an array or string in the way of a new
+    /// member stays unchanged.
     pub(crate) set: BTreeMap<String, Value>,
     /// JSON pointer at which the body is placed in a new object. Default: none.
     pub(crate) wrap: String,
@@ -164,8 +164,15 @@ pub(crate) struct RawBodyEdits {
     pub(crate) bytes_max: ByteSize,
     /// Handling of bodies that are not JSON. Empty bodies always pass. Default: `refuse`.
     ///
-    /// Do not use `pass` if security depends on an edit: the sender chooses the body's format.
+    /// `refuse` also rejects a request with 400 (`json_shape`) if its structure would evade an edit,
+    /// such as an array in place of an object. Do not use `pass` if security depends on an edit: the
+    /// sender chooses the body's format.
     pub(crate) others: RawNonJson,
+    /// Matches the names in a request only in the letter case of the pointer. Default: false.
+    ///
+    /// By default, `remove`, `rename` and `set` also cover `Is_Admin` for `/is_admin`, because Go and
+    /// .NET ignore letter case. Names in responses always match exactly.
+    pub(crate) exact_names: bool,
 }
 
 impl Default for RawBodyEdits {
@@ -179,6 +186,7 @@ impl Default for RawBodyEdits {
             wrap: String::new(),
             bytes_max: body_bytes_max(),
             others: RawNonJson::default(),
+            exact_names: false,
         }
     }
 }
@@ -212,6 +220,11 @@ pub(crate) struct RawQueryEdits {
     /// Parameters to add, keeping existing values. Values take the same placeholders as `set`.
     /// Default: none.
     pub(crate) add: BTreeMap<String, String>,
+    /// Matches parameters only by their exact names. Default: false.
+    ///
+    /// By default, an edit of `user_id` also covers the spellings that some servers read as that
+    /// name: `User_ID`, `user_id[]`, `user.id` and `a=1;user_id=2`.
+    pub(crate) exact_names: bool,
 }
 
 /// One format for all error responses of a route.
@@ -219,7 +232,8 @@ pub(crate) struct RawQueryEdits {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawErrorFormat {
-    /// JSON template for error bodies. Default: problem details (RFC 9457).
+    /// Template for error bodies: a JSON value, or a string with HTML, XML or plain text. Default:
+    /// problem details (RFC 9457).
     ///
     /// Strings can contain `{status}`, `{reason}` (the status text), `{error}`, `{message}`,
     /// `{body}` and the placeholders of header edits. `{error}` and `{message}` come from the
@@ -231,6 +245,10 @@ pub(crate) struct RawErrorFormat {
     pub(crate) body: Value,
     /// `Content-Type` of error responses. Default: `application/problem+json`, or
     /// `application/json` with a custom `body`.
+    ///
+    /// Placeholders are escaped for JSON, HTML, XML and `text/plain`. With any other type, the body
+    /// is written as JSON. In a script, an unquoted attribute or at the start of a URL, a placeholder
+    /// is percent-encoded instead. `tollgate check` warns about both.
     pub(crate) content_type: String,
 }
 

@@ -62,7 +62,9 @@ pub(super) use self::provider::{
     RawCredentialSource, RawJwt, RawNamePart, RawProvider, RawRequirement, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
-pub(super) use self::route::{ROUTES_MAX, RawMatch, RawRoute, RawRouteUnavailable};
+pub(super) use self::route::{
+    ROUTES_MAX, RawCacheHeaders, RawMatch, RawRoute, RawRouteUnavailable,
+};
 pub(super) use self::telemetry::{
     FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
     RawTimeUnit, STATSD_PORT,

@@ -120,6 +120,12 @@ pub(crate) struct RawRoute {
     /// specific candidate that allows the origin answers it.
     #[serde(default)]
     pub(crate) cors: Option<RawCors>,
+    /// Whether the edge corrects cache headers for what it adds to a request or response. Default:
+    /// `protect`.
+    ///
+    /// See `docs/edge.md#shared-caches`.
+    #[serde(default)]
+    pub(crate) cache_headers: RawCacheHeaders,
     /// Adds deprecation headers to responses, except to rejections. Default: none.
     #[serde(default)]
     pub(crate) deprecated: Option<RawDeprecated>,
@@ -135,6 +141,19 @@ pub(crate) struct RawRoute {
     /// that header. Default: none.
     #[serde(default)]
     pub(crate) headers: BTreeMap<String, String>,
+}
+
+/// Handling of a response's cache headers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RawCacheHeaders {
+    /// A response that depends on the caller becomes `private`.
+    #[default]
+    Protect,
+    /// The headers stay unchanged. An authenticated response without `Cache-Control` becomes
+    /// `private`.
+    Keep,
 }
 
 /// Handling of requests whose limits cannot be charged.

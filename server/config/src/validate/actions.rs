@@ -9,8 +9,8 @@ use time::Date;
 use time::macros::format_description;
 use tollgate_core::route::{HostPattern, Match, PathPattern};
 use tollgate_edge::{
-    Action, Cors, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Origin, Redirect,
-    ResponseTimeout, Rewrite, Route, Service,
+    Action, CachePolicy, Cors, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Origin,
+    Redirect, ResponseTimeout, Rewrite, Route, Service,
 };
 
 use super::Validator;
@@ -19,8 +19,8 @@ use super::upstreams::Services;
 use crate::document::KeyPath;
 use crate::quantity::Timeout;
 use crate::raw::{
-    BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCors, RawDeprecated, RawForward, RawHeaderEdits,
-    RawRedirect, RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
+    BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCacheHeaders, RawCors, RawDeprecated, RawForward,
+    RawHeaderEdits, RawRedirect, RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
 };
 use crate::report::excerpt;
 use crate::route_hash::route_hash;
@@ -52,7 +52,7 @@ impl Validator<'_> {
         let errors = errors.and_then(|(format, path)| {
             self.error_format(&key_path.key("error_format"), format, path)
         });
-        let route = Route {
+        let mut route = Route {
             id: raw.id.as_str().into(),
             hash,
             action,
@@ -63,7 +63,12 @@ impl Validator<'_> {
             cors: raw.cors.as_ref().map(|cors| self.cors(&key_path.key("cors"), cors)),
             errors: errors.map(Box::new),
             identity: Box::default(),
+            caching: CachePolicy::passthrough(),
         };
+        if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
+            route.caching = CachePolicy::for_route(matches, !raw.allow.is_empty(), &route);
+        }
+        self.warn_about_route(key_path, raw, &route);
         Route { identity: route.identity_attributes(), ..route }
     }
 

@@ -114,7 +114,7 @@ impl Validator<'_> {
         };
         let config = self.edge_listener(key_path, &options, base_dir);
         let trusted_proxies = own.map(|own| TrustedProxies {
-            trusted: self.networks(&key_path.key("trusted_proxies"), own),
+            trusted: self.proxy_networks(&key_path.key("trusted_proxies"), own),
             client_from: client_from(first.client_address_from),
         });
         EdgeListenerConfig { trusted_proxies, ..config }

@@ -14,6 +14,7 @@ mod limits;
 mod listeners;
 mod references;
 mod route_table;
+mod route_warnings;
 mod secret;
 mod telemetry;
 mod traffic;

@@ -73,7 +73,7 @@ impl Validator<'_> {
             let message = "goes with `trusted_proxies`, which is not set";
             self.issues.push(self.document.issue(&edge.key("client_address_from"), message));
         }
-        let trusted = self.networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
+        let trusted = self.proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
         TrustedProxies { trusted, client_from }
     }
 

@@ -31,12 +31,12 @@ impl Validator<'_> {
         forward: Forward,
     ) -> Forward {
         let Some(Match { path, .. }) = matches else { return forward };
-        let mut edits = |key, edits: &Option<RawBodyEdits>| {
-            edits.as_ref().map(|edits| self.body_edits(&key_path.key(key), edits, path))
-        };
+        let (request, response) = (raw.request_body.as_ref(), raw.response_body.as_ref());
         let transform = Transform {
-            request: edits("request_body", &raw.request_body),
-            response: edits("response_body", &raw.response_body),
+            request: request
+                .map(|raw| self.request_edits(&key_path.key("request_body"), raw, path)),
+            response: response
+                .map(|raw| self.body_edits(&key_path.key("response_body"), raw, path)),
             statuses: self.statuses(&key_path.key("response_status"), &raw.response_status),
         };
         let query = raw.request_query.as_ref();
@@ -69,6 +69,20 @@ impl Validator<'_> {
                 self.issues.push(self.document.issue(&key_path.key(key), message));
             }
         }
+    }
+
+    /// Edits that a client cannot evade by spelling or structure.
+    fn request_edits(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &RawBodyEdits,
+        path: &PathPattern,
+    ) -> BodyEdits {
+        let mut body = self.body_edits(key_path, raw, path);
+        if !raw.exact_names {
+            body.edits.ignore_case();
+        }
+        BodyEdits { checks_shape: !body.passes_non_json, ..body }
     }
 
     pub(super) fn body_edits(
@@ -111,7 +125,8 @@ impl Validator<'_> {
         };
         let bytes_max =
             self.size(&key_path.key("bytes_max"), raw.bytes_max, TRANSFORM_BYTES) as u64;
-        BodyEdits { edits, bytes_max, passes_non_json: raw.others == RawNonJson::Pass }
+        let passes_non_json = raw.others == RawNonJson::Pass;
+        BodyEdits { edits, bytes_max, passes_non_json, checks_shape: false }
     }
 
     /// A JSON pointer without wildcards; `None` if the text is empty.
@@ -187,7 +202,7 @@ impl Validator<'_> {
         let renamed =
             raw.rename.iter().map(|(from, to)| (from.as_str().into(), to.as_str().into()));
         let remove = raw.remove.iter().map(|name| name.as_str().into()).collect();
-        QueryEdits { remove, rename: renamed.collect(), set, add }
+        QueryEdits { remove, rename: renamed.collect(), set, add, exact_names: raw.exact_names }
     }
 
     pub(super) fn statuses(
@@ -228,7 +243,7 @@ impl Validator<'_> {
                 format!("expected a media type, found \"{}\"", excerpt(&raw.content_type));
             self.issues.push(self.document.issue(&key_path.key("content_type"), message));
         }
-        Some(ErrorFormat { body: body?, content_type: content_type? })
+        Some(ErrorFormat::new(body?, content_type?))
     }
 
     /// A method; nothing, if the text is empty.

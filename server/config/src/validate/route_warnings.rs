@@ -1,0 +1,167 @@
+//! Warns about edge settings that are valid one by one, but unsafe or without effect together.
+
+use std::collections::HashMap;
+
+use ipnet::IpNet;
+use serde_json::Value;
+use tollgate_edge::{Origin, Route};
+use tollgate_json::fold_case;
+
+use super::Validator;
+use crate::document::KeyPath;
+use crate::raw::{RawBodyEdits, RawCors, RawNonJson, RawRoute};
+use crate::report::excerpt;
+
+impl Validator<'_> {
+    pub(super) fn warn_about_route(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        raw: &RawRoute,
+        route: &Route,
+    ) {
+        if let Some(cors) = raw.cors.as_ref().filter(|cors| cors.credentials) {
+            self.warn_about_credentials(&key_path.key("cors"), cors);
+        }
+        if let Some(edits) = &raw.request_body {
+            self.warn_about_request_body(&key_path.key("request_body"), edits);
+        }
+        if let Some(edits) = raw.request_query.as_ref().filter(|edits| !edits.exact_names) {
+            let names = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
+            self.warn_about_letter_case(&key_path.key("request_query"), names);
+        }
+        if let Some(risk) = route.errors.as_ref().and_then(|format| format.injection_risk()) {
+            self.warn(
+                &key_path.key("error_format"),
+                format!("placeholders with a client's text {risk}"),
+                "put them in JSON, in plain text, or in the text of an HTML or XML element, in UTF-8",
+            );
+        }
+        let (section, edits) = (key_path.key("response_headers"), &raw.response_headers);
+        for (key, headers) in [("set", &edits.set), ("add", &edits.add)] {
+            for (name, value) in headers {
+                let (lower_name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+                if let Some((message, help)) = header_warning(&lower_name, &value, raw, route) {
+                    self.warn(&section.key(key).key(name), message, help);
+                }
+            }
+        }
+    }
+
+    /// The networks of a `trusted_proxies` list.
+    pub(super) fn proxy_networks(&mut self, key_path: &KeyPath<'_>, raw: &[String]) -> Vec<IpNet> {
+        let networks = self.networks(key_path, raw);
+        if let Some(all) = networks.iter().find(|network| network.prefix_len() == 0) {
+            self.warn(
+                key_path,
+                format!("`{all}` trusts every client, so any client can choose its own address"),
+                "list only the networks of your proxies",
+            );
+        }
+        networks
+    }
+
+    /// Browsers refuse `*` with credentials (Fetch, "CORS protocol and credentials"). The edge
+    /// echoes the origin, which removes that protection.
+    fn warn_about_credentials(&mut self, key_path: &KeyPath<'_>, cors: &RawCors) {
+        for (index, text) in cors.origins.iter().enumerate() {
+            if Origin::parse(text).is_some_and(|origin| origin.is_unrestricted()) {
+                let message = format!(
+                    "origin `{}` with `credentials: true` lets other people's sites act as a \
+                     signed-in user and read the responses",
+                    excerpt(text)
+                );
+                let help = "list your own origins, such as `https://*.shop.example`, or remove \
+                            `credentials`";
+                self.warn(&key_path.key("origins").index(index), message, help);
+            }
+        }
+        if let Some(index) = cors.expose.iter().position(|name| name == "*") {
+            self.warn(
+                &key_path.key("expose").index(index),
+                "browsers ignore `*` in requests with credentials",
+                "list the headers by name",
+            );
+        }
+    }
+
+    fn warn_about_request_body(&mut self, key_path: &KeyPath<'_>, edits: &RawBodyEdits) {
+        let sets_variable = edits.set.values().any(has_placeholder);
+        let is_guard = sets_variable || !edits.remove.is_empty() || !edits.keep.is_empty();
+        if is_guard && edits.others == RawNonJson::Pass {
+            self.warn(
+                &key_path.key("others"),
+                "with `pass`, a client can evade these edits by sending the body in another format",
+                "use `others: refuse` if the upstream relies on the edits",
+            );
+        }
+        if !edits.exact_names {
+            let pointers = edits.remove.iter().chain(edits.rename.keys()).chain(edits.set.keys());
+            self.warn_about_letter_case(key_path, pointers);
+        }
+    }
+
+    fn warn_about_letter_case<'n>(
+        &mut self,
+        key_path: &KeyPath<'_>,
+        names: impl Iterator<Item = &'n String>,
+    ) {
+        let mut seen = HashMap::new();
+        for name in names {
+            let first = *seen.entry(fold_case(name).collect::<String>()).or_insert(name);
+            if first != name {
+                let (first, name) = (excerpt(first), excerpt(name));
+                self.warn(
+                    key_path,
+                    format!("`{first}` and `{name}` match the same names: letter case is ignored"),
+                    "remove one, or set `exact_names: true` if the upstream tells them apart",
+                );
+            }
+        }
+    }
+}
+
+/// The message and help for a response header that the route writes, both in lower case.
+fn header_warning(
+    name: &str,
+    value: &str,
+    raw: &RawRoute,
+    route: &Route,
+) -> Option<(&'static str, &'static str)> {
+    let is_shared = value.contains("public") || value.contains("s-maxage");
+    let is_markup = value.contains("html") || value.contains("xml");
+    let mut inserted = raw.response_body.iter().flat_map(|edits| edits.set.values());
+    Some(match name {
+        _ if name.starts_with("access-control-allow-") && raw.cors.is_some() => {
+            ("has no effect: `cors` replaces this header", "configure it in `cors`")
+        }
+        "access-control-allow-origin" if value == "null" => (
+            "any site can send the origin `null` from a sandboxed frame",
+            "list your own origins in `cors.origins`",
+        ),
+        "cache-control" if is_shared && route.caching.is_personal() => (
+            "becomes `private`, because this route's responses depend on the caller",
+            "remove `public` and `s-maxage`, or set `cache_headers: keep` if all callers may share \
+             a response",
+        ),
+        "content-type" if is_markup && (raw.compose.is_some() || inserted.any(has_placeholder)) => {
+            (
+                "the edge builds this body as JSON, so a browser would read a client's text as markup",
+                "use a JSON type",
+            )
+        }
+        _ => return None,
+    })
+}
+
+fn has_placeholder(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.replace("{{", "").contains('{'),
+        Value::Array(all) => all.iter().any(has_placeholder),
+        Value::Object(all) => all.values().any(has_placeholder),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+#[path = "route_warnings_tests.rs"]
+mod tests;
