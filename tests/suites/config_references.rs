@@ -109,7 +109,7 @@ providers:
     jwt:
       issuer: ${env:ISS}
       audiences: ['${env:AUD}']
-      keys: {url: '${env:KEYS}', insecure_http: true}
+      keys: {url: '${env:KEYS}', insecure_http: true, private_networks: true}
 upstreams:
   s: {endpoints: ['${env:SHOP}']}
 routes:
