@@ -92,14 +92,20 @@ impl<'a> Decision<'a> {
         let statuses: Vec<_> = plan.items.iter().map(status).collect();
         let over = is_over(statuses.iter().copied());
         let overall = if over && !modes.shadow { Code::OverLimit } else { Code::Ok };
-        let is_enforced =
-            |operation: &Operation<'_>| operation.limit.is_none_or(|limit| !limit.shadow);
-        let enforced = plan.operations.iter().zip(outcomes).filter(|(op, _)| is_enforced(op));
+        let has_quotas = over && statuses.iter().any(|status| status.quota_mode);
+        let is_binding = |operation: &Operation<'_>| {
+            let LimitInfo { shadow, quota_mode, .. } = operation.into();
+            !(shadow || has_quotas && (quota_mode || modes.quota))
+        };
+        let binding = plan.operations.iter().zip(outcomes).filter(|(op, _)| is_binding(op));
         let wait = |(operation, outcome): (_, &Outcome)| match outcome.retry_after {
             None if over && !modes.quota => wait_after_spending(operation, outcome),
             wait => wait,
         };
-        let retry_after = enforced.filter_map(wait).max();
+        let mut retry_after = binding.filter_map(wait).max();
+        if has_quotas {
+            retry_after = retry_after.max(wait_for_any_quota(&statuses));
+        }
         let exceeds_limit = over && exceeds(plan, &statuses);
         Self { overall, shadowed: over && modes.shadow, statuses, retry_after, exceeds_limit }
     }
@@ -117,6 +123,15 @@ impl<'a> Decision<'a> {
             }
         }
     }
+}
+
+/// Limits in quota mode deny only together, so the first to recover ends the wait. `None` if one
+/// of them is not over.
+#[cold]
+fn wait_for_any_quota(statuses: &[Status<'_>]) -> Option<Duration> {
+    let recovers = |status: &&Status<'_>| status.current.is_none_or(|it| it.quota.limit > 0);
+    let quotas = statuses.iter().filter(|status| status.quota_mode).filter(recovers);
+    quotas.map(|status| (status.code == Code::OverLimit).then(|| status.wait())).min().flatten()
 }
 
 /// The wait for a limit that allowed a denied request, but has too little left for its retry.

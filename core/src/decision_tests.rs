@@ -30,6 +30,18 @@ fn outcome(over: bool, remaining: u32) -> Outcome {
     Outcome { over, before: 0, after: 1, remaining, reset_after, retry_after }
 }
 
+fn operation(limit: &Limit) -> Operation<'_> {
+    Operation {
+        key: Key::from_halves(0, 0),
+        quota: Quota::per_unit(10, Unit::Minute),
+        charge: Charge::Hits(1),
+        domain: DomainTag(0),
+        limit: Some(limit),
+        label: Label { domain: "d", entries: &[], named: None },
+        first_shared: None,
+    }
+}
+
 struct Summary {
     overall: Code,
     shadowed: bool,
@@ -55,15 +67,7 @@ fn decide(all: &[Case], modes: Modes) -> Summary {
             Case::ShadowOver => (&shadow, outcome(true, 0)),
         };
         plan.items.push(Item::Counted(outcomes.len()..outcomes.len() + 1));
-        plan.operations.push(Operation {
-            key: Key::from_halves(0, 0),
-            quota: Quota::per_unit(10, Unit::Minute),
-            charge: Charge::Hits(1),
-            domain: DomainTag(0),
-            limit: Some(limit),
-            label: Label { domain: "d", entries: &[], named: None },
-            first_shared: None,
-        });
+        plan.operations.push(operation(limit));
         outcomes.push(outcome);
     }
     let decision = Decision::new(&plan, &outcomes, modes);
@@ -105,6 +109,25 @@ fn quota_descriptors_reject_only_together() {
     assert_eq!(decide(&[Case::QuotaOver, Case::QuotaOver], PLAIN).overall, Code::OverLimit);
     assert_eq!(decide(&[Case::QuotaOver, Case::Ok(1)], PLAIN).overall, Code::OverLimit);
     assert_eq!(decide(&[Case::QuotaOk, Case::Over], PLAIN).overall, Code::OverLimit);
+}
+
+#[test]
+fn first_quota_to_recover_ends_the_wait() {
+    let (normal, quota) = (limit(false, false), limit(false, true));
+    let wait = |all: &[(&Limit, Option<u64>)], modes| {
+        let (mut plan, mut outcomes) = (Plan::default(), Vec::new());
+        for &(limit, seconds) in all {
+            plan.items.push(Item::Counted(outcomes.len()..outcomes.len() + 1));
+            plan.operations.push(operation(limit));
+            let retry_after = seconds.map(Duration::from_secs);
+            outcomes.push(Outcome { retry_after, ..outcome(seconds.is_some(), 1) });
+        }
+        Decision::new(&plan, &outcomes, modes).retry_after.unwrap().as_secs()
+    };
+    assert_eq!(wait(&[(&quota, Some(900)), (&quota, Some(2))], PLAIN), 2);
+    assert_eq!(wait(&[(&normal, Some(900)), (&normal, Some(2))], QUOTA), 2);
+    assert_eq!(wait(&[(&quota, Some(900)), (&quota, Some(2)), (&normal, Some(5))], PLAIN), 5);
+    assert_eq!(wait(&[(&quota, Some(900)), (&quota, None), (&normal, Some(5))], PLAIN), 5);
 }
 
 #[test]

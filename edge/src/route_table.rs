@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderValue, Method};
+use http::{HeaderName, HeaderValue, Method};
+use tollgate_core::limit;
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Routes;
 use tollgate_json::Pointer;
@@ -89,6 +90,14 @@ pub struct Route {
 }
 
 impl Route {
+    /// Lets scripts read the rate-limit headers under the names that the route gives them.
+    pub fn expose_renamed_limit_headers(&mut self) {
+        let Some(cors) = &mut self.cors else { return };
+        let is_limit_header = |name: &HeaderName| limit::headers::ALL.iter().any(|own| name == own);
+        let renamed = self.response_headers.rename.iter().filter(|(from, _)| is_limit_header(from));
+        cors.expose.extend(renamed.map(|(_, to)| to.as_str().into()));
+    }
+
     /// The identity attributes that its templates use, deduplicated.
     pub fn identity_attributes(&self) -> Box<[Arc<str>]> {
         let mut names = Vec::new();

@@ -79,9 +79,11 @@ impl<'a> LimitState<'a> {
         if self.is_over { 0 } else { self.remaining }
     }
 
-    /// Time until it resets; `None` for a limit of zero, which no wait refills.
+    /// Time until it resets; `None` if no wait refills it: its limit is zero, or reservations hold
+    /// all of it.
     fn reset(&self) -> Option<Duration> {
-        (self.limit > 0).then_some(self.reset_after)
+        let is_held = self.remaining == 0 && self.reset_after.is_zero();
+        (self.limit > 0 && !is_held).then_some(self.reset_after)
     }
 }
 
@@ -171,10 +173,12 @@ fn tightest<'l, 'a>(limits: &'l [LimitState<'a>]) -> Option<&'l LimitState<'a>> 
     if let [only] = limits {
         return Some(only);
     }
-    let has_other_quota = || limits.iter().any(|one| one.quota_mode && !one.is_over);
+    let slack =
+        |one: &LimitState<'_>| (one.usable(), Reverse(one.reset().unwrap_or(Duration::MAX)));
+    let loosest_quota = limits.iter().filter(|one| one.quota_mode).map(slack).max();
     limits.iter().min_by_key(|one| {
-        let is_harmless = one.is_shadow || (one.quota_mode && one.is_over && has_other_quota());
-        (is_harmless, one.usable(), Reverse(one.reset().unwrap_or(Duration::MAX)))
+        let is_harmless = one.is_shadow || (one.quota_mode && Some(slack(one)) < loosest_quota);
+        (is_harmless, slack(one))
     })
 }
 
@@ -185,7 +189,8 @@ fn reference_choice<'l, 'a>(limits: &'l [LimitState<'a>]) -> Option<&'l LimitSta
     last_denial.or_else(|| limits.iter().min_by_key(|one| one.usable()))
 }
 
-/// A structured-field list (RFC 9651) with an item for each limit.
+/// A structured-field list (RFC 9651) with an item for each limit. A client would obey a limit in
+/// shadow mode too, so those are left out beside enforced ones.
 fn list(
     limits: &[LimitState<'_>],
     tightest: &LimitState<'_>,
@@ -194,6 +199,9 @@ fn list(
     let (first, rest) = limits.split_at(limits.len().min(ITEMS_MAX));
     let mut list = String::with_capacity(ITEM_BYTES * first.len());
     for limit in first.iter().chain(rest.iter().find(|one| *one == tightest)) {
+        if limit.is_shadow && !tightest.is_shadow {
+            continue;
+        }
         list.push_str(if list.is_empty() { "\"" } else { ", \"" });
         match limit.name {
             "" => push(&mut list, "limit-", limit.index as u64),

@@ -31,10 +31,13 @@ fn limit_that_cannot_deny_comes_last() {
     let shadow = LimitState { is_shadow: true, ..spent };
     assert_eq!(values(&[shadow, enforced], HeaderStyle::XRateLimit), ["5", "3", "1"]);
     assert_eq!(values(&[shadow], HeaderStyle::XRateLimit), ["5", "0", "9"]);
+    assert_eq!(values(&[shadow, enforced], HeaderStyle::Draft11)[1], "\"a\";r=3;t=1");
     let quota = LimitState { quota_mode: true, is_over: true, ..spent };
     let other = LimitState { quota_mode: true, ..enforced };
     assert_eq!(values(&[quota, other], HeaderStyle::XRateLimit), ["5", "3", "1"]);
     assert_eq!(values(&[quota, enforced], HeaderStyle::XRateLimit), ["5", "0", "9"]);
+    let sooner = LimitState { reset_after: Duration::from_secs(2), ..quota };
+    assert_eq!(values(&[quota, sooner], HeaderStyle::XRateLimit), ["5", "0", "2"]);
 }
 
 #[test]
@@ -50,6 +53,7 @@ fn limit_of_zero_names_no_wait() {
     let limits = [none, limit("b", 0, 20_000)];
     assert_eq!(values(&limits, HeaderStyle::XRateLimitEpoch), ["0", "0"]);
     assert_eq!(values(&limits, HeaderStyle::Draft11)[1], "\"a\";r=0, \"b\";r=0;t=20");
+    assert_eq!(values(&[limit("held", 0, 0)], HeaderStyle::Draft11)[1], "\"held\";r=0");
 }
 
 #[test]

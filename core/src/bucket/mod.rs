@@ -44,6 +44,13 @@ pub struct Outcome {
     pub retry_after: Option<Duration>,
 }
 
+impl Outcome {
+    /// Time until the bucket has reset and its penalty, if any, has ended.
+    pub fn recovery(&self) -> Duration {
+        self.reset_after.max(self.retry_after.unwrap_or_default())
+    }
+}
+
 /// The live state of one limit for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bucket {

@@ -57,7 +57,7 @@ pub(super) fn row(
             outcome.remaining.saturating_sub(u32::try_from(held).unwrap_or(u32::MAX))
         }),
         held,
-        reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.reset_after)),
+        reset_after_seconds: outcome.map(|outcome| time_format::seconds(outcome.recovery())),
         fill_percent: percent(slot.fill),
         ..CounterRow::default()
     }

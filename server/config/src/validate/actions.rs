@@ -65,6 +65,7 @@ impl Validator<'_> {
             identity: Box::default(),
             caching: CachePolicy::passthrough(),
         };
+        route.expose_renamed_limit_headers();
         if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
             route.caching = CachePolicy::for_route(matches, !raw.allow.is_empty(), &route);
         }

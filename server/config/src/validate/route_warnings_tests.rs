@@ -81,3 +81,12 @@ fn trusting_every_proxy_warns() {
     };
     assert!(found("0.0.0.0/0") && found("::/0") && !found("10.0.0.0/8"));
 }
+
+#[test]
+fn renamed_limit_headers_stay_exposed() {
+    let text = "routes: [{id: r, require: none, answer: {body: a}, cors: {origins: ['*']},
+  response_headers: {rename: {ratelimit: x-quota, server: x-server}}}]";
+    let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
+    let (_, route) = config.authorization.table.routes.iter().next().unwrap();
+    assert_eq!(route.cors.as_ref().unwrap().expose, ["x-quota".into()]);
+}

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use tollgate_auth::{
     AuthRequest, Denial, DenialKind, Identity, NO_CREDENTIALS, RouteLimit, Verdict,
 };
-use tollgate_core::decision::Decision;
+use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{HeaderStyle, NAMED_DOMAIN, headers as names};
 use tollgate_core::time::{Monotonic, Wall};
@@ -251,6 +251,9 @@ impl<'a> RequestLimits<'a> {
         };
         let reason = if is_peek {
             checked.decision.deny_if_exhausted(active.responses.modes);
+            if checked.decision.overall == Code::OverLimit && self.preview.is_none() {
+                decider.count_denied_peek(&mut checked, active);
+            }
             // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
             // Valid credentials are rejected too.
             "failed_before"

@@ -83,6 +83,9 @@ fn failed_limits_deny_like_other_limits() {
             assert_eq!(open.has(names::SHOULD_RETRY), last == 429);
             let waits = open.headers.iter().filter(|(name, _)| *name == names::RETRY_AFTER);
             assert_eq!(waits.count(), usize::from(last == 429));
+            let stats = node.authorize.decider.statistics().limits.all();
+            let over: u64 = stats.iter().map(|limit| limit.counters.read().over).sum();
+            assert!(last != 429 || over == 2, "{algorithm}: {over} denials were counted");
             node.clock.advance(Duration::from_secs(open.number(names::RETRY_AFTER).unwrap_or(0)));
             assert_eq!(node.get("/open").status, 200);
         }

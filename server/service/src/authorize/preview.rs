@@ -106,7 +106,7 @@ impl PreviewLog {
             number: operation.quota.limit,
             hits: found.before,
             remaining: status.remaining,
-            reset_after: found.reset_after,
+            reset_after: found.recovery(),
             is_over: status.code == Code::OverLimit || found.remaining == 0,
             is_shadow: status.shadow || decision.shadowed,
         });

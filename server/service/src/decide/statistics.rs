@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::Code;
-use tollgate_core::descriptor::Entry;
+use tollgate_core::descriptor::{self, Entry};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::limit::{Limit, level};
 use tollgate_core::plan::{Label, Operation, Plan};
@@ -12,7 +12,7 @@ use tollgate_core::store::Part;
 use tollgate_telemetry::activity::Charge;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
-use super::{ActiveConfig, ChargeResult, Decider};
+use super::{ActiveConfig, ChargeResult, CheckResult, Decider};
 
 /// Counts what a decision did. Where a denied request was charged nothing, only the limits that
 /// denied it count.
@@ -25,6 +25,24 @@ pub(super) fn count(
     let is_atomic = plan.domain.is_some_and(|domain| domain.options.atomic);
     let only_over = is_atomic && charged.decision.overall == Code::OverLimit;
     count_matching(decider, plan, charged, active, |outcome| !only_over || outcome.over);
+}
+
+impl Decider {
+    /// Counts a peek that denied its request as one hit over each exhausted limit, and marks those
+    /// outcomes as over.
+    #[cold]
+    pub(crate) fn count_denied_peek(&self, checked: &mut CheckResult<'_>, active: &ActiveConfig) {
+        let CheckResult { plan, decision, outcomes, now } = checked;
+        let all = plan.operations.iter_mut().zip(outcomes.iter_mut()).zip(&decision.statuses);
+        for ((operation, outcome), status) in all {
+            operation.charge = descriptor::Charge::Hits(1);
+            outcome.over = status.code == Code::OverLimit;
+            outcome.retry_after = status.current.filter(|_| outcome.over).map(|it| it.reset_after);
+        }
+        let (outcomes, decision) = (outcomes.clone(), decision.clone());
+        let charged = ChargeResult { outcomes, decision, now: *now, is_replay: false };
+        count_matching(self, plan, &charged, active, |outcome| outcome.over);
+    }
 }
 
 /// Counts what a reservation found: the limits that were over. What it holds is counted when it is
