@@ -22,7 +22,7 @@ pub(crate) enum ResponseScope {
     /// Whoever the upstream allows.
     #[default]
     Shared,
-    /// The route admits only some callers, by their address or by a policy.
+    /// The route tells callers apart, by their address, their credential or a policy.
     Restricted,
     /// The edge writes the caller's identity into the upstream's request or a response header.
     Caller,

@@ -33,8 +33,9 @@ const CALLER_HEADERS: [&str; 9] = [
 ];
 
 impl CachePolicy {
-    /// The policy that a route's conditions, edits and templates need.
-    pub fn for_route(matches: &Match, has_policy: bool, route: &Route) -> Self {
+    /// The policy that a route's conditions, edits and templates need. `judges_callers` says
+    /// whether it has a policy or reads credentials, even optional ones.
+    pub fn for_route(matches: &Match, judges_callers: bool, route: &Route) -> Self {
         let legs = if let Action::Compose(compose) = &route.action { &*compose.legs } else { &[] };
         let forwards = || route.action.forwards();
         let transforms = || forwards().filter_map(|forward| forward.transform.as_deref());
@@ -49,7 +50,7 @@ impl CachePolicy {
             || route.response_headers.is_personal()
         {
             ResponseScope::Caller
-        } else if matches.sources.is_empty() && !has_policy {
+        } else if matches.sources.is_empty() && !judges_callers {
             ResponseScope::Shared
         } else {
             ResponseScope::Restricted
@@ -113,6 +114,12 @@ impl CachePolicy {
             headers.insert(CACHE_CONTROL, HeaderValue::from_static("private"));
         } else if !self.is_passthrough && !states_audience(headers) {
             make_private(headers);
+        } else if has_cdn_control
+            && !self.is_passthrough
+            && directives(headers).any(forbids_sharing)
+        {
+            // For nginx and CDNs, these override even `private`.
+            remove_cdn_directives(headers);
         }
     }
 
@@ -180,9 +187,14 @@ fn is_cdn_directive(name: &str) -> bool {
 /// it restricts only those headers.
 fn states_audience(headers: &HeaderMap) -> bool {
     directives(headers).any(|directive| {
-        ["public", "private", "no-store"].iter().any(|name| directive.eq_ignore_ascii_case(name))
+        forbids_sharing(directive)
+            || has_name(directive, "public")
             || has_name(directive, "s-maxage")
     })
+}
+
+fn forbids_sharing(directive: &str) -> bool {
+    ["private", "no-store"].iter().any(|name| directive.eq_ignore_ascii_case(name))
 }
 
 /// The directives of all `Cache-Control` lines. A comma in quotes separates none.
@@ -230,6 +242,18 @@ mod tests {
         }
         assert_eq!(control(&CachePolicy::passthrough(), &["max-age=60"]), "max-age=60");
         assert_eq!(control(&CachePolicy::passthrough(), &[]), "private");
+    }
+
+    #[test]
+    fn private_response_loses_cdn_directives() {
+        let allowed = Allowed { is_private: true, ..Allowed::default() };
+        for (control, is_kept) in [("private", false), ("no-store", false), ("public", true)] {
+            let mut headers = HeaderMap::new();
+            headers.insert("x-accel-expires", 60.into());
+            headers.insert(CACHE_CONTROL, HeaderValue::from_static(control));
+            CachePolicy::default().inspect(&mut headers, &allowed);
+            assert_eq!(headers.contains_key("x-accel-expires"), is_kept, "{control}");
+        }
     }
 
     #[test]

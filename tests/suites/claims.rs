@@ -116,6 +116,12 @@ async fn no_value_reaches_another_counter() -> anyhow::Result<()> {
             http::get(edge, "/limited", &[("authorization", &fixture.bearer(&org)?)]).await?;
         ensure!(response.status == status, "{org}: {response:?}");
     }
+    // The first token has no client ID, and so counts as `user:ann`.
+    for claims in [json!({}), json!({"azp": "user:ann"})] {
+        let bearer = format!("Bearer {}", fixture.issuer.token("ann", &claims)?);
+        let response = http::get(edge, "/limited", &[("authorization", &bearer)]).await?;
+        ensure!(response.status == 200, "{claims}: {response:?}");
+    }
     ensure!(fixture.node.wait_events("identity_header_too_long", 2).await?.len() == 2);
     Ok(())
 }

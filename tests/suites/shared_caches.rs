@@ -61,8 +61,10 @@ impl Fixture {
         let sections = format!(
             "providers:
   people: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], claims: {{user: [name]}}, keys: {{inline: '{}'}}}}}}
+requirements: {{optional: {{any: [people], allow_missing: true}}}}
 routes:
 {}  - {{id: open, match: {{path: /open/*}}, require: none, answer: {{}}}}
+  - {{id: optional, match: {{path: /optional}}, require: optional, upstream: {{service: there}}}}
   - {{id: lan, match: {{path: /lan, sources: [127.0.0.0/8]}}, require: none, upstream: {{service: there}}}}
   - {{id: policy, match: {{path: /policy}}, require: none, allow: '\"x-team\" in request.headers', upstream: {{service: there}}}}
   - {{id: team, match: {{path: /team, headers: {{x-team: '*'}}}}, require: none, upstream: {{service: there}}}}
@@ -218,5 +220,15 @@ async fn added_vary_joins_the_upstreams() -> anyhow::Result<()> {
         let expected = format!("accept-language, {added}");
         ensure!(response.header("vary") == Some(&*expected), "{response:?}");
     }
+    Ok(())
+}
+
+/// A cache would give it to authenticated callers too.
+#[tokio::test]
+async fn anonymous_response_on_optional_route_is_private() -> anyhow::Result<()> {
+    let fixture = Fixture::start().await?;
+    fixture.respond_with(&[("cache-control", "max-age=600")]);
+    let response = http::get(fixture.node.edge_addr()?, "/optional", &[]).await?;
+    ensure!(response.header("cache-control") == Some("private, max-age=600"), "{response:?}");
     Ok(())
 }

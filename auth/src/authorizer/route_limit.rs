@@ -111,8 +111,12 @@ impl LimitAttribute {
         match self {
             _ if self.unusable(identity).is_some() => Cow::Borrowed(UNUSABLE),
             Self::Ip => ip(),
-            Self::User => user().unwrap_or_else(|| format!("ip:{}", ip()).into()),
+            Self::User => match user() {
+                Some(user) => apart_from(&["ip:"], user, identity),
+                None => format!("ip:{}", ip()).into(),
+            },
             Self::Client => text(&identity.client)
+                .map(|client| apart_from(&["ip:", "user:"], client, identity))
                 .or_else(|| user().map(|user| format!("user:{user}").into()))
                 .unwrap_or_else(|| format!("ip:{}", ip()).into()),
             Self::Tier => text(&identity.tier).unwrap_or_default(),
@@ -124,6 +128,15 @@ impl LimitAttribute {
             Self::Method => Cow::Borrowed(request.method),
         }
     }
+}
+
+/// Keeps a token's value from naming the counter of a fallback with one of these prefixes. An API
+/// key's value stays, because an operator chose it and may use it in the decision API too.
+#[inline]
+fn apart_from<'a>(fallbacks: &[&str], value: Cow<'a, str>, identity: &Identity) -> Cow<'a, str> {
+    const PREFIX: &str = "jwt:";
+    let is_taken = value.starts_with(PREFIX) || fallbacks.iter().any(|it| value.starts_with(it));
+    if is_taken && identity.claims.is_some() { format!("{PREFIX}{value}").into() } else { value }
 }
 
 fn ip(source: Option<IpAddr>) -> Cow<'static, str> {

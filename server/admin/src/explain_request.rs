@@ -7,7 +7,8 @@ use tollgate_api::view::{
     ExplainInput, ExplainedRequest, HeaderView, IdentityView, MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, ROUTE_KEY, Verdict,
+    AuthRequest, AuthnResult, CredentialError, Fingerprint, Headers, Identity, LimitAttribute,
+    ROUTE_KEY, Verdict,
 };
 use tollgate_edge::Route;
 use tollgate_service::authorize::{LimitPreview, PreviewedCounter, preview_limits};
@@ -70,6 +71,13 @@ pub(super) async fn explain(decider: &Decider, body: &[u8]) -> Result<ExplainedR
         omissions.extend(tier.and_then(|tier| warnings::tier(&active, tier)));
         omissions
             .extend(identity.overrides.iter().filter_map(|own| warnings::own_rate(&active, own)));
+    }
+    let counts_address = |counter: &PreviewedCounter| {
+        let mut named = active.authorization.named.iter().filter(|one| *one.name == counter.limit);
+        named.any(|limit| limit.by.iter().any(|(_, by)| *by == LimitAttribute::Ip))
+    };
+    if auth.source.is_none() && limits.counters.iter().any(counts_address) {
+        omissions.push("a limit counts by address, but none was given; pass `--client-ip`".into());
     }
     let explained = ExplainedRequest {
         edge,

@@ -135,3 +135,15 @@ fn explain_names_unknown_tier_and_limit() {
         assert!(notes.contains("`Gold`") && notes.contains("`nope` has no effect"), "{notes}");
     });
 }
+
+#[test]
+fn explain_names_a_missing_address() {
+    let fixture = Fixture::new();
+    let file = "limits: {a: {by: [ip], rate: 1/h}}\nroutes: [{id: a, require: none, limits: [a]}]";
+    testing::load(&fixture.decider, &SharedAuthState::none(), file);
+    run(async {
+        let explained =
+            explain_request::explain(&fixture.decider, br#"{"url": "http://a/"}"#).await;
+        assert!(explained.unwrap().omissions.concat().contains("--client-ip"));
+    });
+}

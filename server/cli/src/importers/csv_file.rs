@@ -124,6 +124,10 @@ fn restrict(
         match restriction.map_or(Ok(Validity::Active), |it| it.validity(value, now)) {
             Ok(Validity::Active) => {}
             Ok(Validity::ActiveFor(seconds)) => key.expire_within(seconds),
+            Ok(Validity::Blocked) if *restriction == Some(Restriction::Addresses) => {
+                inactive =
+                    Some(format!("`{heading}` restricts its addresses, which a key cannot do"));
+            }
             Ok(Validity::Blocked) => inactive = Some(format!("`{heading}` marks it as not active")),
             Ok(Validity::Expired) => inactive = Some(format!("`{heading}` says it has expired")),
             Err(reason) => return Err(key.metadata.with_client(&format!("`{heading}` {reason}"))),

@@ -52,6 +52,10 @@ pub(super) enum Restriction {
     PossibleState,
     /// The field is the time at which the key expires.
     Expiry,
+    /// The field is the time before which the key does not work.
+    Start,
+    /// The field lists the only addresses from which the key works, which a key here cannot say.
+    Addresses,
 }
 
 /// Whether a key works.
@@ -74,13 +78,19 @@ impl Restriction {
             let suffix = name.strip_prefix(word);
             suffix.is_some_and(|suffix| ["", "at", "on", "date", "since"].contains(&suffix))
         };
-        let is_expiry = |word: &&str| name.contains(word);
+        let is_part = |word: &&str| name.contains(word);
         if name == "status" || ENABLING.contains(&name) {
             Some(Self::Enabling)
         } else if BLOCKING.iter().any(is_blocking) && name != "expiredat" {
             Some(Self::Blocking)
-        } else if ["expir", "validuntil", "validto", "notafter"].iter().any(is_expiry) {
+        } else if ["expir", "validuntil", "validto", "notafter"].iter().any(is_part)
+            || ["enddate", "endsat", "endat", "endtime"].contains(&name)
+        {
             Some(Self::Expiry)
+        } else if ["validfrom", "notbefore", "nbf", "startdate", "startsat"].contains(&name) {
+            Some(Self::Start)
+        } else if ["allowedip", "allowedcidr", "ipallowlist", "ipwhitelist"].iter().any(is_part) {
+            Some(Self::Addresses)
         } else {
             (name.ends_with("status") || name.ends_with("state")).then_some(Self::PossibleState)
         }
@@ -99,6 +109,9 @@ impl Restriction {
             Self::Enabling => !is_in(&[&TRUE, &ENABLING]),
             Self::Blocking => !FALSE.contains(&word),
             Self::PossibleState => is_in(&[&BLOCKING, &BLOCKING_STATES]),
+            // An unreadable start is most often a record of the past, in a local format.
+            Self::Start => unix_seconds(value).is_ok_and(|start| start > now),
+            Self::Addresses => !["*", "any", "[]", "0.0.0.0/0"].contains(&word),
             // Tyk writes both numbers for a key that never expires.
             Self::Expiry if ["0", "-1", "never"].contains(&word) => false,
             Self::Expiry => return Ok(Validity::until(unix_seconds(value)?, now)),
@@ -164,6 +177,11 @@ mod tests {
             ("Expiry Date", "2023-11-14", Expired),
             ("valid_until", "2023-11-14 22:14:20", ActiveFor(60)),
             ("expires_at", "2023-11-14 23:14:20.5+01", ActiveFor(60)),
+            ("end_date", "2020-01-01", Expired),
+            ("not_before", "2040-01-01", Blocked),
+            ("start_date", "2020-01-01", Active),
+            ("allowed_ips", "10.0.0.1", Blocked),
+            ("allowed_ips", "", Active),
             ("expired_at", "2023-11-14T22:13:20Z", Expired),
         ] {
             let validity = Restriction::of(field).unwrap().validity(value, NOW);

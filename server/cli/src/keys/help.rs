@@ -94,8 +94,9 @@ or tabs as delimiters, in UTF-8 or UTF-16.
 
 Other columns are ignored with a note, unless they restrict a key. A row is
 skipped if a column such as `status`, `enabled`, `revoked` or `deleted_at` marks
-it as inactive. A column such as `expires_at` or `valid_until` sets the expiry,
-as a date (UTC unless it has an offset) or a Unix time in seconds.
+it as inactive, if `not_before` is in the future, or if it has `allowed_ips`.
+A column such as `expires_at` or `valid_until` sets the expiry, as a date (UTC
+unless it has an offset) or a Unix time in seconds.
 
 In a spreadsheet, format the key column as text: a number loses its leading
 zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.

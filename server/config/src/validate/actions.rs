@@ -67,7 +67,8 @@ impl Validator<'_> {
         };
         route.expose_renamed_limit_headers();
         if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
-            route.caching = CachePolicy::for_route(matches, !raw.allow.is_empty(), &route);
+            let judges_callers = !raw.allow.is_empty() || raw.require != "none";
+            route.caching = CachePolicy::for_route(matches, judges_callers, &route);
         }
         self.warn_about_route(key_path, raw, &route);
         Route { identity: route.identity_attributes(), ..route }

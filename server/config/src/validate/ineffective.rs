@@ -219,6 +219,13 @@ impl Validator<'_> {
             let message = "with `require: none` no request has scopes, so every request gets 403";
             self.warn(&key_path.key("scopes"), message, help);
         }
+        if ["identity.roles", "identity.scopes", "claims."]
+            .iter()
+            .any(|it| route.allow.contains(it))
+        {
+            let message = "with `require: none` no request has roles, scopes or claims";
+            self.warn(&key_path.key("allow"), message, help);
+        }
         for (index, leg) in route.compose.iter().flat_map(|compose| &compose.legs).enumerate() {
             if ["{identity.", "{claims."].iter().any(|variable| leg.path.contains(variable)) {
                 let message = "with `require: none` no request has an identity, so this leg fails";

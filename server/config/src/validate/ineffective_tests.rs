@@ -72,8 +72,11 @@ fn empty_audience_gets_a_warning() {
 #[test]
 fn public_route_needing_identity_warns() {
     let text = "upstreams: {s: {endpoints: ['s:1']}}\n\
-        routes: [{id: a, require: none, scopes: [read], \
+        routes: [{id: a, require: none, scopes: [read], allow: \"'a' in identity.roles\", \
         compose: {legs: [{name: me, service: s, path: '/users/{identity.user}'}]}}]";
-    assert_eq!(warned(text), ["routes[0].scopes", "routes[0].compose.legs[0].path"]);
+    assert_eq!(
+        warned(text),
+        ["routes[0].scopes", "routes[0].allow", "routes[0].compose.legs[0].path"]
+    );
     assert_eq!(warned(&text.replace("none", "p")), [""; 0]);
 }
