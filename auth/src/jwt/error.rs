@@ -72,8 +72,7 @@ pub enum JwtError {
     NoCertificate,
     /// The JWT is bound to another client certificate than the request's.
     OtherCertificate,
-    /// A limit of the route depends on the user, client or tier, and the JWT's claim for it has an
-    /// unusable value, such as an object.
+    /// A limit of the route depends on a claim whose value is unusable, such as an object.
     UnusableClaim(Arc<UnusableClaim>),
 }
 

@@ -135,8 +135,8 @@ impl TransformError {
             }
             Self::Shape => {
                 let message = "the JSON body does not have the structure that this route expects";
-                // Error: The request body has an array or scalar where `request_body` expects an
-                // object, or that object has a `__proto__` member or a name that is not Unicode.
+                // Error: The body has an array or scalar where `request_body` expects an object,
+                // or has `__proto__` or an invalid name in that object.
                 (StatusCode::BAD_REQUEST, "json_shape", message)
             }
             Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,

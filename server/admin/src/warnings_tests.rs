@@ -129,8 +129,9 @@ fn rate_that_keeps_a_burst_warns() {
 fn explain_names_unknown_tier_and_limit() {
     let caller = json!({"client": "a", "tier": "Gold", "limits": {"nope": "1/m"}});
     let input = json!({"url": "http://a/", "caller": caller}).to_string();
+    let fixture = fixture();
     run(async {
-        let explained = explain_request::explain(&fixture().decider, input.as_bytes()).await;
+        let explained = explain_request::explain(&fixture.decider, input.as_bytes()).await;
         let notes = explained.unwrap().omissions.concat();
         assert!(notes.contains("`Gold`") && notes.contains("`nope` has no effect"), "{notes}");
     });

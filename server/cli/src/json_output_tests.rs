@@ -314,7 +314,7 @@ fn a_status_has_its_fields() {
     let expected = "config config.domains config.failed_at config.failure config.hash \
                     config.limits config.loaded_at config.loads_failed config.loads_ok \
                     config.server config.server.connected config.server.failure \
-                    config.server.since config.source draining ledger ledger.bytes \
+                    config.server.since config.source config.warnings draining ledger ledger.bytes \
                     ledger.bytes_max ledger.evicted ledger.evicted_over_limit ledger.expired \
                     ledger.keys ledger.keys_max ledger.refused listeners listeners[].address \
                     listeners[].connections listeners[].connections_max listeners[].name \

@@ -78,9 +78,19 @@ pub(super) const DENIAL_REASONS: &[Rule] = &[
     rule(FORWARD_AUTH, r#"map_err(|_| "{code}""#).status(AUTHORIZE, DENY_MALFORMED),
     rule(REMOTE, r#"unavailable(request, "{code}""#)
         .status(REMOTE, "fn unavailable(… DenialKind::{status}"),
-    // Authorization sends no idempotency key.
-    method(DECIDE_ERROR, "DecideError::reason", &["idempotency_conflict", "idempotency_full"])
-        .status(LIMITS, "DenialKind::{status}, error.reason()"),
+    // Authorization sends no idempotency key, and needs no permission.
+    method(
+        DECIDE_ERROR,
+        "DecideError::reason",
+        &[
+            "idempotency_conflict",
+            "idempotency_full",
+            "permission_denied",
+            "stale_tokens",
+            "unauthenticated",
+        ],
+    )
+    .status(LIMITS, "DenialKind::{status}, error.reason()"),
 ];
 
 pub(super) const EDGE: &[Rule] = &[
@@ -106,11 +116,18 @@ pub(super) const ADMIN: &[Rule] = &[
         .status(API_ERROR, "fn not_found(… StatusCode::{status}"),
     rule("server/src/", STATUS_AND_CODE),
     rule(RESPOND, STATUS_AND_CODE),
-    // `internal` has its own rule and status.
+    // `internal` and the errors of access have their own rules and statuses.
     method(
         DECIDE_ERROR,
         "DecideError::reason",
-        &["idempotency_conflict", "idempotency_full", "internal"],
+        &[
+            "idempotency_conflict",
+            "idempotency_full",
+            "internal",
+            "permission_denied",
+            "stale_tokens",
+            "unauthenticated",
+        ],
     )
     .status(CALL_ERROR, "Self::Unavailable(_) => StatusCode::{status}"),
 ];

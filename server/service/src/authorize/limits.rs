@@ -47,8 +47,10 @@ pub(super) struct LimitResult<'a> {
 /// Why limits deny a request.
 #[derive(Clone, Copy)]
 pub(super) enum LimitDenial {
-    /// One is exhausted; with the reason code.
-    Over(&'static str, Retry),
+    /// One is exhausted.
+    Over(Retry),
+    /// One of the limits on failed authentications is exhausted.
+    FailedBefore(Retry),
     /// They could not be charged.
     Unavailable(DecideError),
 }
@@ -56,7 +58,12 @@ pub(super) enum LimitDenial {
 impl LimitDenial {
     pub(super) fn to_denial(self) -> Denial {
         match self {
-            Self::Over(reason, _) => Denial::new(DenialKind::Limited, reason),
+            // Error: A limit of the route or of `authorization.limits` is exhausted.
+            // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
+            Self::Over(_) => Denial::new(DenialKind::Limited, "limit"),
+            // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
+            // Valid credentials are rejected too.
+            Self::FailedBefore(_) => Denial::new(DenialKind::Limited, "failed_before"),
             Self::Unavailable(error) => Denial::new(DenialKind::Unavailable, error.reason()),
         }
     }
@@ -76,7 +83,7 @@ impl<'a> LimitResult<'a> {
         for style in STYLES {
             limit_headers::write(&self.states, style, DEFAULT_NAMES, self.now, &mut add);
         }
-        if let Some(LimitDenial::Over(_, retry)) = self.denied {
+        if let Some(LimitDenial::Over(retry) | LimitDenial::FailedBefore(retry)) = self.denied {
             retry.max(Retry::After(self.wait)).write(add);
         }
         headers
@@ -87,7 +94,7 @@ impl<'a> LimitResult<'a> {
         &mut self,
         limits: impl Iterator<Item = &'a RouteLimit>,
         decision: &Decision<'_>,
-        reason: &'static str,
+        denial: fn(Retry) -> LimitDenial,
     ) {
         let is_first = self.states.is_empty();
         for (limit, status) in limits.zip(&decision.statuses) {
@@ -103,7 +110,7 @@ impl<'a> LimitResult<'a> {
                 self.wait = self.wait.max(current.quota.wait_for(1, current.reset_after));
             }
         }
-        self.denied = Retry::for_decision(decision).map(|retry| LimitDenial::Over(reason, retry));
+        self.denied = Retry::for_decision(decision).map(denial);
     }
 
     /// Keeps an earlier shadow limit that is over, unless this one is over too.
@@ -249,24 +256,20 @@ impl<'a> RequestLimits<'a> {
             Ok(checked) => checked,
             Err(error) => return result.denied = Some(LimitDenial::Unavailable(error)),
         };
-        let reason = if is_peek {
+        let denial = if is_peek {
             checked.decision.deny_if_exhausted(active.responses.modes);
             if checked.decision.overall == Code::OverLimit && self.preview.is_none() {
                 decider.count_denied_peek(&mut checked, active);
             }
-            // Error: Failed authentications have exhausted a limit in `authorization.failed_limits`.
-            // Valid credentials are rejected too.
-            "failed_before"
+            LimitDenial::FailedBefore
         } else {
-            // Error: A limit of the route or of `authorization.limits` is exhausted.
-            // `tollgate explain` names it, and `tollgate counters reset` clears its counter.
-            "limit"
+            LimitDenial::Over
         };
         if let Some(log) = self.preview {
             log.record(limits, &checked, is_peek);
         }
         result.now = checked.now.epoch;
-        result.add(originals, &checked.decision, reason);
+        result.add(originals, &checked.decision, denial);
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
     }
 }

@@ -61,7 +61,7 @@ pub async fn preview_limits(
         (Some(LimitDenial::Unavailable(error)), ..) => return Err(error),
         (None, Err(denied), Some((throttle, max))) if denied.is_wrong_key => throttle
             .is_throttled(request.source, *max, decider.clock().monotonic())
-            .then(|| Denial::new(DenialKind::Limited, denied.reason)),
+            .then(|| Denial { kind: DenialKind::Limited, ..denied.clone() }),
         (denied, ..) => denied.map(LimitDenial::to_denial),
     };
     Ok(LimitPreview { denied, counters: std::mem::take(&mut log.counters.lock()) })
