@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 
 /// Runs `handler`; a panic is logged, counted, and replaced by the result of `on_panic`.
 ///
@@ -13,12 +13,13 @@ pub fn catch_panic<T>(handler: impl FnOnce() -> T, on_panic: impl FnOnce() -> T)
     catch_unwind(AssertUnwindSafe(handler)).unwrap_or_else(|_| report_panic(on_panic))
 }
 
-/// The same for an asynchronous handler.
-pub async fn catch_panic_async<T>(
+/// The same for an asynchronous handler. An `async fn` would store the handler twice, and requests
+/// pay for each copy of their future.
+pub fn catch_panic_async<T>(
     handler: impl Future<Output = T>,
     on_panic: impl FnOnce() -> T,
-) -> T {
-    AssertUnwindSafe(handler).catch_unwind().await.unwrap_or_else(|_| report_panic(on_panic))
+) -> impl Future<Output = T> {
+    AssertUnwindSafe(handler).catch_unwind().unwrap_or_else(|_| report_panic(on_panic))
 }
 
 fn report_panic<T>(on_panic: impl FnOnce() -> T) -> T {
@@ -44,6 +45,12 @@ mod tests {
         let panicked = catch_panic(|| panic!("planted by this test"), internal::<()>);
         assert_eq!(panicked.unwrap_err().code(), Code::Internal);
         assert_eq!(catch_panic(|| Ok(1), internal).unwrap(), 1);
+    }
+
+    #[test]
+    fn handler_is_stored_only_once() {
+        let guarded = catch_panic_async(std::future::ready([0_u8; 4096]), || [0; 4096]);
+        assert!(size_of_val(&guarded) < 4096 + 64);
     }
 
     #[test]
