@@ -32,7 +32,7 @@ pub struct Status<'a> {
     pub available: u32,
     /// Does not reject by itself.
     pub quota_mode: bool,
-    /// Its limit counts but never denies.
+    /// Whether the limit is in shadow mode, and so never denies.
     pub shadow: bool,
 }
 

@@ -19,7 +19,7 @@ pub struct CachePolicy {
 /// Who may get the same response, from the widest group to the narrowest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ResponseScope {
-    /// Whoever the upstream allows.
+    /// The upstream's cache headers decide.
     #[default]
     Shared,
     /// The route tells callers apart, by their address, their credential or a policy.

@@ -25,7 +25,7 @@ const RETRY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// A limit after a request, as headers report it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitState<'a> {
-    /// Its name; may be empty.
+    /// The limit's name; may be empty.
     pub name: &'a str,
     /// Its descriptor's position in the request, which stands in for an empty name.
     pub index: usize,
@@ -39,11 +39,11 @@ pub struct LimitState<'a> {
     pub remaining: u32,
     /// Time until it resets; if it is over, until the request would pass.
     pub reset_after: Duration,
-    /// It does not allow the request.
+    /// Whether the request exceeds the limit.
     pub is_over: bool,
-    /// It never denies.
+    /// Whether the limit is in shadow mode.
     pub is_shadow: bool,
-    /// It denies only together with all other limits in quota mode.
+    /// Whether the limit denies only together with all other limits in quota mode.
     pub quota_mode: bool,
 }
 
@@ -66,7 +66,7 @@ impl<'a> LimitState<'a> {
         })
     }
 
-    /// Those of all statuses of a decision.
+    /// The states of all limits of a decision.
     pub fn all(decision: &Decision<'a>) -> Vec<Self> {
         let mut all = Vec::with_capacity(decision.statuses.len());
         let statuses = decision.statuses.iter().enumerate();
@@ -92,7 +92,7 @@ impl<'a> LimitState<'a> {
 pub enum Retry {
     /// After this time.
     After(Duration),
-    /// It needs more hits than a limit ever allows.
+    /// The request needs more hits than a limit ever allows.
     Never,
 }
 

@@ -71,7 +71,7 @@ pub struct Listeners {
 pub struct EdgeListenerConfig {
     /// TLS of the address.
     pub tls: Option<Tls>,
-    /// Its allowlist; empty allows all.
+    /// The listener's allowlist; empty allows all.
     pub allow_from: Vec<IpNet>,
     /// Peers trusted to send the PROXY protocol; `None` disables it.
     pub proxy_protocol: Option<Vec<IpNet>>,

@@ -50,7 +50,7 @@ pub struct FetchResponse {
     pub body: Option<Bytes>,
     /// Its entity tag.
     pub etag: Option<Box<str>>,
-    /// Its cache headers.
+    /// The response's cache headers.
     pub freshness: Freshness,
 }
 

@@ -51,7 +51,7 @@ pub(super) enum LimitDenial {
     Over(Retry),
     /// One of the limits on failed authentications is exhausted.
     FailedBefore(Retry),
-    /// They could not be charged.
+    /// The limits could not be charged.
     Unavailable(DecideError),
 }
 

@@ -8,7 +8,7 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 /// Limits paired with one request's values for their keys.
 pub(super) struct MatchedLimits<'a> {
     limits: &'a [RouteLimit],
-    /// Those of each limit, one after the other.
+    /// The values of each limit, one after the other.
     values: Vec<Cow<'a, str>>,
 }
 
