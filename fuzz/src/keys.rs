@@ -12,9 +12,12 @@ const CANDIDATES_MAX: usize = 8;
 /// Panics if a set exceeds its bounds, a key accepts a forged signature, a fetched set has a
 /// symmetric key, or an error could inject log lines.
 pub fn keys(data: &[u8]) {
-    assert_set(KeySet::parse(data, KeyOrigin::Local));
-    assert_set(KeySet::from_pem(data));
-    assert_set(KeySet::from_secret(data));
+    let local = KeySet::parse(data, KeyOrigin::Local);
+    for read in [local, KeySet::from_pem(data), KeySet::from_secret(data)] {
+        // Only a fetched set may be empty, which withdraws the keys.
+        assert!(read.iter().all(|set| !set.keys().is_empty()), "{read:?}");
+        assert_set(read);
+    }
     let fetched = KeySet::parse(data, KeyOrigin::Fetched);
     let keys = fetched.iter().flat_map(KeySet::keys);
     let shared = Algorithm::ALL.into_iter().filter(|algorithm| algorithm.is_symmetric());
@@ -37,7 +40,7 @@ fn assert_set(read: Result<KeySet, KeySetError>) {
             return;
         }
     };
-    assert!((1..=Bounds::default().keys).contains(&set.keys().len()), "{set:?}");
+    assert!(set.keys().len() <= Bounds::default().keys, "{set:?}");
     for algorithm in Algorithm::ALL {
         assert!(set.find(None, algorithm).count() <= CANDIDATES_MAX);
         for key in set.find(None, algorithm) {
