@@ -60,9 +60,10 @@ def hangs(_request, context):
     """Says how long it has, and no more until the call is given up."""
     ended = threading.Event()
     context.add_callback(ended.set)
+    # A call that is cancelled at once never resumes after the `yield`.
+    context.add_callback(GIVEN_UP.release)
     yield b"%f" % context.time_remaining()
     ended.wait()
-    GIVEN_UP.release()
 
 
 def given_up(_request, _context):
