@@ -100,7 +100,8 @@ fn sample_values(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
             "boolean" => values.extend([json!(true), json!(false)]),
             "integer" | "number" => values.push(json!(1)),
             "string" => {
-                values.extend(["0123456789abcdef0123456789abcdef", "a", "1"].map(Value::from));
+                values
+                    .extend(["0123456789abcdef0123456789abcdef", "a", "1", "1-a"].map(Value::from));
                 // A pattern may list the words that it allows.
                 let pattern = schema["pattern"].as_str().unwrap_or_default();
                 let words = pattern.split(|c: char| !c.is_ascii_lowercase() && c != '_');
