@@ -158,7 +158,7 @@ fn counter(
         number: operation.quota.limit,
         hits: found.before,
         remaining: found.remaining,
-        reset_after_seconds: time_format::seconds(found.reset_after),
+        reset_after_seconds: time_format::seconds(found.recovery()),
     }
 }
 

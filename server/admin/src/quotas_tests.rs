@@ -185,3 +185,16 @@ fn multi_key_limits_use_requested_tier() {
         assert_eq!(used(&fixture, query).last(), Some(&expected), "{query}");
     }
 }
+
+#[test]
+fn running_penalty_delays_the_reset() {
+    let fixture = Fixture::new();
+    let file = "limits: {plan: {by: [client], rate: 1/1s, penalty: {max: 5m}}}";
+    testing::load(&fixture.decider, &SharedAuthState::none(), file);
+    (0..6).for_each(|_| spend(&fixture, "plan", "ann", None, 1));
+    let usage = fixture.api.usage("client=ann").block_on().unwrap();
+    assert!(usage.limits[0].reset_after_seconds > 8.0, "{usage:?}");
+    let search = Search { limit: 1, ..Search::default() };
+    let found = counters::find(&fixture.decider, &fixture.registry, &search);
+    assert!(found.counters[0].reset_after_seconds > Some(8.0), "{found:?}");
+}

@@ -122,7 +122,7 @@ impl Api {
                     window_seconds: seconds(Duration::from_nanos(quota.window.nanos())),
                     hits: found.before,
                     remaining: found.remaining,
-                    reset_after_seconds: seconds(found.reset_after),
+                    reset_after_seconds: seconds(found.recovery()),
                     burst: Some(quota.burst()),
                     held: self.held(operation.key),
                     shadow: is_shadow || active.responses.modes.shadow,

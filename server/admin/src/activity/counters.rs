@@ -57,7 +57,7 @@ pub(super) fn near(
                 number,
                 remaining: if quota.limit == 0 { 0 } else { remaining },
                 reset_after_seconds: found
-                    .map_or(0.0, |found| time_format::seconds(found.reset_after)),
+                    .map_or(0.0, |found| time_format::seconds(found.recovery())),
                 over,
                 shadow: watched.is_shadow || active.responses.modes.shadow,
                 denied_recently,
