@@ -64,7 +64,7 @@ pub struct UnusableClaim {
     pub field: IdentityField,
     /// The claim's path, as configured.
     pub path: Box<str>,
-    /// What is wrong with the value.
+    /// The reason why the claim's value is unusable.
     pub error: ValueError,
 }
 

@@ -21,7 +21,7 @@ enum Prefer {
     Literal,
 }
 
-/// What stands between brackets.
+/// The name or index between brackets.
 enum Subscript<'p> {
     Name(Cow<'p, str>),
     Index(usize),

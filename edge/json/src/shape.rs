@@ -9,7 +9,7 @@ use super::node::{Member, Node, NodeBudget, index};
 use super::pointer::Token;
 use super::{BudgetError, EditError};
 
-/// What an edit does at the end of its paths.
+/// The way an edit accesses the member at the end of its paths.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     /// It changes a member that exists, so a number in the way hides nothing.

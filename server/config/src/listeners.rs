@@ -97,9 +97,9 @@ pub enum LogTarget {
     Stdout,
     /// A file, which grows.
     File {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
-        /// Its maximum mode; `None` leaves it to the umask.
+        /// The file's maximum mode; `None` leaves it to the umask.
         mode: Option<u32>,
     },
 }

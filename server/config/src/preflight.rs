@@ -17,7 +17,7 @@ pub type InspectHost = fn(&Config) -> Vec<HostProblem>;
 pub struct HostProblem {
     /// The setting, such as `node.data_dir`; `None` for a variable, which the message names.
     pub key: Option<&'static str>,
-    /// What is wrong, and its effect.
+    /// The problem and its effect.
     pub message: String,
 }
 

@@ -77,7 +77,7 @@ pub(super) struct ReloadContext {
     pub(super) source: Source,
     /// The configuration that it was started with.
     pub(super) config: Config,
-    /// What it needs, and its own warnings.
+    /// The process's requirements and its own warnings.
     pub(super) process: Process,
     /// Hash of its files at startup, if stable and applied.
     pub(super) content: Option<ContentHash>,

@@ -134,7 +134,7 @@ impl<'a> Plugin<'a> {
         if own.is_present() { own } else { self.shared.get(name) }
     }
 
-    /// What replaces it, as the end of a sentence.
+    /// The plugin's replacement in Tollgate, as the end of a sentence.
     pub(super) fn help(&self) -> &'static str {
         match (self.name, &self.scope) {
             (name, Scope::Nested(_) | Scope::Consumer(_)) if name.starts_with("rate-limiting") => {

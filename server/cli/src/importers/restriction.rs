@@ -41,7 +41,7 @@ pub(super) const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
 /// The year 5138. A larger number is a Unix time in milliseconds or a finer unit.
 const UNIX_SECONDS_MAX: u64 = 100_000_000_000;
 
-/// What a field says about a key's use.
+/// The way a field restricts a key's use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Restriction {
     /// The key works only if the field is true or names an active state.

@@ -42,7 +42,7 @@ pub(super) struct References {
     pub(super) unresolved: Vec<UnresolvedReference>,
 }
 
-/// What a value is inserted into.
+/// The kind of setting that a value is inserted into.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Target {
     Setting,

@@ -11,7 +11,7 @@ use tollgate_core::limit::NAMED_DOMAIN;
 use super::limits::{LimitDenial, LimitResult, RequestLimits};
 use crate::decide::{ActiveConfig, CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 
-/// What limits would do to a request.
+/// The result that a request's limits would have.
 #[derive(Debug)]
 pub struct LimitPreview {
     /// The denial that would replace the verdict, if any.
