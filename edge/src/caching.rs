@@ -178,7 +178,7 @@ pub(crate) fn remove_cdn_directives(headers: &mut HeaderMap) {
 
 /// The suffix covers `CDN-Cache-Control` and the vendors' other targeted fields (RFC 9213).
 #[inline]
-fn is_cdn_directive(name: &str) -> bool {
+pub(crate) fn is_cdn_directive(name: &str) -> bool {
     matches!(name, "surrogate-control" | "edge-control" | "x-accel-expires")
         || name.ends_with("-cache-control")
 }
@@ -197,15 +197,19 @@ fn forbids_sharing(directive: &str) -> bool {
     ["private", "no-store"].iter().any(|name| directive.eq_ignore_ascii_case(name))
 }
 
-/// The directives of all `Cache-Control` lines. A comma in quotes separates none.
+/// The directives of all `Cache-Control` lines.
 fn directives(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let lines = headers.get_all(CACHE_CONTROL).iter().filter_map(|line| line.to_str().ok());
-    let all = lines.flat_map(|line| {
-        let mut is_quoted = false;
-        line.split(move |letter| {
-            is_quoted ^= letter == '"';
-            letter == ',' && !is_quoted
-        })
+    lines.flat_map(split_directives)
+}
+
+/// The directives of one line. A comma in a quoted string separates none (RFC 9110 §5.6.4).
+pub(crate) fn split_directives(line: &str) -> impl Iterator<Item = &str> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let all = line.split(move |letter| {
+        is_quoted ^= letter == '"' && !is_escaped;
+        is_escaped = letter == '\\' && is_quoted && !is_escaped;
+        letter == ',' && !is_quoted
     });
     all.map(str::trim).filter(|directive| !directive.is_empty())
 }

@@ -1,24 +1,34 @@
 //! CORS handling (Fetch, "CORS protocol").
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderName, ORIGIN,
-    VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, DATE, HeaderMap, HeaderName,
+    ORIGIN,
 };
 use http::{HeaderValue, Response, StatusCode};
-use tollgate_core::limit::headers;
+use tollgate_core::limit;
 
 use crate::header_value::value;
-use crate::headers::join_vary;
+use crate::headers::add_vary;
+use crate::headers::edits::HeaderEdits;
+use crate::headers::request_id::REQUEST_ID;
+use crate::origin::Origin;
 
-/// Headers always exposed, so that scripts can learn when to retry.
-static ALWAYS_EXPOSED: LazyLock<String> = LazyLock::new(|| {
-    format!("{}, x-request-id, x-partial", headers::ALL.join(", ").to_ascii_lowercase())
-});
+/// Headers that scripts can read always or never (Fetch, "CORS-safelisted response-header name").
+const UNLISTED: [&str; 9] = [
+    "cache-control",
+    "content-language",
+    "content-length",
+    "content-type",
+    "expires",
+    "last-modified",
+    "pragma",
+    "set-cookie",
+    "set-cookie2",
+];
 
 /// CORS headers removed from upstream responses.
 const CORS_HEADERS: [HeaderName; 6] = [
@@ -39,7 +49,7 @@ pub struct Cors {
     pub methods: Vec<Box<str>>,
     /// Headers that a script may set; `*` is every one.
     pub headers: Vec<Box<str>>,
-    /// Exposed response headers, besides the rate limit headers.
+    /// Exposed response headers, besides those that the edge adds; `*` exposes all.
     pub expose: Vec<Box<str>>,
     /// Whether the browser sends cookies and the like.
     pub credentials: bool,
@@ -47,64 +57,16 @@ pub struct Cors {
     pub max_age: Duration,
 }
 
-/// An origin pattern.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// Every one.
-    Any,
-    /// This one: scheme, host, and port if it is not the scheme's own.
-    Exact(Box<str>),
-    /// A prefix and a suffix: `https://*.shop.example` matches `https://a.b.shop.example`.
-    Wildcard(Box<str>, Box<str>),
-}
+/// The names of the headers that a response has from its upstream, as an extension of the response.
+/// Every other header is the edge's, and is exposed without being listed anywhere.
+#[derive(Clone, Debug)]
+pub(crate) struct UpstreamHeaders(Vec<HeaderName>);
 
-impl Origin {
-    /// Reads `*`, `SCHEME://HOST[:PORT]` or the same with one `*` in it. Nothing, if it is none of
-    /// these.
-    pub fn parse(text: &str) -> Option<Self> {
-        if text == "*" {
-            return Some(Self::Any);
-        }
-        let text = text.to_ascii_lowercase();
-        let (scheme, host) = text.split_once("://")?;
-        let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]*".contains(&byte);
-        let is_scheme = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
-        if scheme.is_empty() || !scheme.bytes().all(is_scheme) || !host.bytes().all(is_host) {
-            return None;
-        }
-        match text.split_once('*') {
-            Some((_, suffix)) if suffix.contains('*') => None,
-            Some((before, suffix)) => Some(Self::Wildcard(before.into(), suffix.into())),
-            None if host.is_empty() => None,
-            None => Some(Self::Exact(text.into())),
-        }
-    }
-
-    /// Whether it matches hosts that anyone can register, as `https://*shop.example` does.
-    pub fn is_unrestricted(&self) -> bool {
-        match self {
-            Self::Any => true,
-            Self::Exact(_) => false,
-            // After a colon, the wildcard stands for the port.
-            Self::Wildcard(before, _) if before.ends_with(':') => false,
-            Self::Wildcard(_, suffix) => {
-                let host = suffix.split(':').next().unwrap_or_default().trim_end_matches('.');
-                let domain = host.split_once('.').map_or("", |(_, domain)| domain);
-                domain != "localhost" && !domain.contains('.')
-            }
-        }
-    }
-
-    fn matches(&self, origin: &str) -> bool {
-        match self {
-            Self::Any => true,
-            Self::Exact(one) => **one == *origin,
-            Self::Wildcard(before, suffix) => {
-                let middle = origin.strip_prefix(&**before);
-                let middle = middle.and_then(|rest| rest.strip_suffix(&**suffix));
-                middle.is_some_and(|middle| !middle.is_empty())
-            }
-        }
+impl UpstreamHeaders {
+    /// The names in an upstream's `headers`, except those that `edits` will write.
+    pub(crate) fn new(headers: &HeaderMap, edits: &HeaderEdits) -> Self {
+        let names = headers.keys().filter(|name| edits.written().all(|written| written != *name));
+        Self(names.cloned().collect())
     }
 }
 
@@ -114,15 +76,14 @@ impl Cors {
         let mut response = Response::new(bytes::Bytes::new());
         *response.status_mut() = StatusCode::NO_CONTENT;
         let headers = response.headers_mut();
-        for name in [ACCESS_CONTROL_REQUEST_METHOD, ACCESS_CONTROL_REQUEST_HEADERS] {
-            headers.append(VARY, name.into());
-        }
-        if !self.allows(requested.get(ORIGIN)) {
+        add_vary(headers, ACCESS_CONTROL_REQUEST_METHOD.as_str());
+        add_vary(headers, ACCESS_CONTROL_REQUEST_HEADERS.as_str());
+        if !self.allow_origin(headers, requested.get(ORIGIN)) {
             return response;
         }
-        let methods = allow_list(&self.methods, requested.get(ACCESS_CONTROL_REQUEST_METHOD));
+        let methods = allow_list(&self.methods, requested.get_all(ACCESS_CONTROL_REQUEST_METHOD));
         headers.extend(methods.map(|methods| (ACCESS_CONTROL_ALLOW_METHODS, methods)));
-        let names = allow_list(&self.headers, requested.get(ACCESS_CONTROL_REQUEST_HEADERS));
+        let names = allow_list(&self.headers, requested.get_all(ACCESS_CONTROL_REQUEST_HEADERS));
         headers.extend(names.map(|names| (ACCESS_CONTROL_ALLOW_HEADERS, names)));
         headers.insert(ACCESS_CONTROL_MAX_AGE, self.max_age.as_secs().into());
         // No browser needs it here, but Gateway API has it so.
@@ -131,45 +92,78 @@ impl Cors {
         response
     }
 
-    /// Adds CORS headers to a response, including denials.
+    /// Adds CORS headers to a response, including denials. `upstream` is `None` for a local reply.
     pub(crate) fn apply_headers(
         &self,
         headers: &mut HeaderMap,
         origin: Option<&HeaderValue>,
-        is_preflight: bool,
+        upstream: Option<&UpstreamHeaders>,
     ) {
-        if !is_preflight {
-            CORS_HEADERS.iter().for_each(|name| drop(headers.remove(name)));
-        }
-        // Also for refused origins: a cache must not serve the response to another origin.
-        headers.append(VARY, ORIGIN.into());
-        join_vary(headers);
-        let Some(origin) = origin.filter(|_| self.allows(origin)) else { return };
-        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-        if self.credentials {
-            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
-        }
-        if !is_preflight {
-            let own = self.expose.iter().map(|name| &**name);
-            let all = own.chain([ALWAYS_EXPOSED.as_str()]).collect::<Vec<_>>().join(", ");
-            headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, value(&all));
+        CORS_HEADERS.iter().for_each(|name| drop(headers.remove(name)));
+        if self.allow_origin(headers, origin) {
+            let exposed = self.exposed(headers, upstream);
+            headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
         }
     }
 
     /// Whether the origin is allowed.
     pub(crate) fn allows(&self, origin: Option<&HeaderValue>) -> bool {
-        let text = origin.and_then(|origin| origin.to_str().ok());
-        // A page that has no origin can be anybody's.
-        let text = text.filter(|text| *text != "null").map(str::to_ascii_lowercase);
-        text.is_some_and(|text| self.origins.iter().any(|one| one.matches(&text)))
+        match origin.and_then(|origin| origin.to_str().ok()).map(str::to_ascii_lowercase) {
+            // Any site can send `null`, so only a public route allows it.
+            Some(text) if text == "null" => {
+                !self.credentials && self.origins.contains(&Origin::Any)
+            }
+            text => text.is_some_and(|text| self.origins.iter().any(|one| one.matches(&text))),
+        }
+    }
+
+    /// Adds the headers for the browser's CORS check. Returns whether the origin is allowed.
+    fn allow_origin(&self, headers: &mut HeaderMap, origin: Option<&HeaderValue>) -> bool {
+        // Also for refused origins: a cache must not serve the response to another origin.
+        add_vary(headers, ORIGIN.as_str());
+        let Some(origin) = origin.filter(|_| self.allows(origin)) else { return false };
+        let allowed = if origin == "null" { HeaderValue::from_static("*") } else { origin.clone() };
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, allowed);
+        if self.credentials {
+            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+        }
+        true
+    }
+
+    /// The value of `Access-Control-Expose-Headers` for a response with these headers.
+    fn exposed(&self, headers: &HeaderMap, upstream: Option<&UpstreamHeaders>) -> HeaderValue {
+        // With credentials, browsers take `*` literally, so the upstream's headers are named too.
+        let upstream = upstream.filter(|_| !(self.credentials && has_wildcard(&self.expose)));
+        let added = headers.keys().filter(|name| {
+            let is_upstreams = upstream.is_some_and(|upstream| upstream.0.contains(name));
+            !is_upstreams && !CORS_HEADERS.contains(name) && !UNLISTED.contains(&name.as_str())
+        });
+        // These are added later. Rate-limit headers may be merged with the upstream's.
+        let later = [REQUEST_ID, DATE];
+        let mut names: Vec<&str> = self.expose.iter().map(|name| &**name).collect();
+        for name in limit::headers::ALL.into_iter().chain(added.chain(&later).map(AsRef::as_ref)) {
+            if !names.iter().any(|listed| listed.eq_ignore_ascii_case(name)) {
+                names.push(name);
+            }
+        }
+        value(names.join(", ").to_ascii_lowercase())
     }
 }
 
-/// An allow-list header value. `*` echoes the request, since browsers take it literally with
-/// credentials.
-fn allow_list(configured: &[Box<str>], requested: Option<&HeaderValue>) -> Option<HeaderValue> {
-    if configured.iter().any(|one| **one == *"*") {
-        return requested.cloned();
-    }
-    (!configured.is_empty()).then(|| value(configured.join(", ")))
+fn has_wildcard(configured: &[Box<str>]) -> bool {
+    configured.iter().any(|one| **one == *"*")
+}
+
+/// An allow-list header value. `*` echoes the request: browsers take it literally with credentials,
+/// and never apply it to `Authorization`.
+fn allow_list<'a>(
+    configured: &'a [Box<str>],
+    requested: impl IntoIterator<Item = &'a HeaderValue>,
+) -> Option<HeaderValue> {
+    let names: Vec<_> = if has_wildcard(configured) {
+        requested.into_iter().map(HeaderValue::as_bytes).collect()
+    } else {
+        configured.iter().map(|name| name.as_bytes()).collect()
+    };
+    (!names.is_empty()).then(|| value(names.join(&b", "[..])))
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::HeaderName;
+use http::header::{HeaderName, HeaderValue, ORIGIN};
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
@@ -24,11 +24,12 @@ use crate::access_record::{AccessRecord, RequestObserver};
 use crate::buffer::BufferBudget;
 use crate::client::Downstream;
 use crate::connection_context::ConnectionContext;
+use crate::cors::UpstreamHeaders;
 use crate::decide::{Allowed, Decide};
 use crate::failure::EdgeError;
 use crate::framing::{ActiveRequest, FramingError};
 use crate::grpc::{grpc_status, is_grpc};
-use crate::headers::request_id::{IdGenerator, is_valid_id};
+use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
 use crate::headers::{hop_by_hop, rate_limit};
 use crate::http2_request::{BodyDiscarder, validate_headers};
 use crate::proxies::ClientSource;
@@ -37,8 +38,6 @@ use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version
 use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
 use crate::upstream::{Upload, Upstreams};
-
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 // Error: `Connection` names a header that is not hop-by-hop.
 const PROTECTED_HEADER: EdgeError = EdgeError::new(
@@ -219,11 +218,10 @@ impl<D: Decide> Edge<D> {
         exchange.record.client = client;
         let found = routing::find_route(table, normalized_host, &path, &method, &headers, client);
         if let Some(to_https) = &downstream.to_https {
-            let route = found.as_ref().ok().map(|(matches, _)| *matches);
+            let (matches, route) = found.as_ref().ok().copied().unzip();
             let is_https = source.is_https(&headers);
-            if let Some(response) = to_https.response(downstream, raw_host, &path, is_https, route)
-            {
-                return Ok(ResponseBody::local(response));
+            if let Some(sent) = to_https.response(downstream, raw_host, &path, is_https, matches) {
+                return Ok(redirect_with_cors(sent, route, &headers));
             }
         }
         let (matches, route) = found?;
@@ -267,7 +265,7 @@ impl<D: Decide> Edge<D> {
 }
 
 /// Records a failure and builds the response that reports it.
-fn error_response(
+pub(crate) fn error_response(
     failure: EdgeError,
     active: Option<&ActiveRequest>,
     is_grpc: bool,
@@ -275,19 +273,34 @@ fn error_response(
 ) -> Response<ResponseBody> {
     // The framing layer may have refused the body meanwhile.
     let refused = active.and_then(ActiveRequest::refused);
-    let failure = refused.map_or(failure, EdgeError::from);
+    let failure = match refused {
+        Some(refused) => EdgeError { headers: failure.headers, ..refused.into() },
+        None => failure,
+    };
     record.reason = failure.reason;
     record.status = failure.status;
     ResponseBody::local(if is_grpc { failure.to_grpc_response() } else { failure.to_response() })
+}
+
+/// Adds the route's CORS headers to a redirect to HTTPS. Without them, a browser does not follow it
+/// (Fetch, "HTTP fetch").
+#[cold]
+fn redirect_with_cors(
+    mut response: Response<Bytes>,
+    route: Option<&Route>,
+    request: &HeaderMap,
+) -> Response<ResponseBody> {
+    if let Some(cors) = route.and_then(|route| route.cors.as_ref()) {
+        cors.apply_headers(response.headers_mut(), request.get(ORIGIN), None);
+    }
+    ResponseBody::local(response)
 }
 
 /// Refuses the methods that no route serves.
 #[inline]
 fn check_method(method: &Method) -> Result<(), EdgeError> {
     if *method == Method::CONNECT || *method == Method::TRACE {
-        return Err(method_not_allowed(Some(
-            "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS".into(),
-        )));
+        return Err(method_not_allowed("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
     }
     Ok(())
 }
@@ -320,8 +333,12 @@ pub(crate) fn finalize_response(
     ctx: &RoutedRequest<'_>,
     allowed: Allowed,
 ) -> Response<ResponseBody> {
+    let Route { caching, response_headers, cors, .. } = ctx.route;
+    if cors.is_some() && response.body().is_relayed() {
+        let names = UpstreamHeaders::new(response.headers(), response_headers);
+        response.extensions_mut().insert(names);
+    }
     let headers = response.headers_mut();
-    let Route { caching, response_headers, .. } = ctx.route;
     let mut is_personal = caching.inspect(headers, &allowed);
     if !response_headers.is_empty() {
         response_headers.apply(headers, ctx);
@@ -330,4 +347,30 @@ pub(crate) fn finalize_response(
     caching.enforce(headers, is_personal);
     rate_limit::add(headers, allowed.limit_headers, response_headers);
     response
+}
+
+/// Adds the rate-limit headers to the error of a request that was charged.
+#[cold]
+pub(crate) fn finalize_error(
+    mut error: EdgeError,
+    ctx: &RoutedRequest<'_>,
+    limit_headers: &[(HeaderName, HeaderValue)],
+) -> EdgeError {
+    let headers = error.headers_mut();
+    headers.extend(limit_headers.iter().cloned());
+    rate_limit::edit_denial(headers, &ctx.route.response_headers);
+    error
+}
+
+/// Adds the headers of [`finalize_response`] or of [`finalize_error`].
+#[inline]
+pub(crate) fn finalize(
+    result: Result<Response<ResponseBody>, impl Into<EdgeError>>,
+    ctx: &RoutedRequest<'_>,
+    allowed: Allowed,
+) -> Result<Response<ResponseBody>, EdgeError> {
+    match result {
+        Ok(response) => Ok(finalize_response(response, ctx, allowed)),
+        Err(error) => Err(finalize_error(error.into(), ctx, &allowed.limit_headers)),
+    }
 }

@@ -1,12 +1,11 @@
 //! Error responses that the edge generates itself, as JSON or as a gRPC status.
 
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER};
-use http::{HeaderValue, Response, StatusCode};
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 
 use crate::framing::FramingError;
 use crate::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS};
-use crate::header_value::value;
 
 /// An error that the edge answers with a local reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,8 +15,8 @@ pub(crate) struct EdgeError {
     pub(crate) reason: &'static str,
     /// For people.
     pub(crate) message: &'static str,
-    /// The allowed methods.
-    pub(crate) allow: Option<String>,
+    /// Further headers of the response.
+    pub(crate) headers: Option<Box<HeaderMap>>,
     /// Seconds after which it may be sent again.
     pub(crate) retry_after: Option<u64>,
 }
@@ -28,7 +27,21 @@ impl EdgeError {
         reason: &'static str,
         message: &'static str,
     ) -> Self {
-        Self { status, reason, message, allow: None, retry_after: None }
+        Self { status, reason, message, headers: None, retry_after: None }
+    }
+
+    pub(crate) fn headers_mut(&mut self) -> &mut HeaderMap {
+        self.headers.get_or_insert_default()
+    }
+
+    /// A response with the further headers and `Retry-After`.
+    fn response(&self, body: Bytes) -> Response<Bytes> {
+        let mut response = Response::new(body);
+        *response.headers_mut() = self.headers.as_deref().cloned().unwrap_or_default();
+        if let Some(seconds) = self.retry_after {
+            response.headers_mut().insert(RETRY_AFTER, seconds.into());
+        }
+        response
     }
 
     pub(crate) fn to_response(&self) -> Response<Bytes> {
@@ -40,23 +53,20 @@ impl EdgeError {
         let Self { reason, message, .. } = self;
         let leg = leg.map(|leg| format!(r#","leg":"{leg}""#)).unwrap_or_default();
         let body = format!(r#"{{"error":"{reason}","message":"{message}"{leg}}}"#);
-        let mut response = Response::new(Bytes::from(body));
+        let mut response = self.response(Bytes::from(body));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        headers.extend(self.allow.as_ref().map(|allow| (ALLOW, value(allow))));
-        headers.extend(self.retry_after.map(|seconds| (RETRY_AFTER, seconds.into())));
         response
     }
 
     /// The gRPC error response: a 200 with the status in headers.
     pub(crate) fn to_grpc_response(&self) -> Response<Bytes> {
-        let mut response = Response::new(Bytes::new());
+        let mut response = self.response(Bytes::new());
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
         headers.insert(GRPC_STATUS, self.grpc_status().into());
         headers.insert(GRPC_MESSAGE, HeaderValue::from_static(self.reason));
-        headers.extend(self.retry_after.map(|seconds| (RETRY_AFTER, seconds.into())));
         response
     }
 

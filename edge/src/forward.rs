@@ -12,7 +12,7 @@ use hyper::upgrade::OnUpgrade;
 use crate::access_record::AccessRecord;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::{AttemptGuard, Dispatch};
-use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::exchange::{Edge, Exchange, RequestParts, finalize, finalize_error};
 use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
 use crate::grpc::is_grpc;
@@ -56,7 +56,8 @@ impl<D: Decide> Edge<D> {
         let service =
             self.pick_version(forward, ctx, &allowed, &headers, &mut exchange.record.sample);
         exchange.record.service = Some(Arc::clone(&service.name));
-        let uri = upstream_target(forward, ctx, &allowed)?;
+        let uri = upstream_target(forward, ctx, &allowed)
+            .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let dispatch =
             Dispatch { forward, client: ctx.client, deadline, trailers: hop_options.trailers };
@@ -78,7 +79,7 @@ impl<D: Decide> Edge<D> {
             let result = Box::pin(self.with_breaker(&dispatch, service, &empty, handshake)).await;
             drop(guard);
             record.record_outcome(&result, deadline);
-            return Ok(finalize_response(result?, ctx, allowed));
+            return finalize(result, ctx, allowed);
         }
         // gRPC streams may legitimately be idle.
         let body_timeout = exchange.conn.body_timeout.filter(|_| !is_grpc(&head.headers));
@@ -108,7 +109,7 @@ impl<D: Decide> Edge<D> {
             }
             (result, _) => result,
         };
-        Ok(finalize_response(result?, ctx, allowed))
+        finalize(result, ctx, allowed)
     }
 
     /// Requests a WebSocket upgrade. Only the upstream's acceptance opens the tunnel; until then,

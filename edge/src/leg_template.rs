@@ -103,7 +103,7 @@ impl LegTarget {
         self.parts().any(TextTemplate::is_personal)
     }
 
-    fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &TextTemplate> {
         self.path.iter().chain(self.query.iter().map(|(_, value)| value))
     }
 }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use http::header::HOST;
+use http::header::{ALLOW, HOST};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, Version};
 use tollgate_core::path::{NormalizedPath, PathError};
 use tollgate_core::route::Match;
@@ -42,11 +42,13 @@ pub(crate) const NO_HOST: EdgeError =
 pub(crate) const NO_ROUTE: EdgeError =
     EdgeError::new(StatusCode::NOT_FOUND, "no_route", "there is nothing here");
 
-pub(crate) fn method_not_allowed(allow: Option<String>) -> EdgeError {
+pub(crate) fn method_not_allowed(allow: &str) -> EdgeError {
     let message = "the route has no such method";
     // Error: The method is `CONNECT` or `TRACE`, or a route matches only with another method.
     // `Allow` lists the methods.
-    EdgeError { allow, ..EdgeError::new(StatusCode::METHOD_NOT_ALLOWED, "method", message) }
+    let mut error = EdgeError::new(StatusCode::METHOD_NOT_ALLOWED, "method", message);
+    error.headers_mut().insert(ALLOW, value(allow));
+    error
 }
 
 /// A path that is refused, and why.

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::fmt;
 
 use http::StatusCode;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{
+    AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode,
+};
 use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
 use tollgate_core::query::decode;
 use tollgate_core::route::PathPattern;
@@ -134,15 +136,15 @@ impl Rewrite {
         }
         let mut before = '?';
         for (name, piece) in &self.query {
-            let value = match piece {
-                Segment::Text(text) => decode(text),
-                Segment::Named(name) => decode_path(capture(name)),
-                Segment::Rest => Cow::Borrowed(""),
+            let value: Vec<u8> = match piece {
+                Segment::Text(text) => decode(text).into_owned().into(),
+                Segment::Named(name) => percent_decode_str(capture(name)).collect(),
+                Segment::Rest => Vec::new(),
             };
             target.push(std::mem::replace(&mut before, '&'));
             target.extend(utf8_percent_encode(name, ENCODED));
             target.push('=');
-            target.extend(utf8_percent_encode(&value, ENCODED));
+            target.extend(percent_encode(&value, ENCODED));
         }
         let own = |name: &str| self.query.iter().any(|(own, _)| is_read_as(name, own));
         for parameter in retained(query.unwrap_or_default(), own) {

@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use http::header::{CONTENT_LENGTH, ORIGIN};
 use http::{HeaderMap, Response};
 
-use crate::cors::Cors;
+use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{Decide, DecisionRequest, Verdict};
-use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::entity_tag;
+use crate::exchange::{Edge, Exchange, RequestParts, error_response, finalize, finalize_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::grpc::is_grpc;
 use crate::headers::rate_limit;
@@ -29,9 +30,7 @@ impl<D: Decide> Edge<D> {
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let headers = &parts.headers;
         if preflight::method(ctx.method, headers).is_some() {
-            let mut response = cors.preflight_response(headers);
-            cors.apply_headers(response.headers_mut(), headers.get(ORIGIN), true);
-            return Ok(ResponseBody::local(response));
+            return Ok(ResponseBody::local(cors.preflight_response(headers)));
         }
         let (origin, is_grpc) = (headers.get(ORIGIN).cloned(), is_grpc(headers));
         let active = exchange.active;
@@ -39,13 +38,10 @@ impl<D: Decide> Edge<D> {
         let exchange = Exchange { record: &mut *record, ..exchange };
         let result = self.with_error_format(ctx, parts, exchange).await;
         // Errors get CORS headers too, or scripts could not read when to retry.
-        let mut response = match result {
-            Err(failure) if is_grpc || active.is_some_and(|it| it.refused().is_some()) => {
-                return Err(failure);
-            }
-            result => record.or_local_reply(result),
-        };
-        cors.apply_headers(response.headers_mut(), origin.as_ref(), false);
+        let mut response =
+            result.unwrap_or_else(|failure| error_response(failure, active, is_grpc, record));
+        let upstream = response.extensions_mut().remove::<UpstreamHeaders>();
+        cors.apply_headers(response.headers_mut(), origin.as_ref(), upstream.as_ref());
         Ok(response)
     }
 
@@ -66,7 +62,7 @@ impl<D: Decide> Edge<D> {
     pub(crate) async fn run_route(
         &self,
         ctx: &RoutedRequest<'_>,
-        parts: RequestParts,
+        mut parts: RequestParts,
         exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         if let Action::None = ctx.route.action {
@@ -92,6 +88,9 @@ impl<D: Decide> Edge<D> {
             }
         };
         exchange.record.subject = allowed.subject();
+        if exchange.snapshot.has_response_edits {
+            entity_tag::restore_preconditions(ctx.method, &mut parts.headers);
+        }
         match &ctx.route.action {
             Action::None => Err(NO_ROUTE),
             Action::Forward(forward) => match &forward.transform {
@@ -105,8 +104,7 @@ impl<D: Decide> Edge<D> {
                 Box::pin(self.compose(ctx, compose, parts, allowed, exchange)).await
             }
             Action::Redirect(redirect) => {
-                let response = ResponseBody::local(redirect.to_response(ctx)?);
-                Ok(finalize_response(response, ctx, allowed))
+                finalize(redirect.to_response(ctx).map(ResponseBody::local), ctx, allowed)
             }
             Action::Reply(reply) => {
                 Ok(finalize_response(ResponseBody::local(reply.to_response()), ctx, allowed))

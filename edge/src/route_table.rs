@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderName, HeaderValue, Method};
-use tollgate_core::limit;
+use http::{HeaderValue, Method};
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Routes;
 use tollgate_json::Pointer;
@@ -34,6 +33,9 @@ pub struct RouteTable {
     pub decided_by: Option<Arc<Service>>,
     /// All rollouts that routes take part in.
     pub rollouts: Vec<EdgeRollout>,
+    /// Whether [`Route::edits_responses`] holds for any route. A client may read an entity tag on
+    /// that route and send it back on another.
+    pub has_response_edits: bool,
 }
 
 impl RouteTable {
@@ -90,12 +92,10 @@ pub struct Route {
 }
 
 impl Route {
-    /// Lets scripts read the rate-limit headers under the names that the route gives them.
-    pub fn expose_renamed_limit_headers(&mut self) {
-        let Some(cors) = &mut self.cors else { return };
-        let is_limit_header = |name: &HeaderName| limit::headers::ALL.iter().any(|own| name == own);
-        let renamed = self.response_headers.rename.iter().filter(|(from, _)| is_limit_header(from));
-        cors.expose.extend(renamed.map(|(_, to)| to.as_str().into()));
+    /// Whether the route can replace the body of an upstream's response.
+    pub fn edits_responses(&self) -> bool {
+        let mut transforms = self.action.forwards().flat_map(|forward| &forward.transform);
+        self.errors.is_some() || transforms.any(|transform| transform.response.is_some())
     }
 
     /// The identity attributes that its templates use, deduplicated.

@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 use std::ops::Deref;
 
+use http::header::ORIGIN;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, Method};
+use http::{HeaderMap, HeaderValue, Method};
 use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::{Match, RouteRequest};
 
@@ -60,10 +61,31 @@ pub(crate) fn find_route<'t>(
         return Ok(found);
     }
     let readings = path.alternatives().map_err(ambiguous_path)?;
-    table.routes.find_unambiguous(&query, &readings).map_err(ambiguous_path)?.ok_or_else(|| {
-        let methods: Vec<_> = table.routes.methods(&query).into_iter().collect();
-        if methods.is_empty() { NO_ROUTE } else { method_not_allowed(Some(methods.join(", "))) }
-    })
+    let found = table.routes.find_unambiguous(&query, &readings).map_err(ambiguous_path)?;
+    found.ok_or_else(|| unmatched(table, &query, headers.get(ORIGIN)))
+}
+
+/// The error for a request without a route. A 405 follows the CORS policy of the routes for the
+/// other methods, so that a script can read it.
+#[cold]
+fn unmatched(
+    table: &RouteTable,
+    query: &RouteRequest<'_>,
+    origin: Option<&HeaderValue>,
+) -> EdgeError {
+    let methods: Vec<_> = table.routes.methods(query).into_iter().collect();
+    if methods.is_empty() {
+        return NO_ROUTE;
+    }
+    let mut error = method_not_allowed(&methods.join(", "));
+    let policies = methods.iter().filter_map(|&method| {
+        let (_, route) = table.routes.find(&RouteRequest { method, ..*query })?;
+        route.cors.as_ref()
+    });
+    if let Some(cors) = policies.min_by_key(|cors| !cors.allows(origin)) {
+        cors.apply_headers(error.headers_mut(), origin, None);
+    }
+    error
 }
 
 impl Downstream {

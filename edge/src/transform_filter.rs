@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
-use http::{HeaderValue, Method, Response, StatusCode};
+use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH};
+use http::{HeaderMap, Method, Response, StatusCode};
 
 use crate::buffer::{BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip};
 use crate::caching;
 use crate::decide::{Allowed, Decide};
-use crate::exchange::{Edge, Exchange, RequestParts};
+use crate::entity_tag;
+use crate::exchange::{Edge, Exchange, RequestParts, finalize_error};
 use crate::failure::EdgeError;
 use crate::framing::FramingError;
 use crate::grpc::is_grpc;
@@ -22,7 +23,7 @@ use crate::routing::RoutedRequest;
 use crate::template::TemplateVars;
 use crate::transform::{
     BodyEdits, ErrorFormat, Transform, TransformError, error_vars, is_json, json_request_type,
-    request_readable, strip_body_headers,
+    mark_gzip, request_readable, strip_body_headers,
 };
 use crate::upstream::Upload;
 
@@ -46,11 +47,17 @@ impl<D: Decide> Edge<D> {
         let (identity, stripped) = (allowed.identity.clone(), allowed.stripped_parameters.clone());
         let vars =
             TemplateVars { identity: &identity, stripped: &stripped, ..TemplateVars::new(ctx) };
+        let limit_headers = allowed.limit_headers.clone();
+        let charged = |error| finalize_error(error, ctx, &limit_headers);
         if let Some(edits) = &transform.request {
-            self.transform_request(&mut message, edits, forward, &vars, &mut exchange).await?;
+            let edited = self.transform_request(&mut message, edits, forward, &vars, &mut exchange);
+            edited.await.map_err(charged)?;
         }
-        if transform.response.is_some() {
+        let mut has_edited_copy = false;
+        if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);
+            has_edited_copy = entity_tag::restore(&mut message.headers, &IF_NONE_MATCH)
+                || !edits.passes_non_json && !message.headers.contains_key(IF_NONE_MATCH);
         }
         let gzip_ok = message.headers.contains_key(ACCEPT_ENCODING);
         let record = exchange.record;
@@ -61,22 +68,27 @@ impl<D: Decide> Edge<D> {
         }
         let mut response = transform.statuses.apply(response);
         let Some(edits) = &transform.response else { return Ok(response) };
-        let is_head = *ctx.method == Method::HEAD;
-        if is_head && response.status().is_success()
-            || response.status() == StatusCode::NOT_MODIFIED
-        {
-            // These headers describe the original body.
+        let status = response.status();
+        if status == StatusCode::NOT_MODIFIED {
+            // A cache finds its copy by the tag, and updates its other headers (RFC 9111 §4.3.4).
             strip_body_headers(response.headers_mut());
+            if has_edited_copy {
+                entity_tag::weaken(response.headers_mut());
+            }
+        }
+        if !status.is_success() || edits.passes_non_json && !is_json(response.headers()) {
             return Ok(response);
         }
-        if !response.status().is_success() {
+        if *ctx.method == Method::HEAD {
+            let is_gzip = Encoding::from_headers(response.headers()) == Ok(Encoding::Gzip);
+            describe_edited(response.headers_mut(), is_gzip && gzip_ok);
             return Ok(response);
         }
         let changed = self.transform_response(response, edits, gzip_ok, &vars).await;
         changed.map_err(|error| {
             let sample = record.sample.iter_mut().filter(|_| error.is_upstream_fault());
             sample.for_each(|sample| sample.is_error = Some(true));
-            error.to_response_error()
+            charged(error.to_response_error())
         })
     }
 
@@ -146,8 +158,7 @@ impl<D: Decide> Edge<D> {
         vars: &TemplateVars<'_>,
     ) -> Result<Response<ResponseBody>, TransformError> {
         let (mut head, mut body) = response.into_parts();
-        if http_body::Body::is_end_stream(&body) || edits.passes_non_json && !is_json(&head.headers)
-        {
+        if http_body::Body::is_end_stream(&body) {
             return Ok(Response::from_parts(head, body));
         }
         if !is_json(&head.headers) {
@@ -165,10 +176,7 @@ impl<D: Decide> Edge<D> {
         let changed = edits.apply(decompress(buffered, encoding, edits.bytes_max)?, vars)?;
         let is_gzip = encoding == Encoding::Gzip && gzip_ok;
         let changed = if is_gzip { gzip(changed)? } else { changed };
-        strip_body_headers(&mut head.headers);
-        if is_gzip {
-            head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        }
+        describe_edited(&mut head.headers, is_gzip);
         Ok(ResponseBody::local(Response::from_parts(head, changed.into())))
     }
 
@@ -199,11 +207,20 @@ impl<D: Decide> Edge<D> {
         let read = read.and_then(|buffered| decompress(buffered, encoding?, BODY_MAX));
         let error = error_vars(status, read.as_ref().map_or(b"", |buffered| &buffered.bytes));
         let vars = TemplateVars { error: Some(&error), ..TemplateVars::new(ctx) };
-        strip_body_headers(&mut head.headers);
+        describe_edited(&mut head.headers, false);
         let text = format.render(&vars, &mut head.headers);
         if ctx.route.caching.has_personal_errors {
             caching::make_private(&mut head.headers);
         }
         Ok(ResponseBody::local(Response::from_parts(head, text.into())))
+    }
+}
+
+/// Corrects the headers of a response whose body the edge replaces.
+fn describe_edited(headers: &mut HeaderMap, is_gzip: bool) {
+    strip_body_headers(headers);
+    entity_tag::weaken(headers);
+    if is_gzip {
+        mark_gzip(headers);
     }
 }

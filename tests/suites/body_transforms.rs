@@ -88,7 +88,7 @@ async fn both_bodies_change_on_their_way() -> anyhow::Result<()> {
         let response = post(edge, "/shop/7?debug=1&q=a+b&page=2", &more, &body).await?;
         ensure!(response.status == 200 && response.text() == expected, "{response:?}");
         ensure!(
-            response.header("etag") == Some("W/\"a\"")
+            response.header("etag") == Some("W/\"a--edited\"")
                 && response.header("content-digest").is_none()
         );
         let (head, body) = upstream.take_last_with_body()?;

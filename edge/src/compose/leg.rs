@@ -3,15 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{
-    ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, IF_MATCH,
-    IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE,
-};
-use http::{HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
+use http::header::{ACCEPT_ENCODING, HOST, HeaderMap};
+use http::{Response, StatusCode, Uri};
 use tokio::time::timeout;
-use tollgate_core::time::Monotonic;
+use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::traffic::State;
-use tollgate_json::trim;
+use tollgate_json::{Json, trim};
 
 use super::ComposeState;
 use super::target::RenderError;
@@ -28,12 +25,8 @@ use crate::response::ResponseBody as Body;
 use crate::route_table::Leg;
 use crate::template::TemplateVars;
 use crate::traffic_split::VersionSample;
-use crate::transform::{TransformError, has_body, request_readable};
+use crate::transform::{TransformError, has_body};
 use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError};
-
-/// Request headers that describe the client's own exchange and do not apply to legs.
-const SINGLE_RESPONSE_HEADERS: [HeaderName; 5] =
-    [CONTENT_LENGTH, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
 
 const TIMEOUT: EdgeError = EdgeError::new(
     StatusCode::GATEWAY_TIMEOUT,
@@ -102,23 +95,6 @@ impl<D> Drop for LegGuard<'_, D> {
     }
 }
 
-impl Leg {
-    /// Whether it forwards the client's body.
-    pub(super) fn sends_body(&self) -> bool {
-        [Method::POST, Method::PUT, Method::PATCH].contains(&self.method)
-    }
-}
-
-/// Adapts the client's headers for all legs.
-pub(super) fn prepare_headers(headers: &mut HeaderMap, has_body: bool) {
-    SINGLE_RESPONSE_HEADERS.iter().for_each(|name| drop(headers.remove(name)));
-    request_readable(headers);
-    if !has_body {
-        headers.remove(CONTENT_TYPE);
-    }
-    headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-}
-
 impl<D: Decide> Edge<D> {
     pub(super) async fn run_leg(&self, state: &ComposeState<'_>, at: usize) -> (usize, LegOutcome) {
         let (leg, started) = (&state.compose.legs[at], self.clock.monotonic());
@@ -165,7 +141,7 @@ impl<D: Decide> Edge<D> {
                 return LegOutcome::Failed(failure);
             }
         };
-        let body = state.body.clone().filter(|_| leg.sends_body());
+        let body = state.body.clone().filter(|_| leg.sends_body(state.ctx.method));
         let upload = body.map_or_else(Upload::empty, Upload::from_bytes);
         let service = self.pick_version(
             &leg.forward,
@@ -203,7 +179,7 @@ impl<D: Decide> Edge<D> {
         if !status.is_success() {
             return LegOutcome::Failed(UNEXPECTED_STATUS);
         }
-        state.merge_cache_headers(response.headers());
+        state.merge_cache_headers(response.headers(), self.clock.wall());
         let is_referenced = state.compose.referenced() & 1 << at != 0;
         match self.read_part(guard, status, response, is_referenced, budget, elapsed).await {
             Ok((part, original)) => LegOutcome::Part(part, original),
@@ -241,13 +217,16 @@ impl<D: Decide> Edge<D> {
             body.time_out();
         }
         let buffered = decompress(read?, encoding, edits.bytes_max)?;
-        if buffered.bytes.is_empty() {
+        if trim(&buffered.bytes).is_empty() {
             return null();
         }
         let keeps = is_referenced && !edits.edits.is_empty();
-        let original =
-            keeps.then(|| self.buffers.hold(trim(&buffered.bytes).to_vec())).transpose()?;
-        Ok((edits.apply(buffered, &guard.state.vars(&[]))?, original))
+        // With `others: pass`, the body may not be JSON.
+        let is_json = |text: &[u8]| str::from_utf8(text).is_ok_and(|it| Json::parse(it).is_ok());
+        let original = Some(trim(&buffered.bytes))
+            .filter(|text| keeps && (!edits.passes_non_json || is_json(text)));
+        let original = original.map(|text| self.buffers.hold(text.to_vec())).transpose()?;
+        Ok((edits.apply_as_json(buffered, &guard.state.vars(&[]))?, original))
     }
 }
 
@@ -280,9 +259,9 @@ impl LegTimeout {
 }
 
 impl ComposeState<'_> {
-    fn merge_cache_headers(&self, headers: &HeaderMap) {
+    fn merge_cache_headers(&self, headers: &HeaderMap, now: Wall) {
         let mut caching = self.caching.borrow_mut();
-        caching.merge(headers);
+        caching.merge(headers, now);
         // Some servers compress even when not requested to.
         caching.is_gzip &= self.headers.contains_key(ACCEPT_ENCODING);
     }
@@ -299,6 +278,7 @@ impl ComposeState<'_> {
         let uri =
             Uri::try_from(target).map_err(|_| RenderError::Ambiguous { from_client: false })?;
         let mut headers = self.headers.clone();
+        leg.adapt_headers(&mut headers, self.ctx.method, self.body.is_some());
         headers.insert(HOST, upstream_host(self.ctx, &leg.forward));
         if !leg.request_headers.is_empty() {
             leg.request_headers.apply_to_request(&mut headers, self.ctx);

@@ -35,6 +35,15 @@ pub(crate) struct Page {
 // response's list of errors.
 const BLOCKED: LegFailure = LegFailure { status: StatusCode::BAD_GATEWAY, reason: "no_place" };
 
+/// The failure to report if every leg has failed: the first server error, or else the first client
+/// error.
+pub(crate) fn total_failure(parts: &[Part<'_>]) -> Option<LegFailure> {
+    let failure =
+        |part: &Part<'_>| if let Part::Missing(failure) = part { Some(*failure) } else { None };
+    let failures: Vec<_> = parts.iter().map(failure).collect::<Option<_>>()?;
+    failures.into_iter().min_by_key(|failure| failure.status.is_client_error())
+}
+
 /// Puts the parts together, which stand in the order of the legs.
 pub(crate) fn merge_page(compose: &Composition, parts: &[Part<'_>]) -> Result<Page, BudgetError> {
     let (mut page, mut missing, mut errors) = (Json::empty(), Vec::new(), Vec::new());

@@ -10,6 +10,7 @@
 
 mod cache_headers;
 mod leg;
+mod leg_headers;
 mod merge;
 mod preview;
 mod target;
@@ -23,21 +24,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Monotonic;
 
 use self::cache_headers::CacheHeaders;
-use self::leg::{LegOutcome, prepare_headers};
-use self::merge::{LegFailure, Part, merge_page};
+use self::leg::LegOutcome;
+use self::leg_headers::prepare_headers;
+use self::merge::{LegFailure, Part, merge_page, total_failure};
 pub use self::preview::Preview;
 use crate::access_record::{AccessRecord, LegRecord};
 use crate::buffer::{BufferBudget, BufferedBody, gzip};
 use crate::caching::remove_cdn_directives;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::Dispatch;
-use crate::exchange::{Edge, Exchange, RequestParts, finalize_response};
+use crate::exchange::{Edge, Exchange, RequestParts, finalize_error, finalize_response};
 use crate::failure::EdgeError;
 use crate::header_value::value;
 use crate::request_context::{RequestContext, method_not_allowed};
@@ -111,22 +113,14 @@ impl<D: Decide> Edge<D> {
         let Some(first) = compose.legs.first() else {
             return Err(crate::request_context::NO_ROUTE);
         };
-        let sends_body = compose.legs.iter().any(Leg::sends_body);
-        let is_read = [Method::GET, Method::HEAD].contains(ctx.method);
-        if !sends_body && !is_read && ctx.matches.methods.is_empty() {
-            return Err(method_not_allowed(Some("GET, HEAD".to_owned())));
-        }
-        let body = if sends_body {
-            let buffered = self.read_request(&mut exchange, compose.body_bytes_max).await?;
-            Some(Bytes::from(buffered)).filter(|body| !body.is_empty())
-        } else {
-            None
-        };
+        let body = self.read_leg_body(ctx, compose, &mut exchange).await;
+        let body = body.map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let RequestParts { mut headers, hop_options, .. } = request;
         let trailers = hop_options.trailers;
+        let is_authenticated = allowed.is_private || headers.contains_key(AUTHORIZATION);
         let (client, forward) = (ctx.client, &first.forward);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
-        prepare_headers(&mut headers, body.is_some());
+        prepare_headers(&mut headers);
         let table: &RouteTable = exchange.snapshot;
         let trace = exchange.record.trace.clone();
         let log = LegLog { record: exchange.record, legs: RefCell::default() };
@@ -141,7 +135,7 @@ impl<D: Decide> Edge<D> {
             // The client's upload time does not count against the legs.
             started: self.clock.monotonic(),
             parts: compose.legs.iter().map(|_| OnceCell::new()).collect(),
-            caching: RefCell::default(),
+            caching: RefCell::new(CacheHeaders::new(is_authenticated)),
             log: &log.legs,
             trace,
         };
@@ -166,6 +160,25 @@ impl<D: Decide> Edge<D> {
             response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         }
         Ok(response)
+    }
+
+    /// Checks the request's method, and reads its body if a leg sends it.
+    async fn read_leg_body(
+        &self,
+        ctx: &RoutedRequest<'_>,
+        compose: &Composition,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<Option<Bytes>, EdgeError> {
+        let is_read = [Method::GET, Method::HEAD].contains(ctx.method);
+        if !is_read && ctx.matches.methods.is_empty() && !compose.legs.iter().any(Leg::expects_body)
+        {
+            return Err(method_not_allowed("GET, HEAD"));
+        }
+        if !compose.legs.iter().any(|leg| leg.sends_body(ctx.method)) {
+            return Ok(None);
+        }
+        let buffered = self.read_request(exchange, compose.body_bytes_max).await?;
+        Ok(Some(Bytes::from(buffered)).filter(|body| !body.is_empty()))
     }
 }
 
@@ -232,16 +245,13 @@ impl ComposeState<'_> {
         buffers: &BufferBudget,
     ) -> Result<(Response<ResponseBody>, bool), EdgeError> {
         let parts: Vec<_> = self.parts.iter().map(to_part).collect();
-        if let Some(Part::Missing(LegFailure { status, reason })) = parts.first()
-            && parts.iter().all(|part| matches!(part, Part::Missing(_)))
-        {
-            let status = if status.is_server_error() { *status } else { StatusCode::BAD_GATEWAY };
-            return Err(EdgeError::new(status, reason, "no service has answered"));
+        if let Some(LegFailure { status, reason }) = total_failure(&parts) {
+            return Err(EdgeError::new(status, reason, "every upstream request has failed"));
         }
         let to_error = |to_error: TransformError| to_error.to_response_error();
         let merged =
             merge_page(self.compose, &parts).map_err(|_| to_error(TransformError::Json))?;
-        let caching = self.caching.take();
+        let caching = self.caching.borrow();
         let buffered = buffers.hold(merged.text.into_bytes());
         let buffered = buffered
             .and_then(|buffered| if caching.is_gzip { gzip(buffered) } else { Ok(buffered) });

@@ -38,6 +38,16 @@ pub(crate) fn join_vary(headers: &mut HeaderMap) {
     }
 }
 
+/// Adds a name to `Vary`, unless it is covered already, and leaves one line.
+pub(crate) fn add_vary(headers: &mut HeaderMap, name: &str) {
+    let lines = headers.get_all(VARY).iter().filter_map(|line| line.to_str().ok());
+    let mut listed = lines.flat_map(|line| line.split(',')).map(str::trim);
+    if !listed.any(|listed| listed == "*" || listed.eq_ignore_ascii_case(name)) {
+        headers.append(VARY, value(name));
+    }
+    join_vary(headers);
+}
+
 /// The first value of a header that most requests lack: a scan is cheaper than hashing its name.
 #[inline]
 pub(crate) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a HeaderValue> {

@@ -35,7 +35,7 @@ pub(crate) fn add(headers: &mut HeaderMap, mut own: Vec<Header>, edits: &HeaderE
     }
 }
 
-/// Removes and renames the rate-limit headers of a denial, to which no other edit applies.
+/// Removes and renames the rate-limit headers of a denial or an error, to which no other edit applies.
 pub(crate) fn edit_denial(headers: &mut HeaderMap, edits: &HeaderEdits) {
     let edited = edits.remove.iter().chain(edits.rename.iter().map(|(from, _)| from));
     for name in edited {

@@ -3,11 +3,13 @@
 use std::cell::Cell;
 use std::hash::Hasher as _;
 
-use http::HeaderValue;
+use http::{HeaderName, HeaderValue};
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use tollgate_core::time::Wall;
 
 use crate::header_value::value;
+
+pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// Maximum length of an incoming request ID.
 const ID_BYTES_MAX: usize = 128;

@@ -4,6 +4,7 @@ mod escape;
 mod header;
 mod json;
 mod syntax;
+mod url;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -201,12 +202,12 @@ impl<'a> TemplateVars<'a> {
         Self { ctx, identity: &[], stripped: &[], legs: &[], error: None }
     }
 
-    fn parameter(&self, name: &str) -> Option<Cow<'a, str>> {
-        let all = self.ctx.path.query.unwrap_or_default().split('&');
-        let mut all = all.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
+    /// The values of a query parameter, as the client sent them. A credential has none.
+    fn parameters(&self, name: &str) -> impl Iterator<Item = &'a str> {
         let is_stripped = self.stripped.iter().any(|stripped| decode(stripped) == name);
-        let found = all.find(|(key, _)| decode(key) == name).filter(|_| !is_stripped);
-        found.map(|(_, value)| decode(value))
+        let all = self.ctx.path.query.filter(|_| !is_stripped).unwrap_or_default().split('&');
+        let all = all.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
+        all.filter(move |(key, _)| decode(key) == name).map(|(_, value)| value)
     }
 }
 
@@ -229,9 +230,15 @@ impl fmt::Display for Piece {
 }
 
 impl Piece {
-    /// Whether its value is the client's own choice.
+    /// Whether the value comes from the client's request line or `Host`.
     pub(crate) const fn is_client_input(&self) -> bool {
-        !matches!(self, Self::Identity(_) | Self::Leg { .. })
+        matches!(
+            self,
+            Self::Captured(_)
+                | Self::Decoded(_)
+                | Self::Query(_)
+                | Self::Builtin(Builtin::Host | Builtin::Method | Builtin::Path)
+        )
     }
 
     /// The value; `None` if the request lacks it.
@@ -252,7 +259,7 @@ impl Piece {
                 let (_, value) = vars.identity.iter().find(|(key, _)| key == name)?;
                 Cow::Borrowed(&**value)
             }
-            Self::Query(name) => vars.parameter(name)?,
+            Self::Query(name) => decode(vars.parameters(name).next()?),
             Self::Leg { leg, at } => {
                 Json::from_validated((*vars.legs.get(*leg)?)?).text(at).ok()??.into()
             }
@@ -327,11 +334,6 @@ impl TextTemplate {
 
     pub(crate) fn pieces(&self) -> &[Piece] {
         &self.0
-    }
-
-    /// Renders the template; `None` if a value is missing.
-    pub(crate) fn render(&self, vars: &TemplateVars<'_>) -> Option<String> {
-        self.0.iter().map(|piece| piece.value(vars)).collect()
     }
 
     /// Whether it inserts a value that identifies the caller.

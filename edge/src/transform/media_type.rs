@@ -1,7 +1,9 @@
 //! Reads `Content-Type` (RFC 9110 §8.3), and makes a request's type unambiguous.
 
 use http::HeaderValue;
-use http::header::{CONTENT_TYPE, HeaderMap};
+use http::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
+
+use crate::header_value::value;
 
 /// Some servers search the whole header for these words and then parse the body as a form.
 const FORM_WORDS: [&str; 2] = ["urlencoded", "multipart"];
@@ -19,6 +21,24 @@ pub(super) fn is_json_essence(essence: &str) -> bool {
 /// Whether a body is JSON, or does not say what it is.
 pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_none_or(|kind| is_json_essence(&essence(kind)))
+}
+
+/// Narrows `Accept` to JSON. The client's JSON types stay, since they often select an API version.
+pub(crate) fn accept_json(headers: &mut HeaderMap) {
+    const PLAIN: &str = "application/json";
+    let name =
+        |range: &str| range.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    let lines = headers.get_all(ACCEPT).iter().filter_map(|line| line.to_str().ok());
+    let ranges = lines.flat_map(|line| line.split(',')).map(str::trim);
+    let mut ranges: Vec<_> = ranges.filter(|range| is_json_essence(&name(range))).collect();
+    if ranges.is_empty() {
+        ranges.push(PLAIN);
+    } else if ranges.iter().all(|range| name(range) != PLAIN) {
+        // For the services that do not know the client's type.
+        ranges.push("application/json;q=0.1");
+    }
+    let accepted = value(ranges.join(", "));
+    headers.insert(ACCEPT, accepted);
 }
 
 /// The one `Content-Type` under which an upstream reads a request body as the edge does: as JSON in

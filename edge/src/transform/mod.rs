@@ -11,21 +11,20 @@ mod status_map;
 use std::sync::Arc;
 
 use http::header::{
-    ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, ETAG, HeaderMap, IF_RANGE,
-    RANGE,
+    ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_ENCODING, CONTENT_LENGTH, HeaderMap, IF_RANGE, RANGE,
 };
 use http::{HeaderName, HeaderValue, StatusCode};
-use tollgate_json::{EditError, Edits, Json, JsonError, trim};
+use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
 
 pub use self::error_format::ErrorFormat;
 pub(crate) use self::error_format::error_vars;
-pub(crate) use self::media_type::{is_json, json_request_type};
+pub(crate) use self::media_type::{accept_json, is_json, json_request_type};
 pub use self::query::QueryEdits;
 pub(crate) use self::status_map::has_body;
 pub use self::status_map::{StatusMap, StatusMatch};
 use crate::buffer::{BufferError, BufferedBody};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
-use crate::header_value::value;
+use crate::headers::add_vary;
 use crate::template::{JsonTemplate, TemplateVars};
 
 const DIGESTS: [HeaderName; 4] = [
@@ -117,6 +116,31 @@ impl BodyEdits {
             self.edits.apply(json, render).map_err(EditError::from)?
         };
         let text = edited.to_string();
+        self.replace(buffered, text)
+    }
+
+    /// Like [`BodyEdits::apply`], but the result is always JSON: a text that passes unedited becomes
+    /// a string.
+    pub(crate) fn apply_as_json(
+        &self,
+        buffered: BufferedBody,
+        vars: &TemplateVars<'_>,
+    ) -> Result<BufferedBody, TransformError> {
+        if self.passes_non_json {
+            let text = str::from_utf8(&buffered.bytes).map_err(|_| TransformError::Json)?;
+            if let Err(JsonError::Syntax(_)) = Json::parse(text) {
+                let quoted = quote(text);
+                return self.replace(buffered, quoted);
+            }
+        }
+        self.apply(buffered, vars)
+    }
+
+    fn replace(
+        &self,
+        buffered: BufferedBody,
+        text: String,
+    ) -> Result<BufferedBody, TransformError> {
         if text.len() as u64 > self.bytes_max {
             return Err(BufferError::TooLong.into());
         }
@@ -219,9 +243,16 @@ fn accepts_gzip(list: &str) -> bool {
     list.split(',').any(|one| {
         let mut parts = one.split(';').map(str::trim);
         let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-        let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok());
-        is_gzip && weight.is_none_or(|weight| weight > 0.0)
+        let weight =
+            parts.find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('=')?.parse().ok());
+        is_gzip && weight.is_none_or(|weight: f32| weight > 0.0)
     })
+}
+
+/// Declares a response body that the edge has compressed because the client accepts gzip.
+pub(crate) fn mark_gzip(headers: &mut HeaderMap) {
+    headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    add_vary(headers, ACCEPT_ENCODING.as_str());
 }
 
 /// Removes headers that described the original body.
@@ -229,10 +260,6 @@ pub(crate) fn strip_body_headers(headers: &mut HeaderMap) {
     for name in [CONTENT_LENGTH, CONTENT_ENCODING, ACCEPT_RANGES].iter().chain(&DIGESTS) {
         headers.remove(name);
     }
-    // Weaken the ETag: the body is equivalent but no longer byte-identical (RFC 9110 §8.8.1).
-    let weak = headers.get(ETAG).and_then(|tag| tag.to_str().ok());
-    let weak = weak.filter(|tag| !tag.starts_with("W/")).map(|tag| value(format!("W/{tag}")));
-    weak.into_iter().for_each(|weak| drop(headers.insert(ETAG, weak)));
 }
 
 #[cfg(test)]

@@ -47,9 +47,8 @@ impl QueryEdits {
         let existing = all.len();
         for (name, value) in self.set.iter().chain(&self.add) {
             // A missing value omits the parameter.
-            if let Some(value) = value.render(vars) {
-                let name = utf8_percent_encode(name, ENCODED);
-                all.push(format!("{name}={}", utf8_percent_encode(&value, ENCODED)).into());
+            if let Some(value) = value.render_encoded(vars) {
+                all.push(format!("{}={value}", utf8_percent_encode(name, ENCODED)).into());
             }
         }
         if query.matches(['&', ';']).count() >= PARAMETERS_READ_MIN {

@@ -166,13 +166,20 @@ pub(crate) struct RawHeaderEdits {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCors {
     /// Allowed origins, such as `https://shop.example`, `https://*.shop.example` or `*`. Required.
+    ///
+    /// Letter case and a default port are ignored. Write an international host in Punycode. Only `*`
+    /// without `credentials` allows the origin `null`, which sandboxed frames and local files send.
     pub(crate) origins: Vec<String>,
     /// Allowed methods besides `GET`, `HEAD` and `POST`. `*` allows all. Default: none.
     pub(crate) methods: Vec<String>,
-    /// Request headers that scripts may set. `*` allows all. Default: none.
+    /// Request headers that scripts may set. `*` allows all, including `Authorization`. Default:
+    /// none.
     pub(crate) headers: Vec<String>,
-    /// Response headers that scripts may read, besides `Retry-After`, `X-Request-Id` and the
-    /// rate-limit headers. Default: none.
+    /// Headers of the upstream's response that scripts may read. `*` exposes all, also with
+    /// `credentials`. Default: none.
+    ///
+    /// Scripts can always read the rate-limit headers, `Retry-After` and every header that the edge
+    /// adds, including those of `response_headers`.
     pub(crate) expose: Vec<String>,
     /// Allows requests with cookies or other browser credentials. Default: false.
     ///

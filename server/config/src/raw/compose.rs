@@ -27,8 +27,9 @@ pub(crate) struct RawCompose {
     /// later leg wins. A 2xx response without a body becomes `null`.
     ///
     /// Each leg uses its upstream's retries, health checks and breakers. It gets the headers of a
-    /// forwarded request, except conditional and range headers. All legs are cancelled if the
-    /// client disconnects.
+    /// forwarded request, with `Accept` narrowed to JSON types and without range headers. Only a
+    /// leg that writes gets the conditional headers of a client's write. All legs are cancelled if
+    /// the client disconnects.
     pub(crate) legs: Vec<RawLeg>,
     /// Timeout for all legs together. Default: 10s. Range: 1ms to 10m.
     #[serde(default = "compose_timeout")]
@@ -77,14 +78,16 @@ pub(crate) struct RawLeg {
     /// unedited response of the earlier leg `user`. `{legs.feed.items.*.id}` reads a member of each
     /// array element; arrays are joined with commas.
     ///
-    /// A missing `{query.NAME}` omits that parameter. Any other missing value fails the leg with
-    /// `missing_value`. A value with `/`, `;`, `%` or `\` in a path segment fails it with `target`,
-    /// so put such values in the query.
+    /// A missing `{query.NAME}` omits that parameter, and a repeated one repeats it. Any other
+    /// missing value fails the leg with `missing_value`. A value with `/`, `;`, `%` or `\` in a path
+    /// segment fails it with `target`, so put such values in the query. If the client sent the value
+    /// or omitted it, the status is 400.
     pub(crate) path: String,
-    /// Request method. `POST`, `PUT` and `PATCH` send the client's body. Default: `GET`.
+    /// Request method. `POST`, `PUT` and `PATCH` send the client's body. So does another method, such
+    /// as `DELETE`, if the client uses it too. Default: `GET`.
     ///
-    /// If no leg sends the body, the route accepts only `GET` and `HEAD`, unless `match.methods`
-    /// lists others.
+    /// Without a `POST`, `PUT` or `PATCH` leg, the route accepts only `GET` and `HEAD`, unless
+    /// `match.methods` lists others.
     #[serde(default = "get")]
     pub(crate) method: String,
     /// `Host` header sent to the upstream. Default: the client's host.
@@ -199,7 +202,7 @@ pub(crate) enum RawNonJson {
     /// The client gets 415 for a request body, or 502 for a response body.
     #[default]
     Refuse,
-    /// The body is forwarded unchanged.
+    /// The body is forwarded unchanged. A leg's text becomes a JSON string.
     Pass,
 }
 

@@ -52,9 +52,9 @@ pub(crate) struct RawRoute {
     /// Calls several upstreams and combines their JSON responses. The client's request is
     /// authorized and charged once. Default: none.
     ///
-    /// The response gets the strictest `Cache-Control` and all `Vary` values of the legs. Their
-    /// other headers, including cookies, are dropped. The response is compressed with gzip if a
-    /// leg's response was.
+    /// The response gets the strictest `Cache-Control` and all `Vary` values of the legs; see
+    /// `docs/compose.md#cache-headers`. Their other headers, including cookies, are dropped. The
+    /// response is compressed with gzip if a leg's response was.
     #[serde(default)]
     pub(crate) compose: Option<RawCompose>,
     /// Returns a redirect. URL parts that are not set, including the query, stay as in the request.
@@ -98,7 +98,8 @@ pub(crate) struct RawRoute {
     /// their order and digits.
     ///
     /// The edge offers upstreams only gzip, and compresses a gzip response again after editing. It
-    /// makes `ETag` weak, removes digest headers and answers range requests with the whole body.
+    /// removes digest headers and answers range requests with the whole body. A strong `ETag` becomes
+    /// weak; see `docs/compose.md#conditional-requests`.
     #[serde(default)]
     pub(crate) response_body: Option<RawBodyEdits>,
     /// Replaces upstream statuses, by status or class: `{404: 204, 5xx: 502}`. Status 204 drops the

@@ -9,8 +9,8 @@ use time::Date;
 use time::macros::format_description;
 use tollgate_core::route::{HostPattern, Match, PathPattern};
 use tollgate_edge::{
-    Action, CachePolicy, Cors, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Origin,
-    Redirect, ResponseTimeout, Rewrite, Route, Service,
+    Action, CachePolicy, DirectResponse, Forward, HeaderEdits, HeaderTemplate, Redirect,
+    ResponseTimeout, Rewrite, Route, Service,
 };
 
 use super::Validator;
@@ -19,8 +19,8 @@ use super::upstreams::Services;
 use crate::document::KeyPath;
 use crate::quantity::Timeout;
 use crate::raw::{
-    BODY_BYTES, CORS_AGE_MAX, REDIRECTS, RawCacheHeaders, RawCors, RawDeprecated, RawForward,
-    RawHeaderEdits, RawRedirect, RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
+    BODY_BYTES, REDIRECTS, RawCacheHeaders, RawDeprecated, RawForward, RawHeaderEdits, RawRedirect,
+    RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
 };
 use crate::report::excerpt;
 use crate::route_hash::route_hash;
@@ -65,7 +65,6 @@ impl Validator<'_> {
             identity: Box::default(),
             caching: CachePolicy::passthrough(),
         };
-        route.expose_renamed_limit_headers();
         if let (Some(matches), RawCacheHeaders::Protect) = (matches, raw.cache_headers) {
             let judges_callers = !raw.allow.is_empty() || raw.require != "none";
             route.caching = CachePolicy::for_route(matches, judges_callers, &route);
@@ -302,38 +301,6 @@ impl Validator<'_> {
         };
         self.issues.push(self.document.issue(key_path, error));
         None
-    }
-
-    fn cors(&mut self, key_path: &KeyPath<'_>, raw: &RawCors) -> Cors {
-        let mut origins = Vec::new();
-        for (index, text) in raw.origins.iter().enumerate() {
-            match Origin::parse(text) {
-                Some(origin) => origins.push(origin),
-                None => {
-                    let message =
-                        format!("expected `https://HOST` or `*`, found \"{}\"", excerpt(text));
-                    self.issues
-                        .push(self.document.issue(&key_path.key("origins").index(index), message));
-                }
-            }
-        }
-        if raw.origins.is_empty() {
-            let message = "expected one at least, as `https://shop.example`";
-            self.report_section(&key_path.key("origins"), message);
-        }
-        let mut listed = |key, all: &[String]| -> Vec<Box<str>> {
-            for (index, text) in all.iter().enumerate() {
-                if HeaderName::try_from(text).is_err() {
-                    let message = format!("expected a name, or `*`, found \"{}\"", excerpt(text));
-                    self.issues.push(self.document.issue(&key_path.key(key).index(index), message));
-                }
-            }
-            all.iter().map(|text| text.as_str().into()).collect()
-        };
-        let (methods, headers) = (listed("methods", &raw.methods), listed("headers", &raw.headers));
-        let (expose, credentials) = (listed("expose", &raw.expose), raw.credentials);
-        let max_age = self.duration(&key_path.key("max_age"), raw.max_age, CORS_AGE_MAX);
-        Cors { origins, methods, headers, expose, credentials, max_age }
     }
 
     /// Adds the response headers that announce a route's deprecation.

@@ -145,17 +145,6 @@ impl Validator<'_> {
                 "start the expression with `/` or `.*`",
             );
         }
-        for (index, origin) in route.cors.iter().flat_map(|cors| &cors.origins).enumerate() {
-            // Browsers omit a default port from `Origin` (RFC 6454, 6.2).
-            let has = |scheme, port| origin.starts_with(scheme) && origin.ends_with(port);
-            if has("https://", ":443") || has("http://", ":80") {
-                self.warn(
-                    &key_path.key("cors").key("origins").index(index),
-                    "never matches: browsers omit the default port from an origin",
-                    "remove the port",
-                );
-            }
-        }
     }
 
     fn warn_of_revocations(&mut self, raw: &RawConfig) {

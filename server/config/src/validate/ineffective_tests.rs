@@ -41,7 +41,7 @@ fn unservable_route_gets_a_warning() {
         (format!("match: {{methods: [TRACE]}}, {forward}"), "routes[0].match.methods"),
         (format!("match: {{methods: [TRACE, GET], path: '~a?/b'}}, {forward}"), ""),
         (format!("match: {{path: '~^api/.*'}}, {forward}"), "routes[0].match.path"),
-        ("answer: {}, cors: {origins: ['https://a:443']}".into(), "routes[0].cors.origins[0]"),
+        ("answer: {}, cors: {origins: ['https://a:65536']}".into(), "routes[0].cors.origins[0]"),
         ("answer: {}, request_headers: {set: {a: b}}".into(), "routes[0].request_headers"),
         (
             format!("request_headers: {{set: {{X-User-Id: b, x-auth-key: c}}}}, {forward}"),

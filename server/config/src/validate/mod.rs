@@ -8,6 +8,7 @@ mod agent;
 mod authorization;
 mod cluster;
 mod compose;
+mod cors;
 mod edge;
 mod ineffective;
 mod limits;

@@ -44,6 +44,7 @@ impl Validator<'_> {
             }
             built.insert(Arc::clone(&one.id), one);
         }
+        let has_response_edits = built.values().any(Route::edits_responses);
         let all = routes.iter().map(|(matches, rule)| {
             let route = built.remove(&*rule.id);
             let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };
@@ -60,6 +61,7 @@ impl Validator<'_> {
             decided_by: self.decided_by(&edge.key("decided_by"), raw, &services),
             services: services.into_values().collect(),
             rollouts: rollouts.edge,
+            has_response_edits,
         };
         (route_table, rollouts.plans.into())
     }

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 
 use ipnet::IpNet;
 use serde_json::Value;
-use tollgate_edge::{Origin, Route};
+use tollgate_edge::Route;
 use tollgate_json::fold_case;
 
 use super::Validator;
 use crate::document::KeyPath;
-use crate::raw::{RawBodyEdits, RawCors, RawNonJson, RawRoute};
+use crate::raw::{RawBodyEdits, RawNonJson, RawRoute};
 use crate::report::excerpt;
 
 impl Validator<'_> {
@@ -19,9 +19,6 @@ impl Validator<'_> {
         raw: &RawRoute,
         route: &Route,
     ) {
-        if let Some(cors) = raw.cors.as_ref().filter(|cors| cors.credentials) {
-            self.warn_about_credentials(&key_path.key("cors"), cors);
-        }
         if let Some(edits) = &raw.request_body {
             self.warn_about_request_body(&key_path.key("request_body"), edits);
         }
@@ -58,30 +55,6 @@ impl Validator<'_> {
             );
         }
         networks
-    }
-
-    /// Browsers refuse `*` with credentials (Fetch, "CORS protocol and credentials"). The edge
-    /// echoes the origin, which removes that protection.
-    fn warn_about_credentials(&mut self, key_path: &KeyPath<'_>, cors: &RawCors) {
-        for (index, text) in cors.origins.iter().enumerate() {
-            if Origin::parse(text).is_some_and(|origin| origin.is_unrestricted()) {
-                let message = format!(
-                    "origin `{}` with `credentials: true` lets other people's sites act as a \
-                     signed-in user and read the responses",
-                    excerpt(text)
-                );
-                let help = "list your own origins, such as `https://*.shop.example`, or remove \
-                            `credentials`";
-                self.warn(&key_path.key("origins").index(index), message, help);
-            }
-        }
-        if let Some(index) = cors.expose.iter().position(|name| name == "*") {
-            self.warn(
-                &key_path.key("expose").index(index),
-                "browsers ignore `*` in requests with credentials",
-                "list the headers by name",
-            );
-        }
     }
 
     fn warn_about_request_body(&mut self, key_path: &KeyPath<'_>, edits: &RawBodyEdits) {
@@ -131,7 +104,7 @@ fn header_warning(
     let is_markup = value.contains("html") || value.contains("xml");
     let mut inserted = raw.response_body.iter().flat_map(|edits| edits.set.values());
     Some(match name {
-        _ if name.starts_with("access-control-allow-") && raw.cors.is_some() => {
+        _ if name.starts_with("access-control-") && raw.cors.is_some() => {
             ("has no effect: `cors` replaces this header", "configure it in `cors`")
         }
         "access-control-allow-origin" if value == "null" => (

@@ -39,7 +39,8 @@ fn open_origin_with_credentials_warns() {
 fn unsafe_route_combinations_warn() {
     let personal = "response_body: {set: {/ip: '{client_ip}'}}, response_headers";
     for (keys, expected) in [
-        ("cors: {origins: ['https://a.example'], credentials: true, expose: ['*']}", "ignore `*`"),
+        ("cors: {origins: ['https://a.example'], headers: ['x-*']}", "not a pattern"),
+        ("cors: {origins: ['https://a.example'], expose: [Set-Cookie]}", "never let scripts"),
         ("response_headers: {set: {Access-Control-Allow-Origin: 'null'}}", "sandboxed"),
         (
             "cors: {origins: ['*']}, response_headers: {add: {access-control-allow-headers: a}}",
@@ -80,13 +81,4 @@ fn trusting_every_proxy_warns() {
         all.iter().any(|warning| warning.starts_with("listeners.edge.trusted_proxies: "))
     };
     assert!(found("0.0.0.0/0") && found("::/0") && !found("10.0.0.0/8"));
-}
-
-#[test]
-fn renamed_limit_headers_stay_exposed() {
-    let text = "routes: [{id: r, require: none, answer: {body: a}, cors: {origins: ['*']},
-  response_headers: {rename: {ratelimit: x-quota, server: x-server}}}]";
-    let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
-    let (_, route) = config.authorization.table.routes.iter().next().unwrap();
-    assert_eq!(route.cors.as_ref().unwrap().expose, ["x-quota".into()]);
 }
