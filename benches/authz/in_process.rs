@@ -79,7 +79,12 @@ impl AuthzFixture {
         let decider = Arc::new(Decider::new(empty, secret, bounds, clock));
         // As in a node whose traces are on, and which samples none of these calls.
         let sampler = TraceSampler { is_parent_based: true, ratio: 0.0 };
-        decider.tracer().enable(TraceOptions { sampler, queue_max: 1, batch_max: 1 });
+        decider.tracer().enable(TraceOptions {
+            sampler,
+            queue_max: 1,
+            batch_max: 1,
+            ..Default::default()
+        });
         decider.activity().enable(EventQueue::new(Arc::clone(decider.clock())));
         let service = ExtAuthz::new(AuthzService::new(Arc::clone(&decider), Api::ExtAuthz));
         let sources = SharedAuthState::new(registry, runtime);

@@ -10,9 +10,9 @@ mod in_process;
 use std::sync::Arc;
 
 use prost::Message as _;
-use tollgate_core::trace::TraceContext;
+use tollgate_core::trace::{TRACEPARENT, TraceContext};
 use tollgate_service::CallInfo;
-use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
+use tollgate_telemetry::trace::{ContextSource, TraceOptions, TraceSampler};
 
 /// Entries, decoded and resolved descriptors, items, operations, outcomes, statuses, the response.
 const BASE: u64 = 8;
@@ -47,17 +47,27 @@ fn decision_allocations_match_the_baseline() {
 fn unsampled_decision_allocates_nothing_more() {
     let decider = in_process::decider().unwrap();
     let sampler = TraceSampler { is_parent_based: true, ratio: 0.0 };
-    decider.tracer().enable(TraceOptions { sampler, queue_max: 8, batch_max: 8 });
+    decider.tracer().enable(TraceOptions {
+        sampler,
+        queue_max: 8,
+        batch_max: 8,
+        ..Default::default()
+    });
     let service = in_process::service(Arc::clone(&decider));
     let message = &cases::requests("one-key-ok").unwrap().0[0].encode_to_vec();
     in_process::call(&service, message, CallInfo::default()).unwrap();
     for is_sampled in [None, Some(false), Some(true)] {
-        let parent =
-            is_sampled.map(|is_sampled| TraceContext { trace_id: 1, span_id: 1, is_sampled });
-        let answer =
-            || drop(in_process::call(&service, message, CallInfo { deadline: None, parent }));
+        let context =
+            |is_sampled| TraceContext { trace_id: 1, span_id: 1, is_sampled, is_random: false };
+        let header = is_sampled.map(|is_sampled| context(is_sampled).to_header());
+        let field = |name| if name == TRACEPARENT { header.as_deref() } else { Some("a=1") };
+        let answer = || {
+            let fields = |name| field(name).map(str::as_bytes).into_iter();
+            let parent = decider.tracer().parent_from(fields, ContextSource::Caller);
+            drop(in_process::call(&service, message, CallInfo { deadline: None, parent }));
+        };
         let is_more = allocation_counter::measure(answer).count_total > BASE;
         let has_span = !decider.tracer().take_batch().is_empty();
-        assert_eq!([is_more, has_span], [is_sampled == Some(true); 2], "{parent:?}");
+        assert_eq!([is_more, has_span], [is_sampled == Some(true); 2], "{header:?}");
     }
 }

@@ -1,13 +1,28 @@
-//! W3C Trace Context, level 2: the `traceparent` header.
+//! W3C Trace Context, level 2: the `traceparent` and `tracestate` headers.
 
 /// The header's name, also in gRPC metadata.
 pub const TRACEPARENT: &str = "traceparent";
+
+/// The name of the header with vendors' data about the trace.
+pub const TRACESTATE: &str = "tracestate";
 
 /// The length of `00-TRACE-PARENT-FLAGS`.
 const HEADER_BYTES: usize = 55;
 
 /// The flag that says that the caller records this trace.
-const SAMPLED: u128 = 1;
+const SAMPLED: u8 = 1;
+
+/// The flag that says that the trace ID's last seven bytes are random.
+const RANDOM: u8 = 2;
+
+/// Entries of a valid trace state, and bytes of each key and each value.
+const STATE_ENTRIES_MAX: usize = 32;
+const STATE_PART_BYTES_MAX: usize = 256;
+
+/// Bytes of a truncated trace state, and of the entries that it keeps by preference ("tracestate
+/// Limits").
+const STATE_BYTES_MAX: usize = 512;
+const SHORT_ENTRY_BYTES_MAX: usize = 128;
 
 /// A span's place in a trace. Neither id is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +33,8 @@ pub struct TraceContext {
     pub span_id: u64,
     /// Whether the span is recorded.
     pub is_sampled: bool,
+    /// Whether the trace ID is declared random. All spans of a trace keep this flag.
+    pub is_random: bool,
 }
 
 impl TraceContext {
@@ -29,14 +46,55 @@ impl TraceContext {
         let (version, trace_id, span_id, flags) = (next(2)?, next(32)?, next(16)?, next(2)?);
         let is_complete = rest.is_empty() || version != 0 && rest.starts_with(b"-");
         let is_valid = is_complete && version != 0xff && trace_id != 0 && span_id != 0;
-        let (span_id, is_sampled) = (u64::try_from(span_id).ok()?, flags & SAMPLED != 0);
-        is_valid.then_some(Self { trace_id, span_id, is_sampled })
+        let (span_id, flags) = (u64::try_from(span_id).ok()?, u8::try_from(flags).ok()?);
+        let (is_sampled, is_random) = (flags & SAMPLED != 0, flags & RANDOM != 0);
+        is_valid.then_some(Self { trace_id, span_id, is_sampled, is_random })
+    }
+
+    /// The `trace-flags` field. Flags that the standard does not define are zero.
+    pub fn flags(self) -> u8 {
+        (u8::from(self.is_sampled) * SAMPLED) | (u8::from(self.is_random) * RANDOM)
     }
 
     /// The header's value.
     pub fn to_header(self) -> String {
-        format!("00-{:032x}-{:016x}-{:02x}", self.trace_id, self.span_id, u8::from(self.is_sampled))
+        format!("00-{:032x}-{:016x}-{:02x}", self.trace_id, self.span_id, self.flags())
     }
+}
+
+/// Combines `tracestate` fields into one value, without empty entries and optional whitespace.
+/// Returns `None` if there is no entry, or if the list is invalid.
+pub fn parse_state<'a>(fields: impl Iterator<Item = &'a [u8]>) -> Option<String> {
+    let entries = fields.flat_map(|field| field.split(|byte| *byte == b','));
+    let entries = entries.map(<[u8]>::trim_ascii).filter(|entry| !entry.is_empty());
+    let entries = entries.take(STATE_ENTRIES_MAX + 1).map(state_entry);
+    let entries: Vec<_> = entries.collect::<Option<_>>()?;
+    (1..=STATE_ENTRIES_MAX).contains(&entries.len()).then(|| entries.join(","))
+}
+
+/// Shortens a result of [`parse_state`] to 512 bytes by removing whole entries from the end, long
+/// ones first. Returns `None` if it is short enough.
+pub fn truncate_state(state: &str) -> Option<String> {
+    let mut excess = state.len().checked_sub(STATE_BYTES_MAX).filter(|excess| *excess > 0)?;
+    let mut entries: Vec<_> = state.split(',').collect();
+    while excess > 0 && !entries.is_empty() {
+        let long = entries.iter().rposition(|entry| entry.len() > SHORT_ENTRY_BYTES_MAX);
+        let removed = entries.remove(long.unwrap_or(entries.len() - 1));
+        excess = excess.saturating_sub(removed.len() + 1);
+    }
+    Some(entries.join(","))
+}
+
+/// The text of a valid `key=value`.
+fn state_entry(entry: &[u8]) -> Option<&str> {
+    let entry = str::from_utf8(entry).ok()?;
+    let (key, value) = entry.split_once('=')?;
+    let is_alphanumeric = |char: char| matches!(char, 'a'..='z' | '0'..='9');
+    let is_valid = [key, value].iter().all(|part| (1..=STATE_PART_BYTES_MAX).contains(&part.len()))
+        && key.starts_with(is_alphanumeric)
+        && key.chars().all(|char| is_alphanumeric(char) || "_-*/@".contains(char))
+        && value.chars().all(|char| matches!(char, ' '..='~') && char != '=');
+    is_valid.then_some(entry)
 }
 
 /// The standard allows lower case only.
@@ -52,38 +110,5 @@ fn hex(digits: &[u8]) -> Option<u128> {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    #[test]
-    fn only_well_formed_headers_parse() {
-        let (trace, span) = ("4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7");
-        for (header, is_sampled) in [
-            (format!("00-{trace}-{span}-01"), Some(true)),
-            (format!("00-{trace}-{span}-02"), Some(false)),
-            (format!("01-{trace}-{span}-03-later"), Some(true)),
-            (format!("00-{trace}-{span}-01-later"), None),
-            (format!("01-{trace}-{span}-01later"), None),
-            (format!("ff-{trace}-{span}-01"), None),
-            (format!("00-{}-{span}-01", trace.to_uppercase()), None),
-            (format!("00-{:032}-{span}-01", 0), None),
-            (format!("00-{trace}-{:016}-01", 0), None),
-            (format!("00-{span}-{trace}-01"), None),
-            (format!("00-{trace}-{span}-+1"), None),
-            (String::new(), None),
-        ] {
-            let parsed = TraceContext::parse(header.as_bytes());
-            assert_eq!(parsed.map(|context| context.is_sampled), is_sampled, "{header}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn context_survives_its_header(trace_id in 1_u128.., span_id in 1_u64.., is_sampled: bool) {
-            let context = TraceContext { trace_id, span_id, is_sampled };
-            prop_assert_eq!(TraceContext::parse(context.to_header().as_bytes()), Some(context));
-        }
-    }
-}
+#[path = "trace_tests.rs"]
+mod tests;

@@ -18,8 +18,13 @@ use crate::upstream::{AttemptLog, UpstreamError, is_grpc_server_error};
 
 /// Observes every request once its response is sent or its client disconnects.
 pub trait RequestObserver {
-    /// Starts the trace of a request with these headers, if it is sampled.
-    fn start_trace(&self, _headers: &HeaderMap) -> Option<Arc<RequestTrace>> {
+    /// Starts the trace of a request with these headers, if it is sampled. Otherwise the observer
+    /// may clear the sampled flag in the headers.
+    fn start_trace(
+        &self,
+        _headers: &mut HeaderMap,
+        _is_trusted_proxy: bool,
+    ) -> Option<Arc<RequestTrace>> {
         None
     }
 
@@ -95,7 +100,7 @@ pub struct AccessRecord {
     /// Whether an endpoint may have processed it.
     pub(crate) reached_upstream: bool,
     /// Whether the upstream aborted its response.
-    pub(crate) is_truncated: bool,
+    pub is_truncated: bool,
     /// The version of a rollout that got it.
     pub(crate) sample: Option<Box<VersionSample>>,
 }

@@ -131,8 +131,11 @@ impl<D: Decide> Edge<D> {
         let mut guard = RecordGuard { record, upload: None, has_response: false, observer, clock };
         let (record, upload) = (&mut *guard.record, &mut guard.upload);
         record.refused_head = refused_head.cloned().map(Box::new);
-        record.trace = self.observer.start_trace(&head.headers);
-        record.trace.iter().for_each(|trace| trace.inject(&mut head.headers));
+        record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
+        if let Some(trace) = &record.trace {
+            trace.inject(&mut head.headers);
+            trace.note_https(conn.client.scheme() == "https");
+        }
         let is_grpc = is_grpc(&head.headers);
         let refused = match &active {
             Some(active) => active.refused(),
@@ -217,12 +220,13 @@ impl<D: Decide> Edge<D> {
         let (client, source) = client_address(downstream, table, &headers);
         exchange.record.client = client;
         let found = routing::find_route(table, normalized_host, &path, &method, &headers, client);
-        if let Some(to_https) = &downstream.to_https {
-            let (matches, route) = found.as_ref().ok().copied().unzip();
-            let is_https = source.is_https(&headers);
-            if let Some(sent) = to_https.response(downstream, raw_host, &path, is_https, matches) {
-                return Ok(redirect_with_cors(sent, route, &headers));
-            }
+        let matched = found.as_ref().ok().map(|(matches, _)| *matches);
+        let is_https = || source.is_https(&headers);
+        exchange.record.trace.iter().for_each(|trace| trace.set_route(is_https(), matched));
+        if let Some(to_https) = &downstream.to_https
+            && let Some(sent) = to_https.response(downstream, raw_host, &path, is_https(), matched)
+        {
+            return Ok(redirect_with_cors(sent, found.ok().map(|(_, route)| route), &headers));
         }
         let (matches, route) = found?;
         exchange.record.route = Some(Arc::clone(&route.id));

@@ -76,7 +76,10 @@ impl<D: Decide> Edge<D> {
         let trace = exchange.record.trace.as_deref();
         let verdict = self.decide(ctx, &parts.headers, exchange.snapshot, trace).await;
         if let Some(trace) = trace {
-            trace.set_allowed(matches!(verdict, Verdict::Allowed(_)));
+            let allowed =
+                if let Verdict::Allowed(allowed) = &verdict { Some(allowed) } else { None };
+            let identity = allowed.into_iter().flat_map(|allowed| &allowed.identity);
+            trace.set_decision(allowed.is_some(), identity.map(|(_, value)| &**value));
         }
         let allowed = match verdict {
             Verdict::Allowed(allowed) => allowed,

@@ -49,7 +49,7 @@ pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
         certificates(config).filter(|(_, tls)| is_expired(tls, &clock)).map(|(key, _)| {
             (Some(key), "a certificate has expired, so clients will refuse to connect".to_owned())
         });
-    let otlp = tollgate_otlp::Settings::from_env(&|name| std::env::var(name).ok());
+    let otlp = tollgate_otlp::Settings::from_env();
     let otlp = otlp.warnings.into_iter().map(|warning| (None, warning));
     let all = fatal.chain(unwritable).chain(expired).chain(otlp);
     all.map(|(key, message)| HostProblem { key, message }).collect()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, Version};
+use http::{HeaderMap, Request, Response, Version};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -16,7 +16,9 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 pub use opentelemetry_proto::tonic::metrics::v1 as metrics;
@@ -25,6 +27,8 @@ use prost::Message as _;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::wait::{self, Probe};
 
@@ -39,6 +43,10 @@ pub struct Span {
     pub id: String,
     /// Its parent's; empty for a root.
     pub parent_id: String,
+    /// Its trace flags, and whether its parent is remote.
+    pub flags: u32,
+    /// Its trace state.
+    pub state: String,
     /// Its name.
     pub name: String,
     /// Its start and its end, in nanoseconds.
@@ -67,6 +75,14 @@ pub enum Behaviour {
     Unavailable,
     /// With 400 or INVALID_ARGUMENT, which may not.
     Invalid,
+    /// With 429 or RESOURCE_EXHAUSTED, and a request to pause for so many seconds.
+    Throttle(u64),
+    /// With a success that rejects one item, for the reason "over quota".
+    RejectOne,
+    /// With a success whose body is larger than 4 MiB.
+    Oversized,
+    /// With a 307 to the same path and a query, where it takes everything.
+    Redirect,
     /// Never.
     Hang,
 }
@@ -171,22 +187,52 @@ async fn export(
     let behaviour = {
         let mut received = received.lock();
         received.headers.push(head.headers);
-        if received.behaviour == Behaviour::Accept {
+        let behaviour = head.uri.query().map_or(received.behaviour, |_| Behaviour::Accept);
+        if behaviour == Behaviour::Accept {
             received.add(head.uri.path(), &body)?;
         }
-        received.behaviour
+        behaviour
     };
-    let (status, code) = match behaviour {
-        Behaviour::Accept => (200, 0),
-        Behaviour::Unavailable => (503, 14),
-        Behaviour::Invalid => (400, 3),
+    respond(behaviour, head.uri.path(), is_grpc).await
+}
+
+async fn respond(
+    behaviour: Behaviour,
+    path: &str,
+    is_grpc: bool,
+) -> anyhow::Result<Response<BoxBody<Bytes, Infallible>>> {
+    let (response, ok) = (Response::builder(), Status::ok(""));
+    let (response, status, body) = match behaviour {
+        Behaviour::Accept => (response, ok, Vec::new()),
+        Behaviour::Unavailable => (response.status(503), Status::unavailable(""), Vec::new()),
+        Behaviour::Invalid => (response.status(400), Status::invalid_argument(""), Vec::new()),
+        Behaviour::Throttle(seconds) => {
+            let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
+            let status = Status::with_error_details(Code::ResourceExhausted, "", details);
+            (response.status(429).header("retry-after", seconds), status, Vec::new())
+        }
+        Behaviour::RejectOne => {
+            let partial =
+                ExportTracePartialSuccess { rejected_spans: 1, error_message: "over quota".into() };
+            (
+                response,
+                ok,
+                ExportTraceServiceResponse { partial_success: Some(partial) }.encode_to_vec(),
+            )
+        }
+        Behaviour::Oversized => (response, ok, vec![0; (4 << 20) + 1]),
+        Behaviour::Redirect => {
+            (response.status(307).header("location", format!("{path}?moved")), ok, Vec::new())
+        }
         Behaviour::Hang => std::future::pending().await,
     };
     if !is_grpc {
-        return Ok(Response::builder().status(status).body(Full::default().boxed())?);
+        return Ok(response.body(Full::from(body).boxed())?);
     }
-    let trailers = HeaderMap::from_iter([("grpc-status".parse()?, HeaderValue::from(code))]);
-    let body = Full::from(&[0; 5][..]).with_trailers(std::future::ready(Some(Ok(trailers))));
+    let mut trailers = HeaderMap::new();
+    status.add_header(&mut trailers)?;
+    let frame = [&[0], &u32::try_from(body.len())?.to_be_bytes()[..], &body].concat();
+    let body = Full::from(frame).with_trailers(std::future::ready(Some(Ok(trailers))));
     Ok(Response::builder().header("content-type", "application/grpc").body(body.boxed())?)
 }
 
@@ -213,6 +259,8 @@ impl Received {
                 time: [span.start_time_unix_nano, span.end_time_unix_nano],
                 is_error: span.status.is_some_and(|status| status.code == 2),
                 attributes: attributes(&[shared.clone(), span.attributes].concat()),
+                flags: span.flags,
+                state: span.trace_state,
                 name: span.name,
             }));
         }

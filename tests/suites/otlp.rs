@@ -1,5 +1,9 @@
 //! Spans and metrics of real nodes, edges and Envoy at an OTLP receiver, which may also fail.
 
+mod collector;
+mod context;
+mod delivery;
+
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
@@ -13,10 +17,9 @@ use tollgate_tests::envoy_route::{Route, request_header};
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::otlp::metrics::metric::Data;
 use tollgate_tests::otlp::metrics::number_data_point::Value;
-use tollgate_tests::otlp::{Behaviour, Received, Receiver, Span, attributes};
+use tollgate_tests::otlp::{Received, Receiver, Span, attributes};
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Builder, Tollgate};
 use tollgate_tests::upstream::Upstream;
-use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http, rls};
 
 use crate::edge_standalone::{StandaloneEdge, config_dir_with};
@@ -96,6 +99,7 @@ async fn envoys_call_is_the_parent() -> anyhow::Result<()> {
             "{parent:?}"
         );
         ensure!(parent.name.contains("egress") && !span.is_error, "{parent:?} {span:?}");
+        ensure!(span.get("rpc.status_code") == "OK", "{span:?}");
     }
     Ok(())
 }
@@ -188,7 +192,9 @@ async fn unsampled_request_passes_its_context_on() -> anyhow::Result<()> {
 async fn standalone_edge_and_node_share_trace() -> anyhow::Result<()> {
     let (receiver, upstream) = (Receiver::start(None).await?, Upstream::start().await?);
     let sections = edge_sections(&format!("'{}'", upstream.address()));
-    let node = node(&receiver, "grpc").sections(&sections).start().await?;
+    // The node follows the edge's decision, although it would sample nothing itself.
+    let node = node(&receiver, "grpc").env("OTEL_TRACES_SAMPLER", "parentbased_always_off");
+    let node = node.sections(&sections).start().await?;
     let (dir, mut command) = (config_dir_with(node.decide_addr(), &sections)?, binary::command()?);
     command.args(["edge", "--config"]).arg(dir.path().join("edge.yaml"));
     command
@@ -274,46 +280,5 @@ fn check_metrics(received: &Received) -> anyhow::Result<()> {
         latency.unit == "s" && point.count == 3 && point.bucket_counts.iter().sum::<u64>() == 3
     );
     ensure!(point.bucket_counts.len() == point.explicit_bounds.len() + 1, "{point:?}");
-    Ok(())
-}
-
-async fn wait_dropped(node: &Tollgate, least: u64) -> anyhow::Result<()> {
-    wait::until("dropped spans", std::time::Duration::from_secs(30), async || {
-        let page = node.admin_get("/metrics").await.ok();
-        match page.and_then(|page| page.metric("tollgate_telemetry_dropped_total{kind=\"spans\"}"))
-        {
-            Some(dropped) if dropped >= least => Probe::Ready(()),
-            other => Probe::NotYet(format!("{other:?}")),
-        }
-    })
-    .await
-}
-
-#[tokio::test]
-async fn failing_collector_costs_only_spans() -> anyhow::Result<()> {
-    for protocol in PROTOCOLS {
-        let receiver = Receiver::start(None).await?;
-        let node = node(&receiver, protocol).env("OTEL_METRICS_EXPORTER", "none");
-        let mut node = node.env("OTEL_BSP_MAX_QUEUE_SIZE", "8").start().await?;
-        receiver.behave(Behaviour::Invalid);
-        decide(&node, 1).await?;
-        wait_dropped(&node, 1).await?;
-        receiver.behave(Behaviour::Unavailable);
-        decide(&node, 1).await?;
-        receiver
-            .wait("a refused export", |received| (received.headers.len() > 1).then_some(()))
-            .await?;
-        receiver.behave(Behaviour::Accept);
-        let retried = spans(&receiver, 1, |_| true).await?;
-        ensure!(retried[0].get("tollgate.verdict") == "deny", "{retried:?}");
-        node.wait_events("otlp_export_recovered", 1).await?;
-        ensure!(node.wait_events("otlp_export_failed", 1).await?.len() == 1);
-        receiver.behave(Behaviour::Hang);
-        decide(&node, 40).await?;
-        // At most one batch is on its way, and one more is in the queue.
-        wait_dropped(&node, 1 + 40 - 2 * 8).await?;
-        node.stop().await?;
-        node.wait_events("otlp_not_flushed", 1).await?;
-    }
     Ok(())
 }

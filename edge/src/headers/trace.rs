@@ -1,16 +1,16 @@
 //! Trace context (W3C, level 2): which trace a request belongs to.
 //!
-//! For a request that it does not sample, the edge propagates the caller's context unchanged and
-//! starts none, since upstreams would take its flags as a sampling decision.
+//! For a request that it does not sample, the edge propagates the caller's context and starts
+//! none, since upstreams would take its flags as a sampling decision.
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use tollgate_core::trace::{TRACEPARENT, TraceContext};
+use tollgate_core::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 
 use super::request_id::{IdGenerator, hex};
 use crate::header_value::value;
 
 pub(crate) const PARENT: HeaderName = HeaderName::from_static(TRACEPARENT);
-pub(crate) const STATE: HeaderName = HeaderName::from_static("tracestate");
+pub(crate) const STATE: HeaderName = HeaderName::from_static(TRACESTATE);
 const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
 
 /// Digits of a trace's id.

@@ -41,10 +41,18 @@ impl AttemptLog {
         started: Monotonic,
     ) -> Option<Box<RequestHead>> {
         let (trace, endpoint) = self.trace.as_ref().zip(self.endpoint.as_ref())?;
-        let resend_count = self.count.saturating_sub(1);
-        let start = AttemptStart { service: &service.name, endpoint, resend_count, started };
+        let start = AttemptStart {
+            service: &service.name,
+            endpoint,
+            method: &head.method,
+            target: &head.uri,
+            is_https: service.tls.is_some(),
+            protocol: service.protocol,
+            resend_count: self.count.saturating_sub(1),
+            started,
+        };
         let mut head = Box::new(head.clone());
-        self.span = trace.start_attempt(&start, &head.method, &mut head.headers);
+        self.span = trace.start_attempt(&start, &mut head.headers);
         Some(head)
     }
 

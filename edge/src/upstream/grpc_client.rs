@@ -52,10 +52,11 @@ impl GrpcClient {
         &self,
         service: &Service,
         path: &'static str,
+        metadata: &HeaderMap,
         message: &[u8],
         time_max: Duration,
     ) -> Result<Bytes, GrpcError> {
-        let result = self.unary(service, path, message, time_max);
+        let result = self.unary(service, path, metadata, message, time_max);
         timeout(time_max, result).await.unwrap_or(Err(GrpcError::Unavailable))
     }
 
@@ -63,6 +64,7 @@ impl GrpcClient {
         &self,
         service: &Service,
         path: &'static str,
+        metadata: &HeaderMap,
         message: &[u8],
         response_timeout: Duration,
     ) -> Result<Bytes, GrpcError> {
@@ -70,11 +72,14 @@ impl GrpcClient {
         body.put_u8(0);
         body.put_u32(u32::try_from(message.len()).map_err(|_| GrpcError::Unreadable)?);
         body.put_slice(message);
-        let headers = HeaderMap::from_iter([
+        let mut headers = HeaderMap::from_iter([
             (HOST, HeaderValue::from_str(&service.name).unwrap_or_else(|_| HOST.into())),
             (CONTENT_TYPE, HeaderValue::from_static("application/grpc")),
             (TE, HeaderValue::from_static("trailers")),
         ]);
+        for (name, value) in metadata {
+            headers.append(name, value.clone());
+        }
         let head = RequestHead { method: Method::POST, uri: Uri::from_static(path), headers };
         let response_timeout = Some(response_timeout);
         let call =

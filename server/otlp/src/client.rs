@@ -1,15 +1,15 @@
 //! Sends one encoded message to a collector: OTLP/HTTP over HTTP/1.1, or gRPC over HTTP/2.
 
-use std::error::Error;
 use std::io::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, TE, USER_AGENT};
-use http::{HeaderMap, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http::{Request, Response};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -18,41 +18,13 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
 use tokio_util::task::AbortOnDropHandle;
+use tollgate_core::time::Clock;
 
+use crate::response::{Accepted, BoxError, CollectorResponse, ExportError, RESPONSE_BYTES_MAX};
 use crate::target::Target;
 
-/// Bytes of a response, which is empty or has a short reason.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
-
-/// gRPC's codes that the specification calls retryable: CANCELLED, DEADLINE_EXCEEDED, ABORTED,
-/// OUT_OF_RANGE, UNAVAILABLE and DATA_LOSS.
-const RETRYABLE_CODES: [u16; 6] = [1, 4, 10, 11, 14, 15];
-
-type BoxError = Box<dyn Error + Send + Sync>;
-
-/// Why a message was not taken.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ExportError {
-    #[error("{0}")]
-    Transport(#[from] BoxError),
-    #[error("no answer within {0} ms")]
-    Timeout(u128),
-    #[error("the collector answered {0}")]
-    Http(StatusCode),
-    #[error("the collector answered with gRPC status {0}")]
-    Grpc(u16),
-}
-
-impl ExportError {
-    /// Whether the same message may be taken later.
-    pub(crate) fn is_retryable(&self) -> bool {
-        match self {
-            Self::Transport(_) | Self::Timeout(_) => true,
-            Self::Http(status) => matches!(status.as_u16(), 429 | 502..=504),
-            Self::Grpc(code) => RETRYABLE_CODES.contains(code),
-        }
-    }
-}
+/// Redirects that one export follows (RFC 9110 §15.4).
+const REDIRECTS_MAX: usize = 5;
 
 /// The client of one target. It connects when it has something to send.
 pub(crate) struct Client {
@@ -75,32 +47,66 @@ impl Client {
         Self { target, connection: None }
     }
 
-    /// Sends `message` once, within the target's timeout.
-    pub(crate) async fn export(&mut self, message: &[u8]) -> Result<(), ExportError> {
-        let timeout = self.target.timeout;
-        let exported = tokio::time::timeout(timeout, self.exchange(message)).await;
-        exported.unwrap_or_else(|_| Err(ExportError::Timeout(timeout.as_millis())))
+    /// Sends `message` once, within the target's timeout and `time_max`.
+    pub(crate) async fn export(
+        &mut self,
+        message: &[u8],
+        time_max: Duration,
+        clock: &dyn Clock,
+    ) -> Result<Accepted, ExportError> {
+        let timeout = self.target.timeout.min(time_max);
+        let response = tokio::time::timeout(timeout, self.follow_redirects(message)).await;
+        let response = response.map_err(|_| ExportError::Timeout(timeout.as_millis()))??;
+        if self.target.is_grpc {
+            response.grpc_result(clock.wall())
+        } else {
+            response.http_result(clock.wall())
+        }
     }
 
-    async fn exchange(&mut self, message: &[u8]) -> Result<(), ExportError> {
-        // Only a connection whose exchange has ended goes back.
-        let mut connection = match self.connection.take().filter(Connection::is_open) {
+    async fn follow_redirects(&mut self, message: &[u8]) -> Result<CollectorResponse, ExportError> {
+        let mut target = self.target.clone();
+        let mut response = self.exchange(&target, message).await?;
+        for _ in 0..REDIRECTS_MAX {
+            let location = response.redirect().filter(|_| !target.is_grpc);
+            let Some(next) = location.and_then(|location| target.redirected(location)) else {
+                break;
+            };
+            target = next;
+            response = self.exchange(&target, message).await?;
+        }
+        Ok(response)
+    }
+
+    async fn exchange(
+        &mut self,
+        target: &Target,
+        message: &[u8],
+    ) -> Result<CollectorResponse, ExportError> {
+        // Only a connection to the configured origin is kept, and only after a whole exchange.
+        let is_kept = target.has_origin_of(&self.target);
+        let mut connection = match self.connection.take_if(|_| is_kept).filter(Connection::is_open)
+        {
             Some(open) => open,
-            None => connect(&self.target).await?,
+            None => connect(target).await?,
         };
-        let (head, body) = connection.send(request(&self.target, message)?).await?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
-        self.connection = Some(connection);
-        if !head.status.is_success() {
-            return Err(ExportError::Http(head.status));
+        let (head, body) = connection.send(request(target, message)?).await?.into_parts();
+        let mut response =
+            CollectorResponse { status: head.status, fields: head.headers, body: Vec::new() };
+        match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
+            Ok(body) => {
+                response.fields.extend(body.trailers().cloned().unwrap_or_default());
+                response.body = body.to_bytes().into();
+                if is_kept {
+                    self.connection = Some(connection);
+                }
+            }
+            Err(error) if error.is::<LengthLimitError>() => return Err(ExportError::TooLarge),
+            Err(error) if target.is_grpc => return Err(error.into()),
+            // The status has arrived, and a retry after a success would duplicate the data.
+            Err(_) => {}
         }
-        let code = |headers: &HeaderMap| headers.get("grpc-status")?.to_str().ok()?.parse().ok();
-        match body.trailers().and_then(code).or_else(|| code(&head.headers)) {
-            _ if !self.target.is_grpc => Ok(()),
-            Some(0) => Ok(()),
-            // A response without a status counts as UNKNOWN.
-            code => Err(ExportError::Grpc(code.unwrap_or(2))),
-        }
+        Ok(response)
     }
 }
 
@@ -165,7 +171,7 @@ fn request(target: &Target, message: &[u8]) -> Result<Request<Full<Bytes>>, BoxE
         let length = u32::try_from(body.len())?.to_be_bytes();
         body = [&[u8::from(target.is_gzip)], &length[..], &body].concat();
         let request = Request::post(&target.uri).header(CONTENT_TYPE, "application/grpc");
-        (request.header(TE, "trailers"), "grpc-encoding")
+        (request.header(TE, "trailers").header("grpc-accept-encoding", "gzip"), "grpc-encoding")
     } else {
         let path = target.uri.path_and_query().map_or("/", |path| path.as_str());
         let host = target.uri.authority().map_or("", |authority| authority.as_str());

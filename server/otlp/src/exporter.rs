@@ -6,22 +6,18 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
-use tokio::time::sleep;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use tokio::time::{MissedTickBehavior, sleep};
 use tokio_util::sync::CancellationToken;
 use tollgate_core::time::Clock;
-use tollgate_telemetry::metrics::count_exports;
+use tollgate_telemetry::metrics::set_dropped;
 use tollgate_telemetry::trace::Tracer;
 
-use crate::client::{Client, ExportError};
+use crate::channel::Channel;
 use crate::metrics::{self, Period};
 use crate::settings::{MetricSettings, Settings, TraceSettings};
 use crate::target::Target;
 use crate::{resource, traces};
-
-/// The pauses before a batch of spans is sent again. Meanwhile new ones wait in their queue.
-const RETRY_DELAYS: [Duration; 3] =
-    [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
 
 /// How long a shutdown waits for the collector.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +30,7 @@ pub struct Sources {
     pub render_metrics: Box<dyn Fn() -> String + Send>,
     /// The time of metrics.
     pub clock: Arc<dyn Clock>,
-    /// The default of `service.instance.id`.
+    /// The node's name, with which the default `service.instance.id` begins.
     pub instance: String,
 }
 
@@ -51,7 +47,7 @@ impl Exporter {
     /// # Errors
     /// If the system refuses the thread or its runtime.
     pub fn start(settings: Settings, sources: Sources) -> io::Result<Option<Self>> {
-        let Settings { traces, metrics, service, warnings } = settings;
+        let Settings { traces, metrics, resource, warnings } = settings;
         for warning in warnings {
             // Event: An `OTEL_*` variable is invalid or unsupported and has no effect.
             // Action: Correct or unset the variable in the message.
@@ -60,10 +56,10 @@ impl Exporter {
         if traces.is_none() && metrics.is_none() {
             return Ok(None);
         }
-        traces.iter().for_each(|traces| sources.tracer.enable(traces.options));
+        traces.iter().for_each(|traces| sources.tracer.enable(traces.options.clone()));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let shutdown = CancellationToken::new();
-        let resource = (&resource::resource(&sources.instance, &service)).into();
+        let resource = resource::resource(&sources.instance, resource);
         let worker = Worker { sources, resource, shutdown: shutdown.clone() };
         let thread = std::thread::Builder::new().name("otlp".to_owned()).spawn(move || {
             runtime.block_on(worker.run(traces, metrics));
@@ -86,7 +82,7 @@ impl Exporter {
 
 struct Worker {
     sources: Sources,
-    resource: ResourceAttributesWithSchema,
+    resource: Resource,
     shutdown: CancellationToken,
 }
 
@@ -106,8 +102,8 @@ impl Worker {
     }
 
     async fn export_traces(&self, settings: Option<TraceSettings>) {
-        let Some(TraceSettings { target, delay, .. }) = settings else { return };
-        let (tracer, mut channel) = (&self.sources.tracer, Channel::new(target));
+        let Some(TraceSettings { target, delay, timeout, limits, .. }) = settings else { return };
+        let (tracer, mut channel) = (&self.sources.tracer, self.channel(target));
         loop {
             tokio::select! {
                 () = tracer.batch_ready() => {}
@@ -119,76 +115,43 @@ impl Worker {
             if count == 0 && self.shutdown.is_cancelled() {
                 return;
             }
-            if count > 0
-                && !self.send_spans(&mut channel, &traces::encode(spans, &self.resource)).await
-            {
-                tracer.count_dropped(count);
-            }
-        }
-    }
-
-    /// Whether the collector took them.
-    async fn send_spans(&self, channel: &mut Channel, message: &[u8]) -> bool {
-        let mut delays = RETRY_DELAYS.into_iter();
-        loop {
-            let Err(error) = channel.send(message).await else { return true };
-            match delays.next() {
-                Some(delay) if error.is_retryable() && !self.shutdown.is_cancelled() => {
-                    self.shutdown.run_until_cancelled(sleep(delay)).await;
-                }
-                _ => return false,
+            if count > 0 {
+                let (message, mut budget) =
+                    (traces::encode(spans, limits, &self.resource), timeout);
+                let rejected = channel.send(&message, &mut budget).await;
+                tracer.count_dropped(rejected.unwrap_or(count).min(count));
             }
         }
     }
 
     async fn export_metrics(&self, settings: Option<MetricSettings>) {
-        let Some(MetricSettings { target, interval }) = settings else { return };
+        let Some(MetricSettings { target, interval, timeout }) = settings else { return };
         let Sources { render_metrics, clock, .. } = &self.sources;
-        let (start, mut channel) = (clock.wall(), Channel::new(target));
+        let (start, mut channel, mut rejected) = (clock.wall(), self.channel(target), 0_u64);
+        // The interval is the time between the starts of two exports.
+        let mut ticks = tokio::time::interval(interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticks.reset();
+        set_dropped("data_points", 0);
         loop {
-            let is_last = self.shutdown.run_until_cancelled(sleep(interval)).await.is_none();
-            let period = Period { start, now: clock.wall() };
-            // They are cumulative, so the next export makes up for one that fails.
+            let is_last = self.shutdown.run_until_cancelled(ticks.tick()).await.is_none();
+            let (period, mut budget) = (Period { start, now: clock.wall() }, timeout);
             for message in metrics::encode(&render_metrics(), period, &self.resource) {
-                if channel.send(&message).await.is_err() {
-                    break;
+                match channel.send(&message, &mut budget).await {
+                    Ok(count) => rejected = rejected.saturating_add(count),
+                    // They are cumulative, so the next export makes up for an outage.
+                    Err(error) if error.retry_after().is_some() => break,
+                    Err(_) => {}
                 }
+                set_dropped("data_points", rejected);
             }
             if is_last {
                 return;
             }
         }
     }
-}
 
-/// A client that counts its exports, and logs an outage once at its start and once at its end.
-struct Channel {
-    client: Client,
-    is_failing: bool,
-}
-
-impl Channel {
-    fn new(target: Target) -> Self {
-        let signal = target.signal.name();
-        [true, false].into_iter().for_each(|is_ok| count_exports(signal, is_ok, 0));
-        let collector = target.uri.authority().map(ToString::to_string);
-        // Event: OTLP export of traces or metrics has started.
-        tracing::info!(event = "otlp_exporting", signal, collector, grpc = target.is_grpc);
-        Self { client: Client::new(target), is_failing: false }
-    }
-
-    async fn send(&mut self, message: &[u8]) -> Result<(), ExportError> {
-        let (result, signal) =
-            (self.client.export(message).await, self.client.target.signal.name());
-        count_exports(signal, result.is_ok(), 1);
-        match (&result, std::mem::replace(&mut self.is_failing, result.is_err())) {
-            // Event: OTLP exports started to fail. Logged once per outage.
-            // Action: Check the collector and `OTEL_EXPORTER_OTLP_ENDPOINT`.
-            (Err(error), false) => tracing::warn!(event = "otlp_export_failed", signal, %error),
-            // Event: OTLP exports succeed again.
-            (Ok(()), true) => tracing::info!(event = "otlp_export_recovered", signal),
-            _ => {}
-        }
-        result
+    fn channel(&self, target: Target) -> Channel {
+        Channel::new(target, Arc::clone(&self.sources.clock), self.shutdown.clone())
     }
 }

@@ -10,7 +10,6 @@ use opentelemetry_proto::tonic::metrics::v1::{
     ResourceMetrics, ScopeMetrics, Sum,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
-use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use prost::Message as _;
 use tollgate_core::time::Wall;
 
@@ -29,11 +28,7 @@ pub(crate) struct Period {
 }
 
 /// The messages that export a page.
-pub(crate) fn encode(
-    page: &str,
-    period: Period,
-    resource: &ResourceAttributesWithSchema,
-) -> Vec<Vec<u8>> {
+pub(crate) fn encode(page: &str, period: Period, resource: &Resource) -> Vec<Vec<u8>> {
     let mut batches: Vec<(usize, Vec<Metric>)> = Vec::new();
     for family in exposition::parse(page) {
         // A histogram's lines belong together.
@@ -49,9 +44,8 @@ pub(crate) fn encode(
             }
         }
     }
-    let resource = Resource { attributes: resource.attributes.0.clone(), ..Resource::default() };
     let message = |(_, metrics)| {
-        let scope = Some((&resource::scope(), None).into());
+        let scope = Some(resource::scope());
         let scope_metrics = vec![ScopeMetrics { scope, metrics, ..ScopeMetrics::default() }];
         let (resource, schema_url) = (Some(resource.clone()), String::new());
         let resource_metrics = vec![ResourceMetrics { resource, scope_metrics, schema_url }];
@@ -136,7 +130,7 @@ mod tests {
             let mut message = ExportMetricsServiceRequest::decode(&*message).unwrap();
             message.resource_metrics.remove(0).scope_metrics.remove(0).metrics
         };
-        let resource = ResourceAttributesWithSchema::default();
+        let resource = Resource::default();
         encode(page, period, &resource).into_iter().map(decode).collect()
     }
 

@@ -1,18 +1,26 @@
 //! What is exported, by OpenTelemetry's variables and those of envoyproxy/ratelimit.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::time::Duration;
 
-use opentelemetry::KeyValue;
 use tollgate_telemetry::trace::{TraceOptions, TraceSampler};
 
 use crate::target::{Signal, Target};
-use crate::variables::Variables;
+use crate::traces::AttributeLimits;
+use crate::variables::{Variables, list};
+use crate::{resource, unsupported};
 
 /// The specification's defaults.
 const QUEUE_DEFAULT: usize = 2_048;
 const BATCH_DEFAULT: usize = 512;
 const DELAY_DEFAULT: Duration = Duration::from_secs(5);
 const INTERVAL_DEFAULT: Duration = Duration::from_secs(60);
+const EXPORT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+const ATTRIBUTES_DEFAULT: usize = 128;
+
+/// Exporters of the specification that Tollgate lacks.
+const OTHER_EXPORTERS: [&str; 5] = ["console", "logging", "otlp/stdout", "prometheus", "zipkin"];
 
 /// Spans that may wait: about 100 MiB.
 const QUEUE_MAX: usize = 100_000;
@@ -21,12 +29,12 @@ const QUEUE_MAX: usize = 100_000;
 const BATCH_MAX: usize = 2_048;
 
 /// What is exported, and where.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
     pub(crate) traces: Option<TraceSettings>,
     pub(crate) metrics: Option<MetricSettings>,
-    /// The service, as the reference's variables name it.
-    pub(crate) service: Vec<KeyValue>,
+    /// The configured resource attributes.
+    pub(crate) resource: BTreeMap<String, String>,
     /// A sentence for each variable that is ignored.
     pub warnings: Vec<String>,
 }
@@ -37,88 +45,130 @@ pub(crate) struct TraceSettings {
     pub(crate) options: TraceOptions,
     /// The longest wait for a batch to fill.
     pub(crate) delay: Duration,
+    /// The time for a batch and its retries.
+    pub(crate) timeout: Duration,
+    pub(crate) limits: AttributeLimits,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MetricSettings {
     pub(crate) target: Target,
     pub(crate) interval: Duration,
+    /// The time for one export and its retries.
+    pub(crate) timeout: Duration,
 }
 
 impl Settings {
     /// Reads the variables. Nothing is exported unless one of them asks for it.
-    pub fn from_env(lookup: &dyn Fn(&str) -> Option<String>) -> Self {
-        let variables = &mut Variables::new(lookup);
-        let is_on = variables.flag("OTEL_SDK_DISABLED") != Some(true);
+    pub fn from_env() -> Self {
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        Self::read(&mut Variables::new(
+            std::env::vars_os().map(|(name, value)| (text(name), text(value))),
+        ))
+    }
+
+    fn read(variables: &mut Variables) -> Self {
+        if variables.flag("OTEL_SDK_DISABLED") == Some(true) {
+            return Self::default();
+        }
         // Envoy Gateway sets it with an endpoint that is meant for traces alone.
-        let reference = variables.flag("TRACING_ENABLED");
+        let reference = variables.go_flag("TRACING_ENABLED");
         let has_endpoint = variables.text("OTEL_EXPORTER_OTLP_ENDPOINT").is_some();
-        let mut target = |signal, by_default| {
-            let is_wanted = is_on && is_wanted(variables, signal, by_default);
-            is_wanted.then(|| Target::read(variables, signal))?
+        let wants_traces = match reference {
+            Some(false) => reference,
+            _ => {
+                is_wanted(variables, Signal::Traces).or(reference).or(has_endpoint.then_some(true))
+            }
         };
-        let traces = match reference {
-            Some(false) => None,
-            _ => target(Signal::Traces, has_endpoint || reference.is_some()),
+        let wants_metrics =
+            is_wanted(variables, Signal::Metrics).or(has_endpoint.then_some(reference.is_none()));
+        unsupported::warn(variables, wants_traces.is_none() && wants_metrics.is_none());
+        let mut target = |signal, is_wanted| {
+            (is_wanted == Some(true)).then(|| Target::read(variables, signal))?
         };
-        let metrics = target(Signal::Metrics, has_endpoint && reference.is_none());
-        let service = [
-            ("service.name", "TRACING_SERVICE_NAME"),
-            ("service.namespace", "TRACING_SERVICE_NAMESPACE"),
-            ("service.instance.id", "TRACING_SERVICE_INSTANCE_ID"),
-        ];
-        let attribute = |(key, name)| Some(KeyValue::new(key, variables.text(name)?));
+        let (traces, metrics) =
+            (target(Signal::Traces, wants_traces), target(Signal::Metrics, wants_metrics));
         Self {
-            service: service.into_iter().filter_map(attribute).collect(),
+            resource: resource::read(variables),
             traces: traces.map(|target| trace_settings(variables, target)),
-            metrics: metrics.map(|target| {
-                let interval = variables.millis("OTEL_METRIC_EXPORT_INTERVAL");
-                MetricSettings { target, interval: interval.unwrap_or(INTERVAL_DEFAULT) }
+            metrics: metrics.map(|target| MetricSettings {
+                target,
+                interval: variables
+                    .millis("OTEL_METRIC_EXPORT_INTERVAL", 1)
+                    .unwrap_or(INTERVAL_DEFAULT),
+                timeout: variables
+                    .timeout("OTEL_METRIC_EXPORT_TIMEOUT")
+                    .unwrap_or(EXPORT_TIMEOUT_DEFAULT),
             }),
             warnings: std::mem::take(&mut variables.warnings),
         }
     }
 }
 
-fn is_wanted(variables: &mut Variables<'_>, signal: Signal, by_default: bool) -> bool {
+/// Whether a signal's own variables turn it on or off.
+fn is_wanted(variables: &mut Variables, signal: Signal) -> Option<bool> {
     let name = format!("OTEL_{}_EXPORTER", signal.name().to_ascii_uppercase());
-    if variables.text(&name).is_none() {
-        return by_default || variables.text(&signal.variable("ENDPOINT")).is_some();
+    let exporters = variables.text(&name).unwrap_or_default().to_ascii_lowercase();
+    let is_supported = |exporter: &str| ["otlp", "none"].contains(&exporter);
+    if !list(&exporters).all(is_supported) {
+        variables.warn(format!("{name} names an unsupported exporter: expected otlp or none"));
     }
-    let parse = |text: &str| {
-        let has_otlp = text.split(',').any(|exporter| exporter.trim() == "otlp");
-        (has_otlp || text == "none").then_some(has_otlp)
-    };
-    variables.parse(&name, "otlp or none", parse).unwrap_or(false)
+    // Whoever chooses another exporter does not want OTLP, but an unknown word counts as unset.
+    if list(&exporters)
+        .any(|exporter| is_supported(exporter) || OTHER_EXPORTERS.contains(&exporter))
+    {
+        return Some(list(&exporters).any(|exporter| exporter == "otlp"));
+    }
+    variables.text(&signal.variable("ENDPOINT")).map(|_| true)
 }
 
-fn trace_settings(variables: &mut Variables<'_>, target: Target) -> TraceSettings {
-    let queue_max = variables.count("OTEL_BSP_MAX_QUEUE_SIZE", QUEUE_MAX).unwrap_or(QUEUE_DEFAULT);
-    let batch_max = variables.count("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", BATCH_MAX);
-    let batch_max = batch_max.unwrap_or(BATCH_DEFAULT).min(queue_max);
-    TraceSettings {
-        target,
-        options: TraceOptions { sampler: sampler(variables), queue_max, batch_max },
-        delay: variables.millis("OTEL_BSP_SCHEDULE_DELAY").unwrap_or(DELAY_DEFAULT),
+fn trace_settings(variables: &mut Variables, target: Target) -> TraceSettings {
+    const BATCH: &str = "OTEL_BSP_MAX_EXPORT_BATCH_SIZE";
+    let queue_max =
+        variables.count("OTEL_BSP_MAX_QUEUE_SIZE", 1, QUEUE_MAX).unwrap_or(QUEUE_DEFAULT);
+    let batch_max = variables.count(BATCH, 1, BATCH_MAX);
+    if batch_max.is_some_and(|batch_max| batch_max > queue_max) {
+        variables.warn(format!("{BATCH} is lowered to the size of the queue, {queue_max}"));
     }
+    let methods = variables.text("OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS");
+    let options = TraceOptions {
+        sampler: sampler(variables),
+        trusts_clients: variables.flag("TOLLGATE_TRUST_CLIENT_SAMPLING").unwrap_or(false),
+        known_methods: methods.map(|methods| list(&methods).map(str::to_owned).collect()),
+        queue_max,
+        batch_max: batch_max.unwrap_or(BATCH_DEFAULT).min(queue_max),
+    };
+    let mut limit = |key| {
+        let mut read =
+            |prefix| variables.count(&format!("{prefix}_{key}_LIMIT"), 0, u32::MAX as usize);
+        read("OTEL_SPAN_ATTRIBUTE").or_else(|| read("OTEL_ATTRIBUTE"))
+    };
+    let limits = AttributeLimits {
+        count_max: limit("COUNT").unwrap_or(ATTRIBUTES_DEFAULT),
+        value_chars_max: limit("VALUE_LENGTH").unwrap_or(usize::MAX),
+    };
+    let delay = variables.millis("OTEL_BSP_SCHEDULE_DELAY", 0).unwrap_or(DELAY_DEFAULT);
+    let timeout = variables.timeout("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(EXPORT_TIMEOUT_DEFAULT);
+    // Without any delay the exporter would spin on an empty queue.
+    TraceSettings { target, options, delay: delay.max(Duration::from_millis(1)), timeout, limits }
 }
 
-fn sampler(variables: &mut Variables<'_>) -> TraceSampler {
-    let parse = |text: &str| {
-        let root = text.strip_prefix("parentbased_");
-        let ratio = match root.unwrap_or(text) {
-            "always_on" => Some(1.0),
-            "always_off" => Some(0.0),
-            "traceidratio" => None,
-            _ => return None,
-        };
-        Some((root.is_some(), ratio))
-    };
-    let expected = "always_on, always_off or traceidratio, each also after parentbased_";
-    let (is_parent_based, ratio) = match variables.parse("OTEL_TRACES_SAMPLER", expected, parse) {
-        Some((by_parent, None)) => (by_parent, variables.ratio("OTEL_TRACES_SAMPLER_ARG")),
-        Some(fixed) => fixed,
-        None => (true, variables.ratio("TRACING_SAMPLING_RATE")),
+fn sampler(variables: &mut Variables) -> TraceSampler {
+    const ARGUMENT: &str = "OTEL_TRACES_SAMPLER_ARG";
+    let samplers = [
+        ("always_on", (false, Some(1.0))),
+        ("always_off", (false, Some(0.0))),
+        ("traceidratio", (false, None)),
+        ("parentbased_always_on", (true, Some(1.0))),
+        ("parentbased_always_off", (true, Some(0.0))),
+        ("parentbased_traceidratio", (true, None)),
+    ];
+    let (is_parent_based, ratio) = match variables.choice("OTEL_TRACES_SAMPLER", &samplers) {
+        Some((by_parent, None)) => (by_parent, variables.ratio(ARGUMENT)),
+        fixed => {
+            variables.ignore(ARGUMENT, "OTEL_TRACES_SAMPLER names no sampler with a ratio");
+            fixed.unwrap_or_else(|| (true, variables.ratio("TRACING_SAMPLING_RATE")))
+        }
     };
     TraceSampler { is_parent_based, ratio: ratio.unwrap_or(1.0) }
 }

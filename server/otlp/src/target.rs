@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 
-use crate::variables::Variables;
+use crate::variables::{Variables, list};
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
@@ -40,10 +40,15 @@ impl Signal {
         format!("OTEL_EXPORTER_OTLP_{}_{key}", self.name().to_ascii_uppercase())
     }
 
-    /// That variable if it is set, else the one for all signals.
-    fn choose(self, variables: &Variables<'_>, key: &str) -> String {
+    /// The name of that variable if it is set, else of the one for all signals.
+    fn choose(self, variables: &Variables, key: &str) -> String {
         let own = self.variable(key);
         if variables.text(&own).is_some() { own } else { format!("OTEL_EXPORTER_OTLP_{key}") }
+    }
+
+    /// Reads that variable, or the one for all signals if it is unset or invalid.
+    fn read<T>(self, key: &str, mut read: impl FnMut(&str) -> Option<T>) -> Option<T> {
+        read(&self.variable(key)).or_else(|| read(&format!("OTEL_EXPORTER_OTLP_{key}")))
     }
 }
 
@@ -64,34 +69,49 @@ pub(crate) struct Target {
 
 impl Target {
     /// `None` if the endpoint is invalid: nothing goes to a place that nobody named.
-    pub(crate) fn read(variables: &mut Variables<'_>, signal: Signal) -> Option<Self> {
-        let name = |variables: &Variables<'_>, key| signal.choose(variables, key);
-        let protocol = |text: &str| match text {
-            "grpc" => Some(true),
-            "http/protobuf" | "http" => Some(false),
-            _ => None,
-        };
-        let own = variables.parse(&name(variables, "PROTOCOL"), "grpc or http/protobuf", protocol);
-        let is_grpc = own
-            .or_else(|| variables.parse("TRACING_EXPORTER_PROTOCOL", "grpc or http", protocol))
+    pub(crate) fn read(variables: &mut Variables, signal: Signal) -> Option<Self> {
+        let protocols = [("grpc", true), ("http/protobuf", false), ("http", false)];
+        let is_grpc = signal
+            .read("PROTOCOL", |name| variables.choice(name, &protocols))
+            .or_else(|| variables.choice("TRACING_EXPORTER_PROTOCOL", &protocols))
             .unwrap_or(false);
-        let gzip = |text: &str| ["none", "gzip"].iter().position(|known| *known == text);
-        let compression = variables.parse(&name(variables, "COMPRESSION"), "gzip or none", gzip);
+        let compressions = [("gzip", true), ("none", false)];
+        let is_gzip = signal.read("COMPRESSION", |name| variables.choice(name, &compressions));
         let pairs = "pairs of name=value with commas between them";
-        let path = |key| variables.text(&name(variables, key)).map(Into::into);
-        let identity = path("CLIENT_CERTIFICATE").zip(path("CLIENT_KEY"));
-        let identity = identity.map(|(cert, key)| KeyPairFiles { cert, key });
+        let headers = signal.read("HEADERS", |name| variables.parse(name, pairs, headers));
+        let timeout = signal.read("TIMEOUT", |name| variables.timeout(name));
+        let uri = uri(variables, signal, is_grpc)?;
         Some(Self {
             signal,
-            tls: ClientTls { identity, roots: path("CERTIFICATE") },
-            uri: uri(variables, signal, is_grpc)?,
+            tls: tls(variables, signal, &uri),
+            uri,
             is_grpc,
-            headers: variables
-                .parse(&name(variables, "HEADERS"), pairs, headers)
-                .unwrap_or_default(),
-            timeout: variables.millis(&name(variables, "TIMEOUT")).unwrap_or(TIMEOUT_DEFAULT),
-            is_gzip: compression == Some(1),
+            headers: headers.unwrap_or_default(),
+            timeout: timeout.unwrap_or(TIMEOUT_DEFAULT),
+            is_gzip: is_gzip.unwrap_or(false),
         })
+    }
+
+    /// The target that a redirect leads to; `None` if the location is invalid or gives up TLS.
+    pub(crate) fn redirected(&self, location: &str) -> Option<Self> {
+        let (scheme, authority) = (self.uri.scheme_str()?, self.uri.authority()?);
+        let (folder, _) = self.uri.path().rsplit_once('/')?;
+        let uri = http_uri(&match location.split_once('/') {
+            Some((first, _)) if first.ends_with(':') => location.to_owned(),
+            Some(("", rest)) if rest.starts_with('/') => format!("{scheme}:{location}"),
+            Some(("", _)) => format!("{scheme}://{authority}{location}"),
+            _ => format!("{scheme}://{authority}{folder}/{location}"),
+        })?;
+        let mut target = Self { uri, ..self.clone() };
+        // The headers hold credentials, which are for the configured origin alone.
+        if !target.has_origin_of(self) {
+            target.headers.clear();
+        }
+        (target.is_tls() || !self.is_tls()).then_some(target)
+    }
+
+    pub(crate) fn has_origin_of(&self, other: &Self) -> bool {
+        self.uri.scheme() == other.uri.scheme() && self.uri.authority() == other.uri.authority()
     }
 
     pub(crate) fn is_tls(&self) -> bool {
@@ -100,19 +120,16 @@ impl Target {
 }
 
 /// Over HTTP, a signal's own endpoint is called as it stands, and the common one below `/v1/`.
-fn uri(variables: &mut Variables<'_>, signal: Signal, is_grpc: bool) -> Option<Uri> {
+fn uri(variables: &mut Variables, signal: Signal, is_grpc: bool) -> Option<Uri> {
     let name = signal.choose(variables, "ENDPOINT");
     let is_own = name == signal.variable("ENDPOINT");
-    let is_insecure = variables.flag(&signal.choose(variables, "INSECURE")).unwrap_or(false);
+    let is_insecure = signal.read("INSECURE", |name| variables.flag(name)).unwrap_or(false);
     let parse = |text: &str| {
         let scheme = if is_insecure { "http" } else { "https" };
         let text =
             if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") };
-        let base: Uri = text.parse().ok()?;
-        let scheme = base.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
-        // Credentials belong in the headers, where no log line shows them.
-        let authority =
-            base.authority().filter(|it| !it.as_str().contains('@') && !it.host().is_empty())?;
+        let base = http_uri(&text)?;
+        let (scheme, authority) = (base.scheme_str()?, base.authority()?);
         let path = match base.path_and_query() {
             _ if is_grpc => signal.grpc_path().to_owned(),
             Some(own) if is_own => own.to_string(),
@@ -120,10 +137,48 @@ fn uri(variables: &mut Variables<'_>, signal: Signal, is_grpc: bool) -> Option<U
         };
         format!("{scheme}://{authority}{path}").parse().ok()
     };
-    match variables.text(&name) {
+    let uri: Uri = match variables.text(&name) {
         Some(_) => variables.parse(&name, "a URL such as http://collector:4318", parse),
         None => parse(if is_grpc { "http://localhost:4317" } else { "http://localhost:4318" }),
+    }?;
+    if is_insecure && uri.scheme_str() == Some("https") {
+        let insecure = signal.choose(variables, "INSECURE");
+        variables.ignore(&insecure, &format!("{name} has the scheme https"));
     }
+    Some(uri)
+}
+
+/// An absolute URI that can be connected to.
+fn http_uri(text: &str) -> Option<Uri> {
+    let uri: Uri = text.parse().ok()?;
+    let (authority, host) = (uri.authority()?.as_str(), uri.host()?);
+    // Credentials belong in the headers, where no log line shows them.
+    let is_valid = matches!(uri.scheme_str()?, "http" | "https")
+        && !host.is_empty()
+        && !authority.contains('@')
+        && (uri.port().is_some() || authority.trim_end_matches(':') == host);
+    is_valid.then_some(uri)
+}
+
+fn tls(variables: &mut Variables, signal: Signal, uri: &Uri) -> ClientTls {
+    let names = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]
+        .map(|key| signal.choose(variables, key));
+    let [roots, cert, key] = names.each_ref().map(|name| variables.text(name).map(Into::into));
+    let tls =
+        ClientTls { identity: cert.zip(key).map(|(cert, key)| KeyPairFiles { cert, key }), roots };
+    if uri.scheme_str() != Some("https") {
+        let reason = format!("the endpoint for {} does not have the scheme https", signal.name());
+        names.iter().for_each(|name| variables.ignore(name, &reason));
+        return tls;
+    }
+    if tls.identity.is_none() {
+        let reason = "set both a client certificate and its key";
+        names[1..].iter().for_each(|name| variables.ignore(name, reason));
+    }
+    if let Err(error) = tls.load() {
+        variables.warn(format!("OTLP exports fail until their certificates can be read: {error}"));
+    }
+    tls
 }
 
 /// Pairs as in W3C Baggage: values are percent-encoded.
@@ -135,6 +190,6 @@ fn headers(text: &str) -> Option<HeaderMap> {
         value.set_sensitive(true);
         Some((name.trim().parse::<HeaderName>().ok()?, value))
     };
-    let pairs: Vec<_> = text.split(',').filter(|pair| !pair.trim().is_empty()).collect();
+    let pairs: Vec<_> = list(text).collect();
     (pairs.len() <= HEADERS_MAX).then(|| pairs.into_iter().map(header).collect())?
 }

@@ -14,6 +14,7 @@ use tollgate_edge::{Allowed, Decide, DecisionRequest, RouteTable, Verdict};
 use tollgate_service::authorize::{AuthzResult, AuthzService, identity_values};
 use tollgate_service::decide::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::trace::ParentSpan;
 
 const GRPC: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -52,7 +53,8 @@ impl Decide for LocalDecider {
             }
             verdict(request, &auth, result)
         };
-        let parent = request.trace.map(|trace| trace.context);
+        let parent =
+            request.trace.map(|trace| ParentSpan::sampled(trace.context, trace.state.clone()));
         let evaluation = self.0.check_with(&snapshot.0, &auth, parent, on_result);
         let panicked = || {
             // Error: The evaluation panicked. Report a bug.

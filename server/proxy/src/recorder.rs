@@ -13,7 +13,7 @@ use tollgate_service::decide::Decider;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::LatencyRecorder;
 use tollgate_telemetry::time_format::rfc3339;
-use tollgate_telemetry::trace::{OpenSpan, Tracer, edge_spans};
+use tollgate_telemetry::trace::{ContextSource, Tracer};
 
 use super::access_log::CoreBuffer;
 use super::leg_metrics::{self, LegLogEntry, LegMetrics};
@@ -91,9 +91,13 @@ impl RequestRecorder {
 }
 
 impl RequestObserver for RequestRecorder {
-    fn start_trace(&self, headers: &HeaderMap) -> Option<Arc<RequestTrace>> {
-        let OpenSpan { context, parent_id } = self.tracer.start(self.tracer.parent(headers))?;
-        Some(Arc::new(RequestTrace::new(context, parent_id)))
+    fn start_trace(
+        &self,
+        headers: &mut HeaderMap,
+        is_trusted_proxy: bool,
+    ) -> Option<Arc<RequestTrace>> {
+        let source = if is_trusted_proxy { ContextSource::Proxy } else { ContextSource::Client };
+        self.tracer.start_request(headers, source)
     }
 
     fn on_complete(&self, record: &AccessRecord) {
@@ -114,7 +118,7 @@ impl RequestObserver for RequestRecorder {
         }
         self.legs.count(record);
         if let Some(trace) = &record.trace {
-            edge_spans(record, trace).into_iter().for_each(|span| self.tracer.finish(span));
+            self.tracer.finish_request(record, trace);
         }
         if let Some(log) = &self.log {
             log.add(&log_entry(record));

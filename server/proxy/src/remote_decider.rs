@@ -43,11 +43,17 @@ impl RemoteDecider {
         Self { local, caller: GrpcClient::new(clock), name }
     }
 
-    async fn check(&self, service: &Service, message: &[u8]) -> Result<CheckResponse, GrpcError> {
+    async fn check(
+        &self,
+        service: &Service,
+        request: &DecisionRequest<'_>,
+    ) -> Result<CheckResponse, GrpcError> {
+        let message = check_request(request, &self.name).encode_to_vec();
+        let metadata = self.local.tracer().call_metadata(request.headers);
         let (mut result, timeout) =
             (Err(GrpcError::Unavailable), service.response_timeout / ATTEMPTS);
         for _ in 0..ATTEMPTS {
-            result = self.caller.call(service, PATH, message, timeout).await;
+            result = self.caller.call(service, PATH, &metadata, &message, timeout).await;
             if result != Err(GrpcError::Unavailable) {
                 break;
             }
@@ -68,7 +74,7 @@ impl Decide for RemoteDecider {
             // Error: The standalone edge has no `listeners.edge.decided_by`.
             return unavailable(request, "not_configured");
         };
-        match self.check(service, &check_request(request, &self.name).encode_to_vec()).await {
+        match self.check(service, request).await {
             Ok(response) => verdict(request, response),
             Err(error) => {
                 metrics::count_undecided();

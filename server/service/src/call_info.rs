@@ -1,20 +1,19 @@
 //! What the head of a call says about its caller.
 
 use tollgate_core::time::Monotonic;
-use tollgate_core::trace::TraceContext;
-use tollgate_telemetry::trace::Tracer;
+use tollgate_telemetry::trace::{ContextSource, ParentSpan, Tracer};
 
 /// When a caller stops waiting for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Deadline(pub(crate) Monotonic);
 
 /// A call's deadline and trace context.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct CallInfo {
     /// When the caller stops waiting.
     pub deadline: Option<Monotonic>,
     /// The caller's span; read only while tracing is on.
-    pub parent: Option<TraceContext>,
+    pub parent: Option<ParentSpan>,
 }
 
 impl CallInfo {
@@ -22,6 +21,6 @@ impl CallInfo {
     #[inline]
     pub(crate) fn from_grpc<M>(request: &tonic::Request<M>, tracer: &Tracer) -> Self {
         let deadline = request.extensions().get().map(|Deadline(end)| *end);
-        Self { deadline, parent: tracer.parent(request.metadata().as_ref()) }
+        Self { deadline, parent: tracer.parent(request.metadata().as_ref(), ContextSource::Caller) }
     }
 }

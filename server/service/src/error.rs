@@ -79,16 +79,12 @@ impl From<CallError> for Status {
         let text = error.to_string();
         match error {
             // UNKNOWN with exactly these texts is what clients of the reference service see.
-            CallError::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors)
-            | CallError::Unavailable(DecideError::NotLoaded) => Self::unknown(text),
+            CallError::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors) => {
+                Self::unknown(text)
+            }
             CallError::Malformed(_) | CallError::Refused(_) => Self::invalid_argument(text),
             CallError::OverBudget(error) => error.into(),
-            CallError::Unavailable(DecideError::Internal) => Self::internal(text),
-            CallError::Unavailable(_) => match error.http_status() {
-                StatusCode::UNAUTHORIZED => Self::unauthenticated(text),
-                StatusCode::FORBIDDEN => Self::permission_denied(text),
-                _ => Self::unavailable(text),
-            },
+            CallError::Unavailable(error) => Self::new(error.grpc_code(), text),
         }
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn start_recording(
         clock: Arc::clone(decider.clock()),
         instance: name.to_owned(),
     };
-    let settings = tollgate_otlp::Settings::from_env(&|name| std::env::var(name).ok());
+    let settings = tollgate_otlp::Settings::from_env();
     tollgate_otlp::Exporter::start(settings, sources).context("the OTLP exporter")
 }
 

@@ -28,12 +28,11 @@ use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, Denial, DenialKind, Verdict};
 use tollgate_core::time::Monotonic;
-use tollgate_core::trace::TraceContext;
 use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
-use tollgate_telemetry::trace::Tracer;
+use tollgate_telemetry::trace::{ParentSpan, Tracer};
 
 pub use self::build::authorization;
 use self::decision_log::DecisionLogger;
@@ -137,7 +136,7 @@ impl AuthzService {
     }
 
     /// Reads callers' trace contexts.
-    pub(crate) fn tracer(&self) -> &Tracer {
+    pub fn tracer(&self) -> &Tracer {
         self.decider.tracer()
     }
 
@@ -165,7 +164,7 @@ impl AuthzService {
         &self,
         active: &ActiveConfig,
         request: &AuthRequest<'_>,
-        parent: Option<TraceContext>,
+        parent: Option<ParentSpan>,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> R {
         let call = CallInfo { deadline: None, parent };

@@ -4,21 +4,22 @@ use std::sync::Arc;
 
 use tollgate_auth::{AuthRequest, DenialKind};
 use tollgate_core::time::Wall;
-use tollgate_core::trace::{TRACEPARENT, TraceContext};
 use tollgate_telemetry::activity::{DecisionDetails, Subject, Verdict, inline_text};
+use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
 use super::decision_log::PATH_DELIMITERS;
 use super::{AuthzResult, AuthzService};
 use crate::decide::{ActiveConfig, CallSource, Observation};
 
 impl AuthzService {
-    /// The span that the request itself names: the client's, or that of a standalone edge.
-    pub(super) fn request_parent(&self, request: &AuthRequest<'_>) -> Option<TraceContext> {
-        self.tracer().parent_from(|| request.headers.all(TRACEPARENT))
+    /// The span that the request itself names. A proxy that traces names its span in the call, so
+    /// this one is the client's.
+    pub(super) fn request_parent(&self, request: &AuthRequest<'_>) -> Option<ParentSpan> {
+        self.tracer().parent_from(|name| request.headers.all(name), ContextSource::Client)
     }
 
-    pub(super) fn begin(&self, parent: Option<TraceContext>) -> Observation {
-        self.decider.begin(CallSource { api: self.api, parent })
+    pub(super) fn begin(&self, parent: Option<ParentSpan>) -> Observation {
+        self.decider.begin(&CallSource { api: self.api, parent })
     }
 
     pub(super) fn observe(

@@ -3,6 +3,7 @@
 use tollgate_core::command::CommandError;
 use tollgate_core::store::StoreFullError;
 use tollgate_registry::access::{AccessError, AuthnError};
+use tonic::Code;
 
 use super::replicated_ledger::LedgerError;
 
@@ -62,6 +63,19 @@ impl DecideError {
     /// Whether something may have been executed, as far as the error alone can tell.
     pub fn may_be_executed(self) -> bool {
         matches!(self, Self::TimedOut | Self::Internal)
+    }
+
+    /// The status of a failed call to Envoy's rate limit service.
+    pub(crate) fn grpc_code(self) -> Code {
+        match self {
+            // This is what clients of the reference service see.
+            Self::NotLoaded => Code::Unknown,
+            Self::Internal => Code::Internal,
+            Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => Code::Unavailable,
+            Self::Access(AccessError::Unauthenticated(_)) => Code::Unauthenticated,
+            Self::Access(AccessError::Forbidden(_)) => Code::PermissionDenied,
+            _ => Code::Unavailable,
+        }
     }
 
     /// A reason code for metrics and JSON bodies; part of the API.

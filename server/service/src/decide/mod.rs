@@ -281,7 +281,7 @@ impl Decider {
         request: &Request<'a>,
         options: CallOptions,
     ) -> Result<CheckResult<'a>, DecideError> {
-        let observation = options.source.map(|source| self.begin(source));
+        let observation = options.source.as_ref().map(|source| self.begin(source));
         let mut plan = Plan::new(&active.limits, request);
         plan.ignores_quota_mode = options.is_route;
         let charged = match (&self.ledger, &self.nodes) {
@@ -304,7 +304,7 @@ impl Decider {
         let charged = match charged {
             Ok(charged) => charged,
             Err(error) => {
-                self.observe_error(observation, request, &plan, error.reason());
+                self.observe_error(observation, request, &plan, error.reason(), error.grpc_code());
                 return Err(error);
             }
         };

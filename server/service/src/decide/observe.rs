@@ -8,30 +8,37 @@ use tollgate_core::decision::{Code, Decision};
 use tollgate_core::descriptor::Request;
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::Wall;
-use tollgate_core::trace::TraceContext;
 use tollgate_telemetry::activity::{
     Activity, Api, DecisionDetails, DecisionSample, LimitOutcome, Subject, Verdict,
 };
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
-use tollgate_telemetry::trace::{OpenSpan, Tracer, decision_span};
+use tollgate_telemetry::trace::{OpenSpan, ParentSpan, Tracer, decision_span};
 
 use super::{ActiveConfig, ChargeResult, Decider};
 
 /// Who requested a decision.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct CallSource {
     /// The API that the call came over.
     pub api: Api,
     /// The caller's span.
-    pub parent: Option<TraceContext>,
+    pub parent: Option<ParentSpan>,
 }
 
 /// A decision that has begun.
 #[derive(Debug)]
 pub(crate) struct Observation {
     api: Api,
-    /// Its span and when that started. Boxed, so that a call without one stays small.
-    span: Option<Box<(OpenSpan, Wall)>>,
+    /// The decision's span. Boxed, so that a call without one stays small.
+    span: Option<Box<DecisionSpan>>,
+}
+
+#[derive(Debug)]
+struct DecisionSpan {
+    ids: OpenSpan,
+    start: Wall,
+    /// The status of the call, if that came over gRPC.
+    code: tonic::Code,
 }
 
 /// The counter that mattered most to a decision.
@@ -71,11 +78,13 @@ impl Decider {
     /// Begins a decision, and its span if it is sampled. A node's own edge has made that choice
     /// for its request already.
     #[inline]
-    pub(crate) fn begin(&self, source: CallSource) -> Observation {
-        let CallSource { api, parent } = source;
+    pub(crate) fn begin(&self, source: &CallSource) -> Observation {
+        let (api, parent) = (source.api, source.parent.as_ref());
         let span =
             if api == Api::Edge && parent.is_none() { None } else { self.tracer.start(parent) };
-        Observation { api, span: span.map(|span| Box::new((span, self.clock.wall()))) }
+        let open =
+            |ids| Box::new(DecisionSpan { ids, start: self.clock.wall(), code: tonic::Code::Ok });
+        Observation { api, span: span.map(open) }
     }
 
     /// Counts a decision, and records it if it is sampled.
@@ -102,11 +111,12 @@ impl Decider {
         details: DecisionDetails,
     ) {
         let Observation { api, span } = observation;
-        let trace_id = span.as_ref().map(|span| span.0.context.trace_id);
+        let trace_id = span.as_ref().map(|span| span.ids.context.trace_id);
         let (at, is_picked, weight) = (self.clock.wall(), weight.is_some(), weight.unwrap_or(0));
         let sample = DecisionSample { at, api, verdict, weight, trace_id, details };
-        if let Some((ids, start)) = span.as_deref() {
-            self.tracer.finish(decision_span(*ids, *start, &sample));
+        if let Some(span) = span {
+            let DecisionSpan { ids, start, code } = *span;
+            self.tracer.finish(decision_span(ids, start, code as u16, &sample));
         }
         if is_picked {
             self.activity.record_decision(sample);
@@ -151,8 +161,10 @@ impl Decider {
         request: &Request<'_>,
         plan: &Plan<'_>,
         reason: &'static str,
+        code: tonic::Code,
     ) {
-        let Some(observation) = observation else { return };
+        let Some(mut observation) = observation else { return };
+        observation.span.iter_mut().for_each(|span| span.code = code);
         self.observe(observation, Verdict::Error, self.now().epoch, &|| {
             let subject = subject(request, plan, None);
             DecisionDetails { reason, limit: None, limit_name: None, subject }

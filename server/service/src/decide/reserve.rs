@@ -88,7 +88,7 @@ impl Decider {
         hold_for: Duration,
         options: CallOptions,
     ) -> Result<ReserveResult<'a>, ReserveError> {
-        let observation = options.source.map(|source| self.begin(source));
+        let observation = options.source.as_ref().map(|source| self.begin(source));
         let mut plan = Plan::new(&active.limits, request);
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
@@ -104,11 +104,13 @@ impl Decider {
         let (charged, id) = match held {
             Ok(held) => held,
             Err(error) => {
-                let reason = match error {
-                    ReserveError::Unavailable(error) => error.reason(),
-                    ReserveError::Full | ReserveError::OriginFull => "reservations_full",
+                let (reason, code) = match error {
+                    ReserveError::Unavailable(error) => (error.reason(), error.grpc_code()),
+                    ReserveError::Full | ReserveError::OriginFull => {
+                        ("reservations_full", tonic::Code::ResourceExhausted)
+                    }
                 };
-                self.observe_error(observation, request, &plan, reason);
+                self.observe_error(observation, request, &plan, reason, code);
                 return Err(error);
             }
         };

@@ -10,7 +10,7 @@ use http::request::Parts;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
-use tollgate_telemetry::trace::Tracer;
+use tollgate_telemetry::trace::{ContextSource, Tracer};
 use tonic::Status;
 
 use super::authorization::PANIC_DENIAL;
@@ -107,7 +107,8 @@ impl UnaryServices {
 
 fn start(stopwatch: &Stopwatch, tracer: &Tracer, headers: &HeaderMap) -> (CallTimer, CallInfo) {
     let timer = stopwatch.start(deadline::from_headers(headers));
-    let call = CallInfo { deadline: timer.deadline(), parent: tracer.parent(headers) };
+    let parent = tracer.parent(headers, ContextSource::Caller);
+    let call = CallInfo { deadline: timer.deadline(), parent };
     (timer, call)
 }
 

@@ -17,6 +17,7 @@ use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::Stopwatch;
+use tollgate_telemetry::trace::ContextSource;
 
 use super::NativeHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
@@ -67,8 +68,8 @@ impl Handler for DecideHttp {
 
 impl DecideHttp {
     /// HTTP has no deadline.
-    fn call_info(&self, head: &Parts) -> CallInfo {
-        CallInfo { deadline: None, parent: self.rate_limit.tracer().parent(&head.headers) }
+    fn call_info(&self, head: &Parts, source: ContextSource) -> CallInfo {
+        CallInfo { deadline: None, parent: self.rate_limit.tracer().parent(&head.headers, source) }
     }
 
     async fn decide(&self, head: &Parts, body: Body) -> FullResponse {
@@ -79,7 +80,7 @@ impl DecideHttp {
     }
 
     async fn decide_json(&self, head: &Parts, body: Body) -> FullResponse {
-        let call = self.call_info(head);
+        let call = self.call_info(head, ContextSource::Caller);
         let body = match body.read().await {
             Ok(body) => body,
             Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
@@ -132,7 +133,7 @@ impl DecideHttp {
             match form.parse_request(head) {
                 Ok(mut request) => {
                     request.certificate = self.authorize.certificate(&request);
-                    let call = self.call_info(head);
+                    let call = self.call_info(head, ContextSource::Proxy);
                     authorize.check(&request, call, |result| form.respond(&request, &result)).await
                 }
                 Err(reason) => form.refuse(&authorize.deny_malformed(reason)),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
-use tollgate_core::trace::TraceContext;
 use tollgate_proto::v1::decisions_server::Decisions;
 use tollgate_proto::v1::{
     CancelRequest, CancelResponse, CheckBatchRequest, CheckBatchResponse, CheckRequest,
@@ -15,6 +14,7 @@ use tollgate_proto::v1::{
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
+use tollgate_telemetry::trace::ParentSpan;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::batch::decision_count;
@@ -60,7 +60,7 @@ struct CallMetadata {
     authorization: Option<HeaderValue>,
     deadline: Option<Deadline>,
     origin: Option<Origin>,
-    parent: Option<TraceContext>,
+    parent: Option<ParentSpan>,
 }
 
 impl CallMetadata {
@@ -73,8 +73,8 @@ impl CallMetadata {
 
     fn call(&self) -> CallContext<'_> {
         let authorization = self.authorization.as_ref();
-        let Self { deadline, origin, parent, .. } = *self;
-        CallContext { authorization, deadline, origin, parent }
+        let Self { deadline, origin, .. } = *self;
+        CallContext { authorization, deadline, origin, parent: self.parent.as_ref() }
     }
 }
 

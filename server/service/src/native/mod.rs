@@ -21,7 +21,6 @@ use http::{HeaderMap, HeaderValue};
 use tollgate_api::role::{ListenerPermissions, Permission};
 use tollgate_core::descriptor::Request;
 use tollgate_core::time::Monotonic;
-use tollgate_core::trace::TraceContext;
 use tollgate_proto::Bounds;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
@@ -31,6 +30,7 @@ use tollgate_registry::access::{AccessControl, Caller};
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
+use tollgate_telemetry::trace::{ContextSource, ParentSpan};
 
 pub(crate) use self::encoded_stream::EncodedCheckStream;
 pub use self::error::NativeError;
@@ -53,14 +53,14 @@ pub(crate) struct CallContext<'a> {
     /// The peer's address, if its connection has no other credentials.
     pub(crate) origin: Option<Origin>,
     /// The caller's span.
-    pub(crate) parent: Option<TraceContext>,
+    pub(crate) parent: Option<&'a ParentSpan>,
 }
 
 impl CallContext<'_> {
     /// The options for the ledger call.
     fn options(&self) -> CallOptions {
         let deadline = self.deadline.map(|Deadline(end)| end);
-        let source = Some(CallSource { api: Api::Native, parent: self.parent });
+        let source = Some(CallSource { api: Api::Native, parent: self.parent.cloned() });
         CallOptions { deadline, source, ..CallOptions::default() }
     }
 }
@@ -258,8 +258,8 @@ impl NativeApi {
     }
 
     /// The caller's span, if these headers name one and tracing is on.
-    pub(crate) fn parent(&self, headers: &HeaderMap) -> Option<TraceContext> {
-        self.shared.decider.tracer().parent(headers)
+    pub(crate) fn parent(&self, headers: &HeaderMap) -> Option<ParentSpan> {
+        self.shared.decider.tracer().parent(headers, ContextSource::Caller)
     }
 
     /// Access control for privileged operations.

@@ -14,9 +14,10 @@ declare_metrics! {
     BYTES_MAX: Gauge = "tollgate_ledger_bytes_max";
     /// The node's wall clock, in seconds since the UNIX epoch.
     TIME: Gauge = "tollgate_time_seconds";
-    /// Dashboard samples that found their queue full, and spans that did not reach the collector.
+    /// Dashboard samples that found their queue full, and spans or data points that the collector
+    /// did not accept.
     DROPPED: Counter = "tollgate_telemetry_dropped_total" {
-        kind: "`decisions`, `keys`, `events`, `spans`",
+        kind: "`decisions`, `keys`, `events`, `spans`, `data_points`",
     };
     /// Exports to the OTLP collector.
     EXPORTS: Counter = "tollgate_otlp_exports_total" {

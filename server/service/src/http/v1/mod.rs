@@ -142,7 +142,7 @@ impl Json<'_> {
     ) -> Result<FullResponse, NativeError> {
         let native = self.0;
         let (authorization, parent) = (headers.get(AUTHORIZATION), native.parent(headers));
-        let call = CallContext { authorization, deadline: None, origin, parent };
+        let call = CallContext { authorization, deadline: None, origin, parent: parent.as_ref() };
         match verb {
             Verb::Check => {
                 let message = self.read::<request::Check>(body)?.into_wire();
