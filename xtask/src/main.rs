@@ -7,6 +7,7 @@ mod arrows;
 mod bench;
 mod build_time;
 mod ci;
+mod collector;
 mod dist;
 mod failures;
 mod fix;
@@ -77,6 +78,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "install-test" => return install::run(&workspace, rest),
         "test" => test::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,
+        "collector" => collector::run(&workspace)?,
         "setup" => println!("{}", setup::envoy(&workspace)?.display()),
         "bench" => return bench::run(&workspace, rest),
         "fuzz" => return fuzz::run(&workspace, rest),
