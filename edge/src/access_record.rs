@@ -71,7 +71,7 @@ pub struct AccessRecord {
     pub endpoint: Option<Arc<str>>,
     /// The number of attempts.
     pub attempts: u32,
-    /// Why the last failed attempt got no response, in readable form.
+    /// Why the last failed attempt got no response, or why the response's body ended early.
     pub cause: Option<Box<str>>,
     /// The response status.
     pub status: StatusCode,

@@ -15,7 +15,7 @@ use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::detect::DetectStream;
 use crate::exchange::Edge;
-use crate::framing::{ReadTimeouts, ReadTimer};
+use crate::framing::{InterimWriter, ReadTimeouts, ReadTimer};
 use crate::headers::forwarded::ForwardedInfo;
 use crate::http2::{PING_INTERVAL, PING_TIMEOUT};
 use crate::protocol::Protocol;
@@ -75,10 +75,17 @@ pub async fn serve<D: Decide>(
     let forwarded = ForwardedInfo::new(&client);
     let body_timeout = (protocol == Protocol::Http2).then_some(settings.body_timeout);
     let (head_bytes_max, tunnel) = (settings.head_bytes_max, RefCell::default());
-    let conn =
-        Rc::new(ConnectionContext { client, forwarded, body_timeout, head_bytes_max, tunnel });
+    let interim = InterimWriter::default();
+    let conn = Rc::new(ConnectionContext {
+        client,
+        forwarded,
+        body_timeout,
+        head_bytes_max,
+        interim,
+        tunnel,
+    });
     let stalled = if protocol == Protocol::Http2 { settings.http2 } else { STALL_TIMEOUTS };
-    let stream = TimeoutStream::new(stream, stalled);
+    let stream = conn.interim.stream(TimeoutStream::new(stream, stalled));
     let result = match protocol {
         Protocol::Http1 => http1::serve(edge, stream, &conn, timer, &draining).await,
         // Boxed like the tunnel, so that an idle HTTP/1 connection has no room for it.

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use crate::client::Downstream;
+use crate::framing::InterimWriter;
 use crate::headers::forwarded::ForwardedInfo;
 use crate::upstream::Tunnel;
 
@@ -17,6 +18,8 @@ pub(crate) struct ConnectionContext {
     pub(crate) body_timeout: Option<Duration>,
     /// Bytes of the head of each request, at most.
     pub(crate) head_bytes_max: usize,
+    /// Sends interim responses to the client.
+    pub(crate) interim: InterimWriter,
     /// The tunnel after a protocol upgrade.
     pub(crate) tunnel: RefCell<Option<Box<Tunnel>>>,
 }

@@ -14,7 +14,7 @@ use crate::access_record::AccessRecord;
 use crate::decide::{Allowed, Decide};
 use crate::exchange::Edge;
 use crate::failure::{BODY_TOO_LONG, EdgeError};
-use crate::framing::FramingError;
+use crate::framing::{FramingError, InterimSender};
 use crate::headers::{HeaderLines, hop_by_hop};
 use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
@@ -31,6 +31,8 @@ pub(crate) struct Dispatch<'a> {
     pub(crate) deadline: Option<Duration>,
     /// Whether the client takes trailers.
     pub(crate) trailers: bool,
+    /// Where interim responses go, if the client gets them.
+    pub(crate) interim: Option<&'a InterimSender<'a>>,
 }
 
 impl<'a> Dispatch<'a> {
@@ -41,7 +43,8 @@ impl<'a> Dispatch<'a> {
             ResponseTimeout::Off => None,
         };
         let Self { client, deadline, trailers, .. } = *self;
-        Call { service, client, response_timeout, deadline, trailers }
+        let interim = self.interim.filter(|_| service.forwards_interim);
+        Call { service, client, response_timeout, deadline, trailers, interim }
     }
 }
 

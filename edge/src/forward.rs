@@ -14,7 +14,7 @@ use crate::decide::{Allowed, Decide};
 use crate::dispatch::{AttemptGuard, Dispatch};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize, finalize_error};
 use crate::failure::EdgeError;
-use crate::framing::ActiveRequest;
+use crate::framing::{ActiveRequest, InterimSender};
 use crate::grpc::is_grpc;
 use crate::header_value::value;
 use crate::headers::forwarded::{self, ForwardedInfo};
@@ -59,8 +59,10 @@ impl<D: Decide> Edge<D> {
         let uri = upstream_target(forward, ctx, &allowed)
             .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
-        let dispatch =
-            Dispatch { forward, client: ctx.client, deadline, trailers: hop_options.trailers };
+        let edit = |headers: &mut HeaderMap| edit_interim(headers, ctx);
+        let interim = InterimSender { writer: &exchange.conn.interim, edit: &edit };
+        let (client, trailers, interim) = (ctx.client, hop_options.trailers, Some(&interim));
+        let dispatch = Dispatch { forward, client, deadline, trailers, interim };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
         let mut head = RequestHead { method, uri, headers };
@@ -158,6 +160,14 @@ impl<D: Decide> Edge<D> {
         // Last, so that nothing overrides them.
         set_identity_headers(headers, allowed, &allowed.remove);
         ctx.route.request_headers.restore(&allowed.remove, headers, ctx);
+    }
+}
+
+/// Removes from an interim response what the client would not get in the final one.
+fn edit_interim(headers: &mut HeaderMap, ctx: &RoutedRequest<'_>) {
+    hop_by_hop::strip_unframed(headers);
+    for name in &ctx.route.response_headers.remove {
+        headers.remove(name);
     }
 }
 

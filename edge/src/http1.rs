@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Request;
+use http::{Request, Version};
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
@@ -20,7 +20,7 @@ use tollgate_runtime::drain::DrainSignal;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{FramingState, HEADERS_MAX, ReadTimer, ValidatingStream};
+use crate::framing::{FramingState, HEADERS_MAX, ReadTimer, Recipient, ValidatingStream};
 
 /// Hyper's buffer space for the bytes after a head.
 const BUFFER_BYTES: usize = 32 * 1024;
@@ -45,11 +45,16 @@ pub(crate) fn serve<D: Decide>(
     let service = service_fn(move |request: Request<Incoming>| {
         let (edge, conn, active) = (Rc::clone(&edge), Rc::clone(&conn), framing.begin());
         let tracker = Rc::clone(&tracker);
+        let is_http11 = request.version() == Version::HTTP_11;
+        conn.interim.set_recipient(if is_http11 { Recipient::Http11 } else { Recipient::Http10 });
         // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
         pin_in_place(|| async move {
             tracker.begin();
             let response = edge.handle(request, &conn, Some(active)).await;
             tracker.finish();
+            if conn.interim.is_pending() {
+                return Ok(Box::pin(conn.interim.after_flush(response)).await);
+            }
             Ok::<_, Infallible>(response)
         })
     });

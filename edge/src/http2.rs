@@ -26,7 +26,7 @@ use tollgate_runtime::time_slice::Owner;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{RefusalStream, StreamIds};
+use crate::framing::{Recipient, RefusalStream, StreamIds};
 use crate::response::ResponseBody;
 use crate::upstream::BodyError;
 
@@ -71,17 +71,23 @@ pub(crate) async fn serve<D: Decide>(
         let (edge, conn) = (Rc::clone(&edge), Rc::clone(&conn));
         move |refused| edge.refuse(refused, &conn)
     };
+    let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+    conn.interim.use_http2(Rc::clone(&opened), waker);
     let stream = RefusalStream::new(stream, Rc::clone(&opened), refuse);
     let is_trusted_proxy = edge.is_trusted_proxy(&conn.client);
     let windows = if is_trusted_proxy { PROXY_WINDOWS } else { CLIENT_WINDOWS };
     let builder = builder(&executor, conn.head_bytes_max, &windows);
     let service = service_fn(move |request: Request<Incoming>| {
         let (edge, conn, progress) = (Rc::clone(&edge), Rc::clone(&conn), Rc::clone(&own));
-        opened.begin();
+        let recipient = Recipient::Http2(opened.begin());
         let owner = Owner::current();
         let in_use = conn.client.handle.start_request();
         async move {
-            let response = run_as(owner, pin!(edge.handle(request, &conn, None))).await;
+            let enter = || conn.interim.set_recipient(recipient);
+            let mut response = run_as(owner, enter, pin!(edge.handle(request, &conn, None))).await;
+            if conn.interim.is_pending() {
+                response = Box::pin(conn.interim.after_flush(response)).await;
+            }
             Ok::<_, Infallible>(response.map(|inner| TrackedBody {
                 inner,
                 progress,
@@ -106,10 +112,11 @@ pub(crate) async fn serve<D: Decide>(
     }
 }
 
-/// Attributes each poll of another task to its connection.
-async fn run_as<F: Future>(owner: Owner, mut work: Pin<&mut F>) -> F::Output {
+/// Attributes each poll of another task to its connection, and calls `enter` before it.
+async fn run_as<F: Future>(owner: Owner, enter: impl Fn(), mut work: Pin<&mut F>) -> F::Output {
     poll_fn(|cx| {
         owner.set_current();
+        enter();
         work.as_mut().poll(cx)
     })
     .await
@@ -262,7 +269,7 @@ mod tests {
             polls += 1;
             if polls < 2 { Poll::Pending } else { Poll::Ready(Owner::current()) }
         }));
-        let mut work = pin!(run_as(owner, second_poll));
+        let mut work = pin!(run_as(owner, || (), second_poll));
         let mut cx = Context::from_waker(Waker::noop());
         assert_eq!(work.as_mut().poll(&mut cx), Poll::Pending);
         other.set_current();

@@ -16,7 +16,8 @@ use crate::access_record::{AccessRecord, RequestObserver};
 use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
 use crate::grpc::grpc_status;
-use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody};
+use crate::headers::hop_by_hop;
+use crate::upstream::{BodyError, BreakerPermit, RouteCircuit, Upload, UpstreamBody, cause};
 
 /// The logged status of a request cancelled before its response, as in nginx.
 const CANCELLED: u16 = 499;
@@ -117,12 +118,17 @@ impl Body for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = self.get_mut();
-        let polled = match &mut this.body {
+        let mut polled = match &mut this.body {
             BodySource::Local(body) => {
                 Pin::new(body).poll_frame(cx).map_err(|never| match never {})
             }
             BodySource::Upstream(body) => Pin::new(&mut **body).poll_frame(cx),
         };
+        if let Poll::Ready(Some(Ok(frame))) = &mut polled
+            && let Some(trailers) = frame.trailers_mut()
+        {
+            hop_by_hop::strip_unframed(trailers);
+        }
         if let Some(RecordGuard { record, .. }) = &mut this.guard {
             match &polled {
                 Poll::Ready(None) => record.is_complete = true,
@@ -131,7 +137,9 @@ impl Body for ResponseBody {
                     let status = frame.trailers_ref().and_then(grpc_status);
                     record.grpc_status = status.or(record.grpc_status);
                 }
-                Poll::Ready(Some(Err(_))) => record.is_truncated = true,
+                Poll::Ready(Some(Err(error))) => {
+                    (record.is_truncated, record.cause) = (true, Some(cause(&**error)));
+                }
                 Poll::Pending => {}
             }
         }
@@ -158,6 +166,10 @@ impl Drop for ResponseBody {
         let is_complete = self.is_end_stream();
         let Some(mut guard) = self.guard.take() else { return };
         guard.record.is_complete |= is_complete;
+        if let Some(upload) = guard.upload.as_ref().filter(|it| it.is_continuing()).cloned() {
+            // The request is logged, and its connection idle, once the upload has ended too.
+            return upload.hold(Box::new((guard, self.active.take())));
+        }
         drop(guard);
         drop(self.active.take());
     }

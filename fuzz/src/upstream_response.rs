@@ -1,14 +1,15 @@
 //! Fuzzes the edge's decoder of HTTP/1 responses, with hyper's client as its oracle.
 //!
 //! The first byte chooses the request's method and the size of the reads; the rest is what the
-//! upstream sends before it closes. The target panics if the size of the reads matters, or if the
-//! decoder accepts a response that hyper refuses or reads differently.
+//! upstream sends before it closes. The target panics if the size of the reads matters, if hyper
+//! reads an accepted response differently, or if hyper cannot read what would be forwarded.
 
 use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
+use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::rt::{Read, ReadBufCursor, Write};
@@ -29,9 +30,34 @@ pub fn upstream_response(data: &[u8]) {
     let whole = decode(bytes, &method, bytes.len().max(1)).ok();
     let in_pieces = decode(bytes, &method, usize::from(flags & 0x7f) + 1).ok();
     assert_eq!(whole, in_pieces, "the size of the reads matters");
-    if let Some((message, length)) = whole {
-        assert_eq!(Some(message), decode_with_hyper(&bytes[..length], method));
+    let Some((mut message, length)) = whole else { return };
+    // hyper refuses the syntax that the decoder repairs, and misreads a list that ends in a comma.
+    let mut codings = message.headers.get_all(TRANSFER_ENCODING).iter();
+    let last = codings.next_back().map(|codings| codings.as_bytes());
+    if !last.is_some_and(|codings| codings.is_empty() || codings.ends_with(b","))
+        && let Some(mut expected) = decode_with_hyper(&bytes[..length], method.clone())
+    {
+        // The decoder normalizes this header; the check below covers it.
+        expected.headers.remove(CONTENT_LENGTH);
+        for length in message.headers.get_all(CONTENT_LENGTH) {
+            expected.headers.append(CONTENT_LENGTH, length.clone());
+        }
+        assert_eq!(message, expected);
     }
+    message.headers.remove(TRANSFER_ENCODING);
+    let lengths: Vec<_> = message.headers.get_all(CONTENT_LENGTH).iter().collect();
+    assert!(lengths.len() <= 1, "the length is repeated");
+    assert!(lengths.iter().all(|length| length.as_bytes().iter().all(u8::is_ascii_digit)));
+    assert_eq!(decode_with_hyper(&encode(&message), method), Some(message));
+}
+
+/// The message as it is forwarded. Without a length, the close ends its body.
+fn encode(message: &Message) -> Vec<u8> {
+    let mut bytes = format!("HTTP/1.1 {} \r\n", message.status.as_str()).into_bytes();
+    for (name, value) in &message.headers {
+        bytes.extend([name.as_str().as_bytes(), b":", value.as_bytes(), b"\r\n"].concat());
+    }
+    [&bytes, &b"\r\n"[..], &message.body].concat()
 }
 
 /// The response, and how many bytes belong to it.
@@ -50,6 +76,7 @@ fn decode(bytes: &[u8], method: &Method, piece: usize) -> Result<(Message, usize
             }
         };
         match decoded {
+            Decoded::Interim(_) => {}
             Decoded::Head(head) => {
                 (message.status, message.headers) = (head.status(), head.headers().clone());
             }

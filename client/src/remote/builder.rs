@@ -129,6 +129,9 @@ impl Builder {
 
     /// Sets the ping interval of connections with calls in flight. Default 10 s; range 1 ms to 1 h.
     /// The client closes a connection that does not respond within half the interval.
+    ///
+    /// An open [`Transport::Stream`] counts as a call in flight. Behind a proxy that limits pings
+    /// as gRPC servers do, set more than 5 minutes, or the proxy closes an idle stream.
     pub fn keep_alive(mut self, interval: Duration) -> Self {
         self.keep_alive = interval;
         self

@@ -130,7 +130,7 @@ impl<D: Decide> Edge<D> {
             allowed: &allowed,
             headers,
             body,
-            dispatch: Dispatch { forward, client, deadline: None, trailers },
+            dispatch: Dispatch { forward, client, deadline: None, trailers, interim: None },
             tolerated: table.tolerated,
             // The client's upload time does not count against the legs.
             started: self.clock.monotonic(),

@@ -8,17 +8,19 @@
 //! A malformed head resets its stream (RFC 9113 §8.1.1); a response is injected before the reset.
 //! The only other change is that part of the client's window is reserved for those response bodies.
 
-use std::cell::Cell;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use http::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::FramingError;
+use super::h2_frames::{DATA, END_STREAM, HEADERS, RESET, SETTINGS, WINDOW, put_frame, put_head};
+use super::interim::poll_injected;
+use super::stream_ids::StreamIds;
 
 /// Bytes of a frame's own head.
 const HEAD_BYTES: usize = 9;
@@ -26,37 +28,11 @@ const HEAD_BYTES: usize = 9;
 /// Length of the client preface.
 const PREFACE_BYTES: usize = 24;
 
-const DATA: u8 = 0x0;
-const HEADERS: u8 = 0x1;
-const RESET: u8 = 0x3;
-const WINDOW: u8 = 0x8;
-const END_STREAM: u8 = 0x1;
-const END_HEADERS: u8 = 0x4;
-
 /// The error code for a malformed request (RFC 9113 §7).
 const PROTOCOL_ERROR: [u8; 4] = [0, 0, 0, 1];
 
 /// Window bytes reserved for injected responses; enough for a few dozen.
 const RESERVE_BYTES: u32 = 4 * 1024;
-
-/// The index of `:status` in the static table (RFC 7541, appendix A).
-const STATUS: u8 = 8;
-
-/// Tracks which streams were opened and which are validated.
-#[derive(Debug, Default)]
-pub(crate) struct StreamIds {
-    /// The last stream that its client has opened.
-    last: Cell<u32>,
-    /// The last stream that the library has validated.
-    validated: Cell<u32>,
-}
-
-impl StreamIds {
-    /// Called when a request reaches the service: the library has validated all streams so far.
-    pub(crate) fn begin(&self) {
-        self.validated.set(self.last.get());
-    }
-}
 
 /// A stream that reports the library's refusals to `refuse` and sends the response that it returns.
 pub(crate) struct RefusalStream<S, F> {
@@ -119,8 +95,10 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
     fn inspect(&mut self, inbound: &mut [u8]) {
         let mut at = 0;
         while let Some((kind, stream)) = self.inbound.next(inbound, &mut at) {
-            if kind == HEADERS && stream > self.ids.last.get() {
-                self.ids.last.set(stream);
+            if kind == HEADERS {
+                self.ids.on_headers(stream);
+            } else if kind == SETTINGS {
+                self.ids.on_settings(inbound[at..].get(..self.inbound.left));
             }
             if kind == WINDOW
                 && stream == 0
@@ -139,13 +117,13 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
 
     /// Whether there may be a request that the exchange does not get.
     fn has_unvalidated(&self) -> bool {
-        self.ids.validated.get() < self.ids.last.get()
+        !self.ids.unvalidated().is_empty()
     }
 
     /// The offset in `bytes` and the ID of a reset for a stream that never reached the service.
     fn find_refusal(&mut self, bytes: &[u8]) -> Option<(usize, u32)> {
         let (mut outbound, mut at) = (self.outbound, 0);
-        let pending = self.ids.validated.get() + 1..=self.ids.last.get();
+        let pending = self.ids.unvalidated();
         while let Some((kind, stream)) = outbound.next(bytes, &mut at) {
             if !pending.contains(&stream) || stream == self.refused {
                 continue;
@@ -167,45 +145,19 @@ impl<S, F: FnMut(FramingError) -> Response<Bytes>> RefusalStream<S, F> {
         // flow-control window is closed.
         let response = (self.refuse)(FramingError::malformed("malformed_head"));
         self.refused = stream;
-        let mut headers = vec![STATUS, 3];
-        headers.extend_from_slice(response.status().as_str().as_bytes());
-        for (name, value) in response.headers() {
-            // Literal fields without indexing; lengths below 127 are one byte.
-            headers.push(0);
-            for text in [name.as_str().as_bytes(), value.as_bytes()] {
-                let text = &text[..text.len().min(126)];
-                headers.push(text.len() as u8);
-                headers.extend_from_slice(text);
-            }
-        }
         let body = response.body();
         let fits = body.len() <= self.reserve as usize;
-        let end = if fits { 0 } else { END_STREAM };
-        self.write(HEADERS, END_HEADERS | end, stream, &headers);
+        put_head(&mut self.injected, stream, response.status(), response.headers(), !fits);
         if fits {
             self.reserve -= body.len() as u32;
-            self.write(DATA, END_STREAM, stream, body);
+            put_frame(&mut self.injected, DATA, END_STREAM, stream, body);
         }
-    }
-
-    fn write(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        self.injected.put_uint(payload.len() as u64, 3);
-        self.injected.put_slice(&[kind, flags]);
-        self.injected.put_u32(stream);
-        self.injected.put_slice(payload);
     }
 }
 
 impl<S: AsyncWrite + Unpin, F> RefusalStream<S, F> {
     fn poll_injected(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.injected.is_empty() {
-            let written = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.injected))?;
-            if written == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-            }
-            self.injected.advance(written);
-        }
-        Poll::Ready(Ok(()))
+        poll_injected(&mut self.stream, cx, &mut self.injected)
     }
 }
 

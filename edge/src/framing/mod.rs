@@ -10,10 +10,13 @@
 
 mod chunked;
 mod error;
+mod h2_frames;
 mod h2_refusals;
 mod head;
+mod interim;
 mod refused_head;
 mod state;
+mod stream_ids;
 mod timeouts;
 
 use std::io;
@@ -27,11 +30,13 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use self::chunked::ChunkedParser;
 pub(crate) use self::error::FramingError;
-pub(crate) use self::h2_refusals::{RefusalStream, StreamIds};
+pub(crate) use self::h2_refusals::RefusalStream;
 use self::head::{Framing, HeadError};
 pub(crate) use self::head::{HEADERS_MAX, find_end};
+pub(crate) use self::interim::{InterimSender, InterimWriter, Recipient};
 pub use self::refused_head::RefusedHead;
 pub(crate) use self::state::{ActiveRequest, FramingState};
+pub(crate) use self::stream_ids::StreamIds;
 pub use self::timeouts::ReadTimeouts;
 pub(crate) use self::timeouts::{Phase, ReadTimer};
 

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use http::header::{CONNECTION, HeaderMap, HeaderName, TE, UPGRADE};
+use http::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderName, TE, UPGRADE};
 use tollgate_core::name_set::NameSet;
 
 use super::remove_if;
@@ -88,7 +88,16 @@ pub(crate) fn strip_hop_by_hop(headers: &mut HeaderMap) -> Result<HopOptions, Pr
 
 /// Strips hop-by-hop headers from a response. `Trailer` stays, or trailers would not be written.
 pub(crate) fn strip_response(headers: &mut HeaderMap) {
-    let _ = strip(headers, |_| Ok(()));
+    if headers.keys().any(|name| is_hop_by_hop(name.as_str())) {
+        let _ = strip(headers, |_| Ok(()));
+    }
+}
+
+/// Strips trailers or an interim response, which cannot have a length either (RFC 9110 §6.5.1,
+/// §8.6). HTTP/2 treats a hop-by-hop field in them as an error.
+pub(crate) fn strip_unframed(headers: &mut HeaderMap) {
+    strip_response(headers);
+    remove_if(headers, |name| name == CONTENT_LENGTH);
 }
 
 fn strip(
@@ -99,9 +108,11 @@ fn strip(
         let named: Vec<_> = headers
             .get_all(CONNECTION)
             .iter()
-            .flat_map(|value| tokens(value.to_str().unwrap_or_default()))
+            .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+            // An option that is not text must not hide the others.
+            .filter_map(|name| str::from_utf8(name.trim_ascii()).ok())
             // Skip the common tokens, which need no removal of their own.
-            .filter(|name| !["keep-alive", "close", "upgrade"].contains(name))
+            .filter(|name| !["keep-alive", "close", "upgrade", ""].contains(name))
             .map(str::to_ascii_lowercase)
             .collect();
         for name in named {

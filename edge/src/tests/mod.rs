@@ -17,4 +17,5 @@ mod paths;
 mod preflights;
 mod protocols;
 mod refusals;
+mod responses;
 mod tunnels;

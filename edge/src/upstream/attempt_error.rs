@@ -50,7 +50,7 @@ impl AttemptError {
 }
 
 /// An error's source chain, each part once: `connection error: invalid peer certificate: …`.
-pub(super) fn cause(error: &dyn Error) -> Box<str> {
+pub(crate) fn cause(error: &dyn Error) -> Box<str> {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {

@@ -82,8 +82,14 @@ impl GrpcClient {
         }
         let head = RequestHead { method: Method::POST, uri: Uri::from_static(path), headers };
         let response_timeout = Some(response_timeout);
-        let call =
-            Call { service, client: None, response_timeout, deadline: None, trailers: false };
+        let call = Call {
+            service,
+            client: None,
+            response_timeout,
+            deadline: None,
+            trailers: false,
+            interim: None,
+        };
         let upload = Upload::from_bytes(body.freeze());
         let result = self.0.send(call, &head, &upload, &mut AttemptLog::default()).await;
         let response = result.map_err(|_: UpstreamError| GrpcError::Unavailable)?;

@@ -11,6 +11,7 @@ mod circuit_breaker;
 mod classify;
 mod concurrency_limit;
 mod dns;
+mod early_response;
 mod endpoint;
 mod grpc_client;
 mod health_check;
@@ -44,6 +45,7 @@ use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 
 use self::attempt_error::AttemptError;
+pub(crate) use self::attempt_error::cause;
 pub(crate) use self::attempt_log::AttemptLog;
 pub(crate) use self::breaker_permit::BreakerPermit;
 pub(crate) use self::classify::{is_grpc_server_error, outcome};
@@ -62,6 +64,7 @@ pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
 pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
+use crate::framing::InterimSender;
 use crate::protocol::Protocol;
 
 /// Connections of one core to all upstreams.
@@ -120,8 +123,9 @@ impl RequestHead {
         }
         // The client's framing applied only to its own connection.
         headers.remove(CONTENT_LENGTH);
-        if body.is_end_stream() && self.expects_body() {
-            headers.insert(CONTENT_LENGTH, 0.into());
+        let length = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
+        if let Some(length) = length.filter(|length| *length > 0 || self.expects_body()) {
+            headers.insert(CONTENT_LENGTH, length.into());
         }
         // There the host is a part of the target.
         let host = headers.remove(HOST).unwrap_or_else(|| HeaderValue::from_static(""));
@@ -160,6 +164,8 @@ struct Attempt<'a> {
     no_timeout: bool,
     /// Whether the client takes trailers.
     trailers: bool,
+    /// Where interim responses go, if the client gets them.
+    interim: Option<&'a InterimSender<'a>>,
     started: Monotonic,
 }
 
@@ -183,7 +189,7 @@ impl Upstreams {
             return Box::pin(async {
                 let is_fresh = |used| pool.is_fresh(used, attempt.started);
                 match pool.http2.take(reuse, is_fresh, || connect(service, endpoint)).await {
-                    Ok(stream) => stream.send(head.to_http2(body, &attempt)).await,
+                    Ok(stream) => stream.send(head.to_http2(body, &attempt), attempt.interim).await,
                     Err(error) => (Err(error), false),
                 }
             })
@@ -199,7 +205,7 @@ impl Upstreams {
         };
         conn.no_timeout = attempt.no_timeout;
         let was_reused = conn.was_reused();
-        (conn.send(head, body, pool).await, was_reused)
+        (conn.send(head, body, pool, attempt.interim).await, was_reused)
     }
 }
 

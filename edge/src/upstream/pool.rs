@@ -135,7 +135,8 @@ impl Pool {
     pub(super) fn take(&self, now: Monotonic) -> Option<Box<Http1Connection>> {
         loop {
             let mut conn = self.http1.borrow_mut().pop()?;
-            if self.is_fresh(conn.last_used, now) && conn.is_ready() {
+            let is_fresh = self.is_fresh(conn.last_used, now) && conn.is_within_keep_alive(now);
+            if is_fresh && conn.is_ready() {
                 return Some(conn);
             }
         }

@@ -1,5 +1,6 @@
 //! A replayable request body, streamed to an upstream.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::fmt;
 use std::pin::Pin;
@@ -40,7 +41,15 @@ struct Source {
     timer: Option<IdleTimer>,
     /// The task waiting for the end of the body.
     waker: Option<Waker>,
+    /// Whether a task sends the rest, after an early response.
+    is_continuing: bool,
+    /// Dropped when that task ends.
+    held: Option<Box<dyn Any>>,
 }
+
+/// Marks an upload as being sent by a task of its own.
+#[derive(Debug)]
+pub(super) struct ContinuationGuard(Upload);
 
 /// Tracks the client's idle time.
 struct IdleTimer {
@@ -154,6 +163,40 @@ impl Upload {
     pub(crate) fn body(&self) -> ReplayBody {
         ReplayBody { upload: self.clone(), next: 0 }
     }
+
+    /// Notes that a task sends the rest of the body, until the guard is dropped.
+    pub(super) fn continue_in_task(&self) -> ContinuationGuard {
+        self.0.iter().for_each(|source| source.borrow_mut().is_continuing = true);
+        ContinuationGuard(self.clone())
+    }
+
+    /// Whether a task still sends the body, although its response has begun.
+    pub(crate) fn is_continuing(&self) -> bool {
+        self.0.as_ref().is_some_and(|source| source.borrow().is_continuing)
+    }
+
+    /// Keeps a value alive for as long as [`Self::is_continuing`].
+    pub(crate) fn hold(&self, value: Box<dyn Any>) {
+        if let Some(source) = self.0.as_ref().filter(|_| self.is_continuing()) {
+            source.borrow_mut().held = Some(value);
+        }
+    }
+}
+
+impl Drop for ContinuationGuard {
+    fn drop(&mut self) {
+        let Some(source) = &self.0.0 else { return };
+        source.borrow_mut().is_continuing = false;
+        // The value's destructor may read the upload.
+        let held = source.borrow_mut().held.take();
+        drop(held);
+    }
+}
+
+impl ReplayBody {
+    pub(super) fn upload(&self) -> Upload {
+        self.upload.clone()
+    }
 }
 
 impl Source {
@@ -169,6 +212,8 @@ impl Source {
             error: None,
             timer: None,
             waker: None,
+            is_continuing: false,
+            held: None,
         }
     }
 

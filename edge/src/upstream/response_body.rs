@@ -1,19 +1,18 @@
 //! An upstream response body, relayed to the client.
 
+use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
 use tollgate_core::traffic::Outcome;
 
 use super::breaker_permit::BreakerPermit;
 use super::classify::is_grpc_error;
 use super::endpoint::InFlightGuard;
 use super::http1::Http1Connection;
-use super::http2::StreamGuard;
 use super::pool::Pool;
 use super::route_breaker::RouteCircuit;
 
@@ -36,19 +35,27 @@ pub(crate) struct UpstreamBody {
 enum Source {
     /// An exclusive connection, driven by the body and then returned to the pool.
     Http1(Box<Http1Connection>, Rc<Pool>),
-    /// A stream of a shared connection, counted until dropped.
-    Http2(Incoming, #[expect(dead_code, reason = "what counts is that it is dropped")] StreamGuard),
+    /// An HTTP/2 stream, or a connection on which the request is still being sent.
+    Stream(Box<dyn StreamBody>),
     /// All of it was read, and the connection is released.
     Done,
 }
+
+/// A body that releases its connection when it is dropped.
+pub(super) trait StreamBody:
+    Body<Data = Bytes, Error = BodyError> + fmt::Debug + Unpin
+{
+}
+
+impl<B: Body<Data = Bytes, Error = BodyError> + fmt::Debug + Unpin> StreamBody for B {}
 
 impl UpstreamBody {
     pub(super) fn http1(connection: Box<Http1Connection>, pool: Rc<Pool>) -> Self {
         Self::new(Source::Http1(connection, pool))
     }
 
-    pub(super) fn http2(incoming: Incoming, stream: StreamGuard) -> Self {
-        Self::new(Source::Http2(incoming, stream))
+    pub(super) fn stream(body: impl StreamBody + 'static) -> Self {
+        Self::new(Source::Stream(Box::new(body)))
     }
 
     fn new(source: Source) -> Self {
@@ -105,9 +112,7 @@ impl Body for UpstreamBody {
         let this = self.get_mut();
         let read = match &mut this.source {
             Source::Http1(conn, _) => conn.poll_frame(cx).map_err(BodyError::from),
-            Source::Http2(incoming, _) => {
-                Pin::new(incoming).poll_frame(cx).map_err(BodyError::from)
-            }
+            Source::Stream(body) => Pin::new(&mut **body).poll_frame(cx),
             Source::Done => Poll::Ready(None),
         };
         match &read {
@@ -126,7 +131,7 @@ impl Body for UpstreamBody {
     fn is_end_stream(&self) -> bool {
         match &self.source {
             Source::Http1(conn, _) => conn.is_end_stream(),
-            Source::Http2(incoming, _) => incoming.is_end_stream(),
+            Source::Stream(body) => body.is_end_stream(),
             Source::Done => true,
         }
     }
@@ -134,7 +139,7 @@ impl Body for UpstreamBody {
     fn size_hint(&self) -> SizeHint {
         match &self.source {
             Source::Http1(conn, _) => conn.size_hint(),
-            Source::Http2(incoming, _) => incoming.size_hint(),
+            Source::Stream(body) => body.size_hint(),
             Source::Done => SizeHint::with_exact(0),
         }
     }

@@ -22,6 +22,7 @@ use super::{
     Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, jitter,
     maglev,
 };
+use crate::framing::InterimSender;
 
 /// Maximum resends of an unprocessed request. Under load, a server that closes its connections may
 /// hit one request repeatedly.
@@ -43,6 +44,8 @@ pub(crate) struct Call<'a> {
     pub(crate) deadline: Option<Duration>,
     /// Whether the client takes trailers.
     pub(crate) trailers: bool,
+    /// Where interim responses go, if the client gets them.
+    pub(crate) interim: Option<&'a InterimSender<'a>>,
 }
 
 /// The retry state of one request.
@@ -134,8 +137,9 @@ impl Upstreams {
                 let is_any = state.reuse == Reuse::Any && pass.is_probe;
                 let reuse =
                     if is_any { Reuse::NewerThan(self.pools.opened()) } else { state.reuse };
-                let (endpoint, trailers) = (&endpoint, call.trailers);
-                let attempt = Attempt { service, endpoint, reuse, no_timeout, trailers, started };
+                let (endpoint, Call { trailers, interim, .. }) = (&endpoint, call);
+                let attempt =
+                    Attempt { service, endpoint, reuse, no_timeout, trailers, interim, started };
                 let sent =
                     pin!(self.send_once(attempt, traced.as_deref().unwrap_or(head), upload.body()));
                 let clock = &*self.clock;

@@ -62,6 +62,8 @@ pub struct Service {
     pub retries_max: u32,
     /// The idle connection timeout.
     pub idle_max: Duration,
+    /// Whether clients get the endpoints' interim (1xx) responses.
+    pub forwards_interim: bool,
     /// Ejection rules. With [`HalfOpen::OneProbe`], requests fail fast when all breakers are open;
     /// otherwise panic mode applies when most are.
     pub ejection: BreakerConfig,
@@ -135,6 +137,7 @@ impl Service {
             attempt_timeout: None,
             retries_max: 2,
             idle_max: IDLE,
+            forwards_interim: true,
             ejection: EJECTION,
             outliers: None,
             requests_max: None,

@@ -19,7 +19,7 @@ use super::http1::Http1Connection;
 use super::retry::Failures;
 use super::transport::Transport;
 use super::{
-    AttemptLog, Call, RequestHead, Service, Upload, UpstreamBody, UpstreamError, Upstreams, connect,
+    AttemptLog, Call, RequestHead, Upload, UpstreamBody, UpstreamError, Upstreams, connect,
 };
 
 /// An upgraded upstream connection.
@@ -90,7 +90,7 @@ impl Upstreams {
             let traced = attempts.start_span(service, head, now);
             let head = traced.as_deref().unwrap_or(head);
             let left = call.response_timeout.map(|max| max.saturating_sub(now.since(started)));
-            let attempt = Box::pin(self.request_upgrade(service, &endpoint, head));
+            let attempt = Box::pin(self.request_upgrade(&call, &endpoint, head));
             let result = match left {
                 // A timeout counts like any other failure.
                 Some(left) => timeout(left, attempt)
@@ -120,11 +120,12 @@ impl Upstreams {
 
     async fn request_upgrade(
         &self,
-        service: &Service,
+        call: &Call<'_>,
         endpoint: &Arc<Endpoint>,
         head: &RequestHead,
     ) -> Result<UpgradeResponse, AttemptError> {
-        let conn = Http1Connection::new(connect(service, endpoint).await?, true);
-        conn.upgrade(head, Upload::empty().body(), self.pools.get(endpoint, service.idle_max)).await
+        let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);
+        let pool = self.pools.get(endpoint, call.service.idle_max);
+        conn.upgrade(head, Upload::empty().body(), pool, call.interim).await
     }
 }

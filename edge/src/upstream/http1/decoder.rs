@@ -1,32 +1,41 @@
 //! HOT PATH: splits an upstream's bytes into a response's head, data and trailers. It does no IO.
 
+use std::time::Duration;
+
 use bytes::{Buf as _, Bytes, BytesMut};
-use http::{HeaderMap, Response, StatusCode};
+use http::{HeaderMap, HeaderName, Response, StatusCode};
 use memchr::{memchr, memchr_iter};
 
 use super::head::{self, Framing, Head, ResponseError};
+use super::repair::trim_end;
 use crate::framing::find_end;
 
-/// Bytes of a head, at most.
+/// Bytes of a head, at most; likewise of all empty lines before a response.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
+const LARGE_HEAD: ResponseError = ResponseError::TooLarge("64 KiB of headers");
 
-/// Bytes of the trailers, at most; likewise of all chunks' extensions together, and of one chunk's
-/// size line.
+/// Bytes of the trailers, at most; likewise of one chunk's size line.
 const METADATA_BYTES_MAX: usize = 16 * 1024;
+const LARGE_TRAILERS: ResponseError = ResponseError::TooLarge("16 KiB of trailers");
+const LARGE_EXTENSIONS: ResponseError = ResponseError::TooLarge("16 KiB of extensions in a chunk");
 
-/// The start of an incomplete head that is checked, so that another protocol fails at once.
-const CHECKED_BYTES_MAX: usize = 1024;
+/// Interim responses before a final one, at most: `102 Processing` every 20 s for five hours.
+pub(in crate::upstream) const INTERIM_MAX: u32 = 1_000;
+pub(in crate::upstream) const MANY_INTERIM: ResponseError =
+    ResponseError::TooLarge("1000 interim responses");
 
 /// The next part of a response.
 #[derive(Debug)]
 pub enum Decoded {
-    /// Its final head. Interim responses are skipped.
+    /// An interim (1xx) response, which another head follows.
+    Interim(Response<()>),
+    /// The final head.
     Head(Response<()>),
-    /// A part of its body; never empty.
+    /// A part of the body; never empty.
     Data(Bytes),
-    /// Its trailers, which end it.
+    /// The trailers, which end the response.
     Trailers(HeaderMap),
-    /// It is complete.
+    /// The response is complete.
     End,
 }
 
@@ -38,7 +47,12 @@ pub struct ResponseDecoder {
     keep_alive: bool,
     /// Bytes at the buffer's start that do not complete the next part.
     searched: usize,
-    extension_bytes: usize,
+    /// Bytes of the empty lines before the heads.
+    skipped: usize,
+    interim_count: u32,
+    idle_max: Option<Duration>,
+    /// The fields that `Connection` names, which the trailers lose too (RFC 9110 §7.6.1).
+    connection_fields: Vec<HeaderName>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +77,10 @@ impl ResponseDecoder {
             is_head_request,
             keep_alive: false,
             searched: 0,
-            extension_bytes: 0,
+            skipped: 0,
+            interim_count: 0,
+            idle_max: None,
+            connection_fields: Vec::new(),
         }
     }
 
@@ -75,6 +92,16 @@ impl ResponseDecoder {
     /// Whether another response may follow on the connection.
     pub const fn is_reusable(&self) -> bool {
         self.is_done() && self.keep_alive
+    }
+
+    /// Whether the final head has left the connection open.
+    pub(super) const fn is_keep_alive(&self) -> bool {
+        self.keep_alive
+    }
+
+    /// How long the idle connection is safe to reuse, if the server has announced a timeout.
+    pub(super) const fn idle_max(&self) -> Option<Duration> {
+        self.idle_max
     }
 
     /// The bytes of the body that remain, if that is known.
@@ -138,41 +165,47 @@ impl ResponseDecoder {
     }
 
     fn decode_head(&mut self, buffer: &mut BytesMut) -> Result<Option<Decoded>, ResponseError> {
-        loop {
-            // RFC 9112 §2.2: empty lines before a message are ignored.
-            while let Some(rest) =
-                buffer.strip_prefix(b"\r\n").or_else(|| buffer.strip_prefix(b"\n"))
-            {
-                buffer.advance(buffer.len() - rest.len());
+        // RFC 9112 §2.2: empty lines before a message are ignored.
+        while let Some(rest) = buffer.strip_prefix(b"\r\n").or_else(|| buffer.strip_prefix(b"\n")) {
+            let count = buffer.len() - rest.len();
+            buffer.advance(count);
+            self.skipped += count;
+            if self.skipped > HEAD_BYTES_MAX {
+                return Err(ResponseError::TooLarge("64 KiB of empty lines"));
             }
-            let Some(bytes) = self.take_section(buffer, HEAD_BYTES_MAX, "headers")? else {
-                if buffer.len() <= CHECKED_BYTES_MAX {
-                    head::check_partial(buffer)?;
-                }
-                return Ok(None);
-            };
-            let Head { response, framing, keep_alive } = head::parse(&bytes, self.is_head_request)?;
-            if head::is_interim(response.status()) {
-                continue;
-            }
-            self.keep_alive = keep_alive && response.status() != StatusCode::SWITCHING_PROTOCOLS;
-            self.state = match framing {
-                Framing::Length(0) => State::Done,
-                Framing::Length(length) => State::Length(length),
-                Framing::Chunked => State::ChunkSize,
-                Framing::Close => State::UntilClose,
-            };
-            return Ok(Some(Decoded::Head(response)));
         }
+        let Some(bytes) = self.take_section(buffer, HEAD_BYTES_MAX, LARGE_HEAD)? else {
+            return head::check_partial(buffer).map(|()| None);
+        };
+        let Head { response, framing, keep_alive, idle_max, names_fields } =
+            head::parse(&bytes, self.is_head_request)?;
+        if head::is_interim(response.status()) {
+            self.interim_count += 1;
+            if self.interim_count > INTERIM_MAX {
+                return Err(MANY_INTERIM);
+            }
+            return Ok(Some(Decoded::Interim(response)));
+        }
+        self.keep_alive = keep_alive && response.status() != StatusCode::SWITCHING_PROTOCOLS;
+        self.idle_max = idle_max;
+        if names_fields {
+            self.connection_fields = head::connection_fields(response.headers());
+        }
+        self.state = match framing {
+            Framing::Length(0) => State::Done,
+            Framing::Length(length) => State::Length(length),
+            Framing::Chunked => State::ChunkSize,
+            Framing::Close => State::UntilClose,
+        };
+        Ok(Some(Decoded::Head(response)))
     }
 
     /// Takes a line of hexadecimal digits, optional whitespace and extensions, which are ignored.
     fn decode_chunk_size(&mut self, buffer: &mut BytesMut) -> Result<Option<u64>, ResponseError> {
         const INVALID: ResponseError = ResponseError::Invalid("chunk size");
-        const TOO_LARGE: ResponseError = ResponseError::TooLarge("chunk extensions");
         let end = memchr(b'\n', &buffer[self.searched..]).map(|at| self.searched + at);
         if end.unwrap_or(buffer.len()) > METADATA_BYTES_MAX {
-            return Err(TOO_LARGE);
+            return Err(LARGE_EXTENSIONS);
         }
         let Some(end) = end else {
             self.searched = buffer.len();
@@ -180,15 +213,8 @@ impl ResponseDecoder {
         };
         let line = buffer[..end].strip_suffix(b"\r").filter(|line| !line.contains(&b'\r'));
         let line = line.ok_or(INVALID)?;
-        let (mut digits, extensions) = line.split_at(memchr(b';', line).unwrap_or(line.len()));
-        while let [rest @ .., b' ' | b'\t'] = digits {
-            digits = rest;
-        }
+        let digits = trim_end(&line[..memchr(b';', line).unwrap_or(line.len())]);
         let size = head::parse_number(digits, 16).ok_or(INVALID)?;
-        self.extension_bytes += extensions.len().saturating_sub(1);
-        if self.extension_bytes >= METADATA_BYTES_MAX {
-            return Err(TOO_LARGE);
-        }
         buffer.advance(end + 1);
         self.searched = 0;
         Ok(Some(size))
@@ -202,12 +228,16 @@ impl ResponseDecoder {
                 Decoded::End
             }
             [b'\r' | b'\n', ..] => return Err(ResponseError::Invalid("trailers")),
-            _ => match self.take_section(buffer, METADATA_BYTES_MAX, "trailers")? {
+            _ => match self.take_section(buffer, METADATA_BYTES_MAX, LARGE_TRAILERS)? {
                 // Unlike in a head, parsers differ about a bare line feed here.
                 Some(bytes)
                     if memchr_iter(b'\n', &bytes).all(|at| bytes[..at].ends_with(b"\r")) =>
                 {
-                    Decoded::Trailers(head::parse_trailers(&bytes)?)
+                    let mut trailers = head::parse_trailers(&bytes)?;
+                    for name in &self.connection_fields {
+                        trailers.remove(name);
+                    }
+                    Decoded::Trailers(trailers)
                 }
                 Some(_) => return Err(ResponseError::Invalid("trailers")),
                 None => return Ok(None),
@@ -222,11 +252,11 @@ impl ResponseDecoder {
         &mut self,
         buffer: &mut BytesMut,
         bytes_max: usize,
-        what: &'static str,
+        too_large: ResponseError,
     ) -> Result<Option<Bytes>, ResponseError> {
         let end = find_end(buffer, self.searched);
         if end.unwrap_or(buffer.len()) > bytes_max {
-            return Err(ResponseError::TooLarge(what));
+            return Err(too_large);
         }
         // A line end may be there in part.
         self.searched = if end.is_some() { 0 } else { buffer.len().saturating_sub(2) };

@@ -7,6 +7,7 @@ use super::*;
 /// What a decoder made of a connection's bytes.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Received {
+    interim: Vec<u16>,
     status: u16,
     body: Vec<u8>,
     trailers: HeaderMap,
@@ -25,6 +26,7 @@ fn decode_with(
     let mut reads = bytes.chunks(piece);
     while !decoder.is_done() {
         match decoder.decode(&mut buffer)? {
+            Some(Decoded::Interim(head)) => received.interim.push(head.status().as_u16()),
             Some(Decoded::Head(head)) => received.status = head.status().as_u16(),
             Some(Decoded::Data(data)) => received.body.extend_from_slice(&data),
             Some(Decoded::Trailers(trailers)) => received.trailers = trailers,
@@ -55,6 +57,15 @@ fn chunked(chunks: &str) -> Result<Received, ResponseError> {
     ok(&format!("transfer-encoding: chunked\r\n\r\n{chunks}"))
 }
 
+/// The headers that a head without its empty line is forwarded with.
+fn headers(head: &str, is_head_request: bool) -> String {
+    let head = head::parse(&format!("{head}\r\n\r\n").into(), is_head_request).unwrap();
+    let line = |(name, value): (&HeaderName, &http::HeaderValue)| {
+        format!("{name}: {}", String::from_utf8_lossy(value.as_bytes()))
+    };
+    head.response.headers().iter().map(line).collect::<Vec<_>>().join("|")
+}
+
 fn hello(is_reusable: bool) -> Received {
     Received { status: 200, body: b"hello".to_vec(), is_reusable, ..Received::default() }
 }
@@ -65,7 +76,7 @@ fn each_framing_delimits_the_body() {
     assert_eq!(ok("content-length: 5, 5\r\ncontent-length: 5\r\n\r\nhello"), Ok(hello(true)));
     assert_eq!(chunked("2\r\nhe\r\n03 ;a=b\r\nllo\r\n0\r\n\r\n"), Ok(hello(true)));
     assert_eq!(ok("\r\nhello"), Ok(hello(false)));
-    assert_eq!(ok("transfer-encoding: chunked, gzip\r\n\r\nhello"), Ok(hello(false)));
+    assert_eq!(ok("transfer-encoding: identity\r\n\r\nhello"), Ok(hello(false)));
     assert_eq!(decode("\r\nHTTP/1.1 200 OK\ncontent-length: 5\n\nhello"), Ok(hello(true)));
 }
 
@@ -89,16 +100,97 @@ fn bodiless_responses_ignore_their_length() {
     for (status, is_head_request) in [(200, true), (204, false), (304, false)] {
         let text = format!("HTTP/1.1 {status} X\r\ncontent-length: 5\r\n\r\nhello");
         let received = decode_with(ResponseDecoder::new(is_head_request), text.as_bytes(), 3);
-        let expected = Received { status, is_reusable: true, surplus: 5, ..Received::default() };
+        // A 204 must not have a length, so its server may send the body after all.
+        let is_reusable = status != 204;
+        let expected = Received { status, is_reusable, surplus: 5, ..Received::default() };
         assert_eq!(received, Ok(expected));
     }
 }
 
 #[test]
-fn interim_responses_are_skipped() {
+fn only_valid_lengths_are_forwarded() {
+    let cases = [
+        (200, false, "content-length: 5, 5", "content-length: 5"),
+        (200, false, "content-length: 5\r\ncontent-length: 05", "content-length: 5"),
+        (200, true, "content-length: 5,5", "content-length: 5"),
+        (200, true, "content-length: 5, 6", ""),
+        (200, true, "content-length: 5\r\ntransfer-encoding: gzip", "transfer-encoding: gzip"),
+        (304, false, "content-length: 5", "content-length: 5"),
+        (304, false, "content-length: -1", ""),
+        (204, false, "content-length: 5, 5", ""),
+        (103, false, "content-length: 0", ""),
+        (101, false, "content-length: 5\r\ntransfer-encoding: a", "transfer-encoding: a"),
+    ];
+    for (status, is_head_request, sent, expected) in cases {
+        assert_eq!(headers(&format!("HTTP/1.1 {status} X\r\n{sent}"), is_head_request), expected);
+    }
+}
+
+#[test]
+fn unsupported_transfer_codings_are_refused() {
+    let coded = |codings: &str| {
+        let codings = codings.replace('|', "\r\ntransfer-encoding: ");
+        ok(&format!("transfer-encoding: {codings}\r\n\r\n5\r\nhello\r\n0\r\n\r\n"))
+    };
+    for codings in ["Chunked", "identity, chunked", ", chunked,", "chunked|chunked", "chunked|"] {
+        assert_eq!(coded(codings), Ok(hello(true)), "{codings}");
+    }
+    let before = ["gzip", "gzip, chunked", "gzip|chunked", "gzíp, chunked", "chunked;q=1"];
+    let after = ["chunked, gzip", "chunked|gzip", "chunked, identity", "chunked, chunked"];
+    for codings in before.into_iter().chain(after) {
+        assert_eq!(coded(codings), Err(ResponseError::UnsupportedCoding), "{codings}");
+    }
+}
+
+#[test]
+fn irregular_whitespace_is_removed() {
+    let cases = [
+        ("a \t: 1", "a: 1"),
+        ("a: 1 \r\n \t2\n\t3\r\nb:\r\n 4", "a: 1 2 3|b: 4"),
+        ("a: 1\r\n b : 2", "a: 1 b : 2"),
+        ("a : é:\r\n \r\nb: 2", "a: é:|b: 2"),
+    ];
+    for (sent, expected) in cases {
+        assert_eq!(headers(&format!("HTTP/1.1 200 OK\r\n{sent}"), false), expected);
+    }
+    for line in ["HTTP/1.2 200 OK", "HTTP/1.1  200\tOK", "HTTP/1.1 200", "HTTP/1.1 200 é"] {
+        assert_eq!(decode(&format!("{line}\r\ncontent-length : 5\r\n\r\nhello")), Ok(hello(true)));
+    }
+    let received = chunked("0\r\na : 1\r\n 2\r\n\r\n").unwrap();
+    assert_eq!(received.trailers["a"], "1 2");
+    let twice = "content-length: 5\r\ntransfer-encoding : chunked\r\n\r\n0\r\n\r\n";
+    assert_eq!(ok(twice), Err(ResponseError::FramedTwice));
+}
+
+#[test]
+fn invalid_heads_are_refused() {
+    for field in [" a: 1", "a b: 1", ": 1", "a", "a\r: 1", "a: 1\r2", "a: 1\r\r\n 2", "a: \0"] {
+        let result = ok(&format!("{field}\r\ncontent-length: 0\r\n\r\n"));
+        assert!(matches!(result, Err(ResponseError::Invalid(_))), "{field:?}: {result:?}");
+    }
+    for line in ["HTTP/2.0 200 OK", "HTTP/1.10 200", "HTTP/1.1 099", "HTTP/1.1 2000", "HTTP/1.1"] {
+        let result = decode(&format!("{line}\r\ncontent-length: 0\r\n\r\n"));
+        assert!(matches!(result, Err(ResponseError::Invalid(_))), "{line:?}: {result:?}");
+    }
+}
+
+#[test]
+fn keep_alive_timeout_shortens_reuse() {
+    let cases = [("max=9, Timeout=5", Some(4_000)), ("timeout=1", Some(500)), ("max=9", None)];
+    for (value, millis) in cases {
+        let head = format!("HTTP/1.1 200\r\nconnection: keep-alive\r\nkeep-alive: {value}\r\n\r\n");
+        let idle_max = head::parse(&head.into(), false).unwrap().idle_max;
+        assert_eq!(idle_max, millis.map(Duration::from_millis));
+    }
+}
+
+#[test]
+fn interim_responses_precede_the_final() {
     let interim = "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n";
     let last = "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello";
-    assert_eq!(decode(&[interim, last].concat()), Ok(hello(true)));
+    let expected = Received { interim: vec![100, 103], ..hello(true) };
+    assert_eq!(decode(&[interim, last].concat()), Ok(expected));
+    assert_eq!(decode(&(interim.repeat(501) + last)), Err(MANY_INTERIM));
     assert_eq!(decode(interim), Err(ResponseError::Incomplete));
 }
 
@@ -119,14 +211,12 @@ fn trailers_end_a_chunked_body() {
 fn ambiguous_framing_is_refused() {
     let twice = "content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
     assert_eq!(ok(twice), Err(ResponseError::FramedTwice));
-    assert_eq!(decode(&format!("HTTP/1.1 101 X\r\n{twice}")), Err(ResponseError::FramedTwice));
     for length in ["5, 6", "5\r\ncontent-length: 6", "+5", "-5", "0x5", "", "9223372036854775808"] {
         let error = ok(&format!("content-length: {length}\r\n\r\nhello")).unwrap_err();
         assert_eq!(error, ResponseError::Invalid("content-length"), "{length:?}");
     }
     let old = decode("HTTP/1.0 200 OK\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n");
-    assert_eq!(old, Err(ResponseError::Invalid("transfer-encoding")));
-    assert_eq!(ok("transfer-encoding: gzíp, chunked\r\n\r\n0\r\n\r\n"), old);
+    assert_eq!(old, Err(ResponseError::Invalid("transfer-encoding in HTTP/1.0")));
 }
 
 #[test]
@@ -153,14 +243,18 @@ fn other_protocols_fail_at_once() {
 
 #[test]
 fn oversized_parts_are_refused() {
-    let too_large = |what| Err(ResponseError::TooLarge(what));
-    assert_eq!(ok(&format!("a: {}", "x".repeat(HEAD_BYTES_MAX))), too_large("headers"));
-    assert_eq!(ok(&("a: b\r\n".repeat(101) + "\r\n")), too_large("headers"));
+    assert_eq!(ok(&format!("a: {}", "x".repeat(HEAD_BYTES_MAX))), Err(LARGE_HEAD));
+    assert_eq!(ok(&("a: b\r\n".repeat(101) + "\r\n")), Err(httparse::Error::TooManyHeaders.into()));
+    assert!(matches!(decode(&"\r\n".repeat(HEAD_BYTES_MAX)), Err(ResponseError::TooLarge(_))));
     let long = "x".repeat(METADATA_BYTES_MAX);
-    assert_eq!(chunked(&format!("0\r\na: {long}")), too_large("trailers"));
-    assert_eq!(chunked(&format!("1;{long}")), too_large("chunk extensions"));
-    let chunk = format!("1;{}\r\nx\r\n", &long[..1024]);
-    assert_eq!(chunked(&chunk.repeat(16)), too_large("chunk extensions"));
+    assert_eq!(chunked(&format!("0\r\na: {long}")), Err(LARGE_TRAILERS));
+    assert_eq!(chunked(&format!("1;{long}")), Err(LARGE_EXTENSIONS));
+}
+
+#[test]
+fn every_chunk_may_have_extensions() {
+    let chunks = format!("1;signature={}\r\nx\r\n", "0".repeat(64)).repeat(300);
+    assert_eq!(chunked(&(chunks + "0\r\n\r\n")).unwrap().body.len(), 300);
 }
 
 proptest! {

@@ -14,7 +14,7 @@ use http_body::Body as _;
 use tokio::io::AsyncWrite;
 
 use super::Http1Error;
-use crate::upstream::{ReplayBody, RequestHead};
+use crate::upstream::{ReplayBody, RequestHead, Upload};
 
 /// Capacity that is kept for the next request; most heads need less.
 const KEPT_BYTES_MAX: usize = 8 * 1024;
@@ -71,6 +71,16 @@ impl RequestEncoder {
     /// Whether any byte of the request was written. If none was, any method can be retried.
     pub(super) const fn has_written(&self) -> bool {
         self.has_written
+    }
+
+    /// Whether a part of the request is still to be written.
+    pub(super) const fn is_active(&self) -> bool {
+        self.is_active
+    }
+
+    /// The upload of which a part is still to be taken.
+    pub(super) fn upload(&self) -> Upload {
+        self.body.as_ref().map_or_else(Upload::empty, ReplayBody::upload)
     }
 
     /// Whether the whole request was written.

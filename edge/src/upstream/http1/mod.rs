@@ -1,11 +1,14 @@
 //! HOT PATH: an upstream HTTP/1.1 connection, driven by its holder.
 //!
 //! It keeps its buffers from one request to the next, and has no task or channel. hyper's client
-//! has both between a request and its socket, which took a fifth of a forwarded request.
+//! has both between a request and its socket, which took a fifth of a forwarded request. Only an
+//! upload that outlasts the response's head gets a task, in `duplex`.
 
 mod decoder;
+mod duplex;
 mod encoder;
 mod head;
+mod repair;
 
 use std::future::poll_fn;
 use std::io;
@@ -16,14 +19,16 @@ use std::time::Duration;
 use std::{fmt, mem};
 
 use bytes::{Bytes, BytesMut};
+use http::header::UPGRADE;
 use http::{Response, StatusCode};
-use http_body::{Frame, SizeHint};
+use http_body::{Body as _, Frame, SizeHint};
 use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio_util::io::poll_read_buf;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
 
 pub use self::decoder::{Decoded, ResponseDecoder};
+pub(super) use self::decoder::{INTERIM_MAX, MANY_INTERIM};
 use self::encoder::RequestEncoder;
 pub use self::head::ResponseError;
 use super::attempt_error::{AttemptError, Delivery, cause};
@@ -33,6 +38,7 @@ use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::tunnel::{UpgradeResponse, UpgradedStream};
 use super::{ReplayBody, RequestHead, UpstreamError};
+use crate::framing::InterimSender;
 
 /// I/O timeouts during a request; reads allow longer than any response timeout.
 pub(super) const REQUEST_TIMEOUTS: IoTimeouts =
@@ -65,6 +71,8 @@ pub(super) struct Http1Connection {
     encoder: RequestEncoder,
     /// Why the request cannot be completed. What the server has sent until then still counts.
     request_error: Option<Http1Error>,
+    /// Why the response's body has ended early, until the next poll reports it.
+    body_error: Option<Http1Error>,
     decoder: ResponseDecoder,
     /// Read and not decoded yet. Headers and body share its memory, which is reused after them.
     buffer: BytesMut,
@@ -84,6 +92,7 @@ impl Http1Connection {
             stream: TimeoutStream::new(transport, timeouts),
             encoder: RequestEncoder::default(),
             request_error: None,
+            body_error: None,
             decoder: ResponseDecoder::new(false),
             buffer: BytesMut::new(),
             read_bytes: READ_BYTES_MIN,
@@ -105,6 +114,11 @@ impl Http1Connection {
         Pin::new(self.stream.get_mut()).poll_read(cx, &mut ReadBuf::new(&mut byte)).is_pending()
     }
 
+    /// Whether the idle timeout that the server has announced, if any, is still far enough away.
+    pub(super) fn is_within_keep_alive(&self, now: Monotonic) -> bool {
+        self.decoder.idle_max().is_none_or(|max| now.since(self.last_used) < max)
+    }
+
     /// Returns it to its pool, if the next request can tell its response from what came before.
     pub(super) fn release(mut self: Box<Self>, pool: &Pool) {
         let is_clean = self.encoder.is_complete() && self.request_error.is_none();
@@ -123,43 +137,76 @@ impl Http1Connection {
         head: &RequestHead,
         body: ReplayBody,
         pool: Rc<Pool>,
+        interim: Option<&InterimSender<'_>>,
     ) -> Result<Response<UpstreamBody>, AttemptError> {
+        let has_body = !body.is_end_stream();
         self.start(head, body);
-        let response = poll_fn(|cx| self.poll_response(cx)).await?;
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let response = poll_fn(|cx| self.poll_response(cx, interim)).await?;
+        match response.status() {
             // What follows is no HTTP.
-            return Err(AttemptError::broken("it changed the protocol without a request for that"));
+            StatusCode::SWITCHING_PROTOCOLS => {
+                Err(AttemptError::broken("the response is 101, but no upgrade was requested"))
+            }
+            // The server's notice that it closes an idle connection has crossed the request,
+            // which may be repeated (RFC 9110 §15.5.9).
+            StatusCode::REQUEST_TIMEOUT
+                if self.was_reused
+                    && !self.decoder.is_keep_alive()
+                    && !has_body
+                    && head.is_idempotent() =>
+            {
+                Err(AttemptError::broken("the endpoint closed an idle connection with 408"))
+            }
+            status if self.encoder.is_active() => {
+                Ok(response.map(|()| duplex::split(self, pool, status)))
+            }
+            _ => Ok(response.map(|()| UpstreamBody::http1(self, pool))),
         }
-        Ok(response.map(|()| UpstreamBody::http1(self, pool)))
     }
 
-    /// Sends an upgrade request.
+    /// Sends a WebSocket upgrade request.
     pub(super) async fn upgrade(
         mut self: Box<Self>,
         head: &RequestHead,
         body: ReplayBody,
         pool: Rc<Pool>,
+        interim: Option<&InterimSender<'_>>,
     ) -> Result<UpgradeResponse, AttemptError> {
         self.start(head, body);
-        let response = poll_fn(|cx| self.poll_response(cx)).await?;
+        let response = poll_fn(|cx| self.poll_response(cx, interim)).await?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             return Ok(UpgradeResponse::Declined(
                 response.map(|()| UpstreamBody::http1(self, pool)),
             ));
         }
+        // RFC 9110 §7.8: a server may switch only to a protocol that the request offered.
+        let mut protocols = response.headers().get_all(UPGRADE).iter();
+        if protocols.any(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"websocket")) {
+            return Err(AttemptError::broken("the response's Upgrade is not `websocket`"));
+        }
         let upgraded = UpgradedStream { stream: self.stream, buffered: self.buffer.freeze() };
         Ok(UpgradeResponse::Accepted(response, upgraded))
     }
 
-    /// The next part of the response's body. The rest of the request is sent meanwhile.
+    /// The next part of the response's body.
     pub(super) fn poll_frame(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Http1Error>>> {
-        Poll::Ready(match ready!(self.poll_decoded(cx))? {
-            Decoded::Data(data) => Some(Ok(Frame::data(data))),
-            Decoded::Trailers(trailers) => Some(Ok(Frame::trailers(trailers))),
-            Decoded::Head(_) | Decoded::End => None,
+        if self.body_error.is_some() {
+            return Poll::Ready(self.body_error.take().map(Err));
+        }
+        Poll::Ready(match ready!(self.poll_decoded(cx)) {
+            Ok(Decoded::Data(data)) => Some(Ok(Frame::data(data))),
+            Ok(Decoded::Trailers(trailers)) => Some(Ok(Frame::trailers(trailers))),
+            Ok(Decoded::Interim(_) | Decoded::Head(_) | Decoded::End) => None,
+            Err(error) => {
+                // hyper discards unwritten bytes at an error. A client that gets no head at all
+                // takes the close for an idle timeout, and may repeat even a `POST`.
+                self.body_error = Some(error);
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
         })
     }
 
@@ -178,11 +225,26 @@ impl Http1Connection {
         self.encoder.start(head, body);
     }
 
-    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, AttemptError>> {
-        let error = match ready!(self.poll_decoded(cx)) {
-            Ok(Decoded::Head(response)) => return Poll::Ready(Ok(response)),
-            Ok(_) => ResponseError::Incomplete.into(),
-            Err(error) => error,
+    /// Writes what can be written, and reads until the final head is there.
+    fn poll_response(
+        &mut self,
+        cx: &mut Context<'_>,
+        interim: Option<&InterimSender<'_>>,
+    ) -> Poll<Result<Response<()>, AttemptError>> {
+        if let Poll::Ready(Err(error)) = self.encoder.poll_write(cx, &mut self.stream) {
+            self.request_error = Some(error);
+        }
+        let error = loop {
+            match ready!(self.poll_decoded(cx)) {
+                Ok(Decoded::Head(response)) => return Poll::Ready(Ok(response)),
+                Ok(Decoded::Interim(response)) => {
+                    if let Some(interim) = interim {
+                        interim.send(response);
+                    }
+                }
+                Ok(_) => break ResponseError::Incomplete.into(),
+                Err(error) => break error,
+            }
         };
         let is_late = matches!(&error, Http1Error::Io(io) if io.kind() == io::ErrorKind::TimedOut);
         Poll::Ready(Err(AttemptError {
@@ -196,11 +258,8 @@ impl Http1Connection {
         }))
     }
 
-    /// Writes what can be written, and reads until the next part of the response is there.
+    /// Reads until the next part of the response is there.
     fn poll_decoded(&mut self, cx: &mut Context<'_>) -> Poll<Result<Decoded, Http1Error>> {
-        if let Poll::Ready(Err(error)) = self.encoder.poll_write(cx, &mut self.stream) {
-            self.request_error = Some(error);
-        }
         loop {
             if let Some(decoded) = self.decoder.decode(&mut self.buffer)? {
                 return Poll::Ready(Ok(decoded));

@@ -72,8 +72,14 @@ pub(crate) struct RawUpstream {
     /// connection. Default: 30s. Range: 0s to 1h.
     ///
     /// Set it below the endpoints' own idle timeout. Otherwise a `POST` can hit a closing
-    /// connection and get 502.
+    /// connection and get 502. A shorter timeout in an endpoint's `Keep-Alive` header overrides it.
     pub(crate) idle_timeout: HumanDuration,
+    /// Forwards interim responses, such as `103 Early Hints`, to HTTP/1.1 and HTTP/2 clients.
+    /// Default: `true`.
+    ///
+    /// Turn it off for clients that mistake them for the final response, as Python's `http.client`
+    /// does.
+    pub(crate) interim_responses: bool,
     /// Maximum number of retries per request, each on another endpoint. Default: 2. Range: 0 to 10.
     ///
     /// The edge retries after a timeout, a closed connection, or a 502, 503 or 504 without
@@ -118,6 +124,7 @@ impl Default for RawUpstream {
             answer_timeout: seconds(15),
             try_timeout: seconds(0),
             idle_timeout: seconds(30),
+            interim_responses: true,
             retries: 2,
             breaker: None,
             outliers: None,

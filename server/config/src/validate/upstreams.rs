@@ -78,6 +78,7 @@ impl Validator<'_> {
         let try_max = self.duration(&key_path.key("try_timeout"), raw.try_timeout, TIMEOUT_MAX);
         service.attempt_timeout = (!try_max.is_zero()).then_some(try_max);
         service.idle_max = self.duration(&key_path.key("idle_timeout"), raw.idle_timeout, IDLE_MAX);
+        service.forwards_interim = raw.interim_responses;
         let retries = self.integer(&key_path.key("retries"), raw.retries, RETRIES);
         service.retries_max = u32::try_from(retries).unwrap_or(u32::MAX);
         if let Some(breaker) = &raw.breaker {

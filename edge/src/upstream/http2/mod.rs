@@ -1,28 +1,35 @@
 //! Connections over HTTP/2: each carries many requests at once, and is a task of its core.
+//!
+//! They use `h2` directly: hyper's client cannot ping on demand, drops interim responses, and
+//! cannot stop an upload once its response has begun.
+
+mod keepalive;
+mod stream;
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Poll;
-use std::time::Duration;
+use std::task::{Context, Poll, Waker};
 
+use bytes::Bytes;
+use h2::client::{Builder, SendRequest};
 use http::{Request, Response};
-use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper::rt::Executor;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::io_timeout::TimeoutStream;
 
+use self::keepalive::Keepalive;
+use self::stream::StreamError;
 use super::attempt_error::{AttemptError, Delivery, cause};
 use super::http1::REQUEST_TIMEOUTS;
 use super::pool::{Reuse, SharedClock};
 use super::response_body::UpstreamBody;
 use super::transport::Transport;
 use super::{ReplayBody, UpstreamError};
+use crate::framing::InterimSender;
 
 /// Requests on one connection before another one is opened: most servers take a hundred.
 const STREAMS_MAX: u32 = 80;
@@ -40,6 +47,12 @@ const STREAM_WINDOW: u32 = 256 * 1024;
 /// windows bound the buffering.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 
+/// Streams that may be opened before the server's settings arrive (RFC 9113 §6.5.2).
+const INITIAL_STREAMS_MAX: usize = 100;
+
+/// Bytes of one request's body that wait for the socket.
+const SEND_BUFFER_BYTES: usize = 1 << 20;
+
 /// Connections to one endpoint.
 #[derive(Debug)]
 pub(super) struct Http2Pool {
@@ -55,25 +68,26 @@ pub(super) struct Http2Pool {
 
 #[derive(Debug)]
 struct Http2Connection {
-    sender: SendRequest<ReplayBody>,
-    streams: Cell<u32>,
+    sender: SendRequest<Bytes>,
     peer: Rc<PeerState>,
     /// Its sequence number on this core.
     number: u64,
     has_request: Cell<bool>,
-    has_responded: Cell<bool>,
     /// When the last request on it was over.
     last_used: Cell<Monotonic>,
     clock: SharedClock,
 }
 
-/// Connection state announced by the server.
+/// The state that a connection's task shares with its requests.
 #[derive(Debug)]
 struct PeerState {
-    /// Requests at once: as many as it takes, and [`STREAMS_MAX`] at most.
+    /// Requests in flight.
+    streams: Cell<u32>,
+    /// Requests at once: as many as the server takes, and [`STREAMS_MAX`] at most.
     streams_max: Cell<u32>,
-    /// Whether it is closing the connection without an error.
-    is_closing: Cell<bool>,
+    /// Whether the connection takes no more requests.
+    is_closed: Cell<bool>,
+    keepalive: Keepalive,
 }
 
 /// One request's stream on a shared connection.
@@ -82,15 +96,15 @@ pub(super) struct StreamGuard(Rc<Http2Connection>);
 
 impl StreamGuard {
     fn new(conn: &Rc<Http2Connection>) -> Self {
-        conn.streams.set(conn.streams.get() + 1);
+        conn.peer.streams.set(conn.streams() + 1);
         Self(Rc::clone(conn))
     }
 }
 
 impl Drop for StreamGuard {
     fn drop(&mut self) {
-        let left = self.0.streams.get() - 1;
-        self.0.streams.set(left);
+        let left = self.0.streams() - 1;
+        self.0.peer.streams.set(left);
         if left == 0 {
             self.0.last_used.set(self.0.clock.now());
         }
@@ -98,14 +112,30 @@ impl Drop for StreamGuard {
 }
 
 impl Http2Connection {
-    /// Whether it may take another request before a further connection is opened.
-    fn has_capacity(&self) -> bool {
-        self.streams.get() < self.peer.streams_max.get()
+    fn streams(&self) -> u32 {
+        self.peer.streams.get()
     }
 
-    /// Whether it takes no more requests. hyper notices a GOAWAY only with the next request.
+    /// Whether it may take another request before a further connection is opened.
+    fn has_capacity(&self) -> bool {
+        self.streams() < self.peer.streams_max.get()
+    }
+
+    /// Whether it takes no more requests. A GOAWAY is noticed only with the next request.
     fn is_closed(&self) -> bool {
-        self.sender.is_closed() || self.peer.is_closing.get()
+        self.peer.is_closed.get() || self.peer.keepalive.is_retired()
+    }
+
+    /// A sender for one request, or the error that has closed the connection to new requests.
+    fn sender(&self) -> Result<SendRequest<Bytes>, h2::Error> {
+        // A new clone is never pending: `h2` queues a stream that exceeds the server's limit.
+        let mut sender = self.sender.clone();
+        if let Poll::Ready(Err(error)) = sender.poll_ready(&mut Context::from_waker(Waker::noop()))
+        {
+            self.peer.is_closed.set(true);
+            return Err(error);
+        }
+        Ok(sender)
     }
 }
 
@@ -119,10 +149,11 @@ impl Http2Pool {
         let mut open = self.open.borrow_mut();
         open.retain(|one| !one.is_closed());
         let eligible = |one: &&Rc<Http2Connection>| match reuse {
-            Reuse::Any => one.streams.get() > 0 || is_fresh(one.last_used.get()),
+            Reuse::Any => one.streams() > 0 || is_fresh(one.last_used.get()),
             Reuse::NewerThan(number) => one.number > number,
         };
-        let least = open.iter().filter(eligible).min_by_key(|one| one.streams.get())?;
+        let responsive = open.iter().filter(|one| !one.peer.keepalive.is_suspect());
+        let least = responsive.filter(eligible).min_by_key(|one| one.streams())?;
         (least.has_capacity() || open.len() >= CONNECTIONS_MAX).then(|| StreamGuard::new(least))
     }
 
@@ -157,15 +188,13 @@ impl Http2Pool {
         })?;
         let number = self.opened.get() + 1;
         self.opened.set(number);
-        let (streams, clock) = (Cell::default(), self.clock.clone());
+        let clock = self.clock.clone();
         let last_used = Cell::new(clock.now());
         let conn = Rc::new(Http2Connection {
             sender,
-            streams,
             peer,
             number,
             has_request: Cell::default(),
-            has_responded: Cell::default(),
             last_used,
             clock,
         });
@@ -177,7 +206,7 @@ impl Http2Pool {
     /// Drops closed and idle connections.
     pub(super) fn sweep(&self, is_fresh: impl Fn(Monotonic) -> bool) {
         let is_live =
-            |one: &Rc<Http2Connection>| one.streams.get() > 0 || is_fresh(one.last_used.get());
+            |one: &Rc<Http2Connection>| one.streams() > 0 || is_fresh(one.last_used.get());
         self.open.borrow_mut().retain(|one| !one.is_closed() && is_live(one));
     }
 }
@@ -188,45 +217,43 @@ impl StreamGuard {
     pub(super) async fn send(
         self,
         request: Request<ReplayBody>,
+        interim: Option<&InterimSender<'_>>,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
-        let is_first = !self.0.has_request.replace(true);
-        let mut sender = self.0.sender.clone();
-        match sender.try_send_request(request).await {
-            Ok(response) => {
-                self.0.has_responded.set(true);
-                (Ok(response.map(|body| UpstreamBody::http2(body, self))), true)
-            }
-            Err(error) => {
-                let was_written = error.message().is_none();
-                let error = error.into_error();
-                if h2_error(&error).is_some_and(is_graceful_goaway) {
-                    self.0.peer.is_closing.set(true);
+        let conn = Rc::clone(&self.0);
+        let is_first = !conn.has_request.replace(true);
+        let (error, mut delivery) = match conn.sender() {
+            Err(error) => (error.into(), Delivery::Unwritten),
+            Ok(sender) => match stream::send(sender, request, self, interim).await {
+                Ok(response) => return (Ok(response), true),
+                Err(error) => {
+                    let delivery = error.h2().map_or(Delivery::Unknown, delivery);
+                    (error, delivery)
                 }
-                let is_closing = self.0.peer.is_closing.get();
-                let mut delivery = if was_written { delivery(&error) } else { Delivery::Unwritten };
-                // GOAWAY may come before any response, so only the connection's first request
-                // shows whether the server accepts any.
-                if delivery == Delivery::Unwritten && is_closing && is_first {
-                    delivery = Delivery::EarlyGoaway;
-                }
-                let was_used = self.0.has_responded.get() || is_closing;
-                let is_connection_error = !h2_error(&error).is_some_and(h2::Error::is_reset);
-                let cause = cause(&error);
-                let error = AttemptError { failed: classify_error(&error), delivery, cause };
-                (Err(error), was_used && is_connection_error)
-            }
+            },
+        };
+        let is_closing = conn.sender().is_err_and(|error| is_graceful_goaway(&error));
+        // GOAWAY may come before any response, so only the connection's first request shows
+        // whether the server accepts any.
+        if delivery == Delivery::Unwritten && is_closing && is_first {
+            delivery = Delivery::EarlyGoaway;
         }
+        let was_used = conn.peer.keepalive.has_responses() || is_closing;
+        let is_connection_error = error.h2().is_some_and(|error| !error.is_reset());
+        let error = AttemptError { failed: classify_error(&error), delivery, cause: cause(&error) };
+        (Err(error), was_used && is_connection_error)
     }
 }
 
 /// Whether the server may have processed a written request.
-fn delivery(error: &hyper::Error) -> Delivery {
-    match h2_error(error) {
-        Some(error) if error.reason() == Some(h2::Reason::REFUSED_STREAM) => Delivery::Refused,
+fn delivery(error: &h2::Error) -> Delivery {
+    if error.reason() == Some(h2::Reason::REFUSED_STREAM) {
+        Delivery::Refused
+    } else if error.is_go_away() && error.is_remote() {
         // The stream's own error is that of the connection only where GOAWAY has named a lower
         // stream.
-        Some(error) if error.is_go_away() && error.is_remote() => Delivery::Unwritten,
-        _ => Delivery::Unknown,
+        Delivery::Unwritten
+    } else {
+        Delivery::Unknown
     }
 }
 
@@ -235,64 +262,52 @@ fn is_graceful_goaway(error: &h2::Error) -> bool {
 }
 
 /// Distinguishes an I/O timeout from a closed connection.
-fn classify_error(error: &hyper::Error) -> UpstreamError {
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        let io = cause.downcast_ref::<std::io::Error>();
-        if io.is_some_and(|error| error.kind() == std::io::ErrorKind::TimedOut) {
-            return UpstreamError::Late;
-        }
-        source = cause.source();
+fn classify_error(error: &StreamError) -> UpstreamError {
+    match error.h2().and_then(h2::Error::get_io).map(io::Error::kind) {
+        Some(io::ErrorKind::TimedOut) => UpstreamError::Late,
+        _ => UpstreamError::Broken,
     }
-    UpstreamError::Broken
 }
 
-fn h2_error(error: &hyper::Error) -> Option<&h2::Error> {
-    std::error::Error::source(error)?.downcast_ref()
-}
-
-/// Performs the HTTP/2 handshake; also returns the live peer state.
-async fn handshake(transport: Transport) -> io::Result<(SendRequest<ReplayBody>, Rc<PeerState>)> {
-    let stream = TokioIo::new(TimeoutStream::new(transport, REQUEST_TIMEOUTS));
-    let local = LocalExecutor(TaskTracker::new());
-    let mut builder = Builder::new(local.clone());
-    builder
-        .timer(TokioTimer::new())
-        .initial_stream_window_size(STREAM_WINDOW)
+/// Performs the HTTP/2 handshake and starts the connection's task.
+async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<PeerState>)> {
+    #[cfg(target_os = "linux")]
+    keepalive::set_user_timeout(&transport)?;
+    let handshake = Builder::new()
+        .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_max_send_streams(INITIAL_STREAMS_MAX)
         .max_header_list_size(HEADER_BYTES_MAX)
-        .keep_alive_interval(Duration::from_secs(30))
-        .keep_alive_timeout(Duration::from_secs(20));
-    let (sender, mut connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
-    let (streams_max, is_closing) = (Cell::new(STREAMS_MAX), Cell::default());
-    let peer = Rc::new(PeerState { streams_max, is_closing });
+        .max_send_buffer_size(SEND_BUFFER_BYTES)
+        .enable_push(false)
+        .handshake(TimeoutStream::new(transport, REQUEST_TIMEOUTS));
+    let (sender, mut connection) = handshake.await.map_err(io::Error::other)?;
+    let mut pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
+    let (streams, is_closed, keepalive) = Default::default();
+    let streams_max = Cell::new(STREAMS_MAX);
+    let peer = Rc::new(PeerState { streams, streams_max, is_closed, keepalive });
     let state = Rc::clone(&peer);
-    // The task ends when the last sender is dropped.
-    local.execute(async move {
+    // The task ends when the last sender and the last stream are dropped.
+    TaskTracker::new().spawn_local(async move {
         let closed = poll_fn(|cx| {
             let polled = Pin::new(&mut connection).poll(cx);
-            let allowed = u32::try_from(connection.current_max_send_streams());
+            let allowed = u32::try_from(connection.max_concurrent_send_streams());
             state.streams_max.set(allowed.unwrap_or(STREAMS_MAX).min(STREAMS_MAX));
-            // Set before queued requests are returned to their senders.
-            if matches!(polled, Poll::Ready(Ok(()))) {
-                state.is_closing.set(true);
-            }
             polled
         });
-        if let Err(error) = closed.await {
+        let ping = async || pings.ping(h2::Ping::opaque()).await.is_ok();
+        let error = tokio::select! {
+            biased;
+            closed = closed => closed.err().map(|error| error.to_string()),
+            () = state.keepalive.run(&state.streams, ping) => {
+                Some("the endpoint did not acknowledge a ping".to_owned())
+            }
+        };
+        state.is_closed.set(true);
+        if let Some(error) = error {
             // Event: An HTTP/2 connection to an endpoint ended with an error.
             tracing::debug!(event = "upstream_connection_failed", %error);
         }
     });
     Ok((sender, peer))
-}
-
-/// Tasks of this core.
-#[derive(Clone, Debug)]
-struct LocalExecutor(TaskTracker);
-
-impl<F: Future<Output: 'static> + 'static> Executor<F> for LocalExecutor {
-    fn execute(&self, future: F) {
-        self.0.spawn_local(future);
-    }
 }

@@ -1,0 +1,177 @@
+//! One request and its response on an upstream HTTP/2 connection.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use h2::client::SendRequest;
+use h2::{Reason, RecvStream, SendStream};
+use http::header::CONTENT_LENGTH;
+use http::{Request, Response};
+use http_body::{Body, Frame, SizeHint};
+
+use super::StreamGuard;
+use crate::framing::InterimSender;
+use crate::upstream::early_response::EarlyResponse;
+use crate::upstream::http1::{INTERIM_MAX, MANY_INTERIM, ResponseError};
+use crate::upstream::{BodyError, ReplayBody, UpstreamBody};
+
+/// Why a stream has no complete response.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StreamError {
+    #[error("http2 error")]
+    Http2(#[from] h2::Error),
+    #[error(transparent)]
+    Response(#[from] ResponseError),
+    /// Hides the code `NO_ERROR`, with which a client would take the body for complete.
+    #[error("the endpoint ended the stream before the response was complete")]
+    Truncated,
+}
+
+/// Writes a request's body as flow control allows.
+struct RequestWriter {
+    body: ReplayBody,
+    stream: SendStream<Bytes>,
+    /// Data that waits for the window.
+    data: Option<Bytes>,
+}
+
+/// A response's body.
+#[derive(Debug)]
+struct Http2Body {
+    stream: RecvStream,
+    /// The bytes that remain, if the response has a length.
+    remaining: Option<u64>,
+    _guard: Rc<StreamGuard>,
+}
+
+impl StreamError {
+    pub(super) const fn h2(&self) -> Option<&h2::Error> {
+        match self {
+            Self::Http2(error) => Some(error),
+            Self::Response(_) | Self::Truncated => None,
+        }
+    }
+}
+
+/// Sends a request and returns the response's head. Dropping the future cancels the stream.
+pub(super) async fn send(
+    mut sender: SendRequest<Bytes>,
+    request: Request<ReplayBody>,
+    guard: StreamGuard,
+    interim: Option<&InterimSender<'_>>,
+) -> Result<Response<UpstreamBody>, StreamError> {
+    let (head, body) = request.into_parts();
+    let has_body = !body.is_end_stream();
+    let (mut response, stream) = sender.send_request(Request::from_parts(head, ()), !has_body)?;
+    drop(sender);
+    let mut writer = has_body.then_some(RequestWriter { body, stream, data: None });
+    let mut interim_count = 0;
+    let waiting = guard.0.peer.keepalive.await_response(&guard.0.peer.streams);
+    let result = poll_fn(|cx| {
+        writer.take_if(|writer| writer.poll_write(cx).is_ready());
+        while let Some(head) = ready!(response.poll_informational(cx)) {
+            let head = head?;
+            interim_count += 1;
+            if interim_count > INTERIM_MAX {
+                return Poll::Ready(Err(MANY_INTERIM.into()));
+            }
+            if let Some(interim) = interim {
+                interim.send(head);
+            }
+        }
+        Pin::new(&mut response).poll(cx).map_err(StreamError::from)
+    })
+    .await;
+    waiting.finish(result.is_ok());
+    let (head, stream) = result?.into_parts();
+    let length = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok());
+    let (remaining, guard) = (length.and_then(|length| length.parse().ok()), Rc::new(guard));
+    let body = Http2Body { stream, remaining, _guard: Rc::clone(&guard) };
+    let Some(mut writer) = writer else {
+        return Ok(Response::from_parts(head, UpstreamBody::stream(body)));
+    };
+    let upload = writer.body.upload();
+    let sending = async move {
+        let _guard = guard;
+        poll_fn(|cx| writer.poll_write(cx)).await;
+    };
+    let body = EarlyResponse::new(body, head.status.as_u16() < 400, upload, sending);
+    Ok(Response::from_parts(head, UpstreamBody::stream(body)))
+}
+
+impl RequestWriter {
+    /// Completes when the body is written, or no more of it can be. The response reports errors.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while self.stream.poll_reset(cx).is_pending() {
+            if self.data.is_none() {
+                self.data = match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+                    Some(Ok(frame)) => Some(frame.into_data().unwrap_or_default()),
+                    Some(Err(_)) => {
+                        self.stream.send_reset(Reason::CANCEL);
+                        break;
+                    }
+                    None => {
+                        let _ = self.stream.send_data(Bytes::new(), true);
+                        break;
+                    }
+                };
+            }
+            // Capacity is reserved only for data in hand, or an idle stream would hold a part of
+            // the connection's window. `h2` asks for the rest when it gets the data.
+            if self.data.as_ref().is_some_and(|data| !data.is_empty()) {
+                self.stream.reserve_capacity(1);
+                while self.stream.capacity() == 0 {
+                    if !matches!(ready!(self.stream.poll_capacity(cx)), Some(Ok(_))) {
+                        return Poll::Ready(());
+                    }
+                }
+            }
+            let (data, is_last) = (self.data.take().unwrap_or_default(), self.body.is_end_stream());
+            if self.stream.send_data(data, is_last).is_err() || is_last {
+                break;
+            }
+        }
+        Poll::Ready(())
+    }
+}
+
+impl Body for Http2Body {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        let Self { stream, remaining, .. } = self.get_mut();
+        let error = match ready!(stream.poll_data(cx)) {
+            Some(Ok(data)) => {
+                let _ = stream.flow_control().release_capacity(data.len());
+                *remaining = remaining.map(|left| left.saturating_sub(data.len() as u64));
+                return Poll::Ready(Some(Ok(Frame::data(data))));
+            }
+            Some(Err(error)) => error,
+            None => match ready!(stream.poll_trailers(cx)) {
+                Ok(trailers) => return Poll::Ready(trailers.map(Frame::trailers).map(Ok)),
+                Err(error) => error,
+            },
+        };
+        // RFC 9113 §8.1: `NO_ERROR` may follow only a complete response.
+        Poll::Ready(match error.reason() {
+            Some(Reason::NO_ERROR) if *remaining == Some(0) => None,
+            Some(Reason::NO_ERROR) => Some(Err(StreamError::Truncated.into())),
+            _ => Some(Err(StreamError::Http2(error).into())),
+        })
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.stream.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
+    }
+}
