@@ -79,7 +79,10 @@ pub(crate) fn measure(case: &'static str) -> anyhow::Result<InProcess> {
 /// The encoded response, unless the call fails. It never waits on a single node.
 pub(crate) fn call(service: &RateLimit, message: &[u8], call: CallInfo) -> Option<Vec<u8>> {
     let mut response = Vec::with_capacity(RESPONSE_BYTES);
-    service.answer_encoded(message, call, &mut response).now_or_never()??.ok()?;
+    service
+        .answer_encoded(message, call, &http::HeaderMap::new(), &mut response)
+        .now_or_never()??
+        .ok()?;
     Some(response)
 }
 

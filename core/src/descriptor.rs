@@ -7,7 +7,7 @@
 pub use crate::charge::Charge;
 pub use crate::entry::Entry;
 pub use crate::limit::INLINE_DOMAIN;
-use crate::limit::{Quota, Unit};
+use crate::limit::{Quota, Window};
 
 /// The greatest number of hits that one descriptor may add. Envoy caps its addends at the same
 /// number; a larger one is clamped, which gives the same decision for any lower limit.
@@ -16,12 +16,12 @@ pub const HITS_ADDEND_MAX: u64 = 1_000_000_000;
 /// A caller-supplied limit that replaces the configured one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Override {
-    /// Hits per unit, counted under the domain's own keys.
+    /// Hits per fixed window, counted under the domain's own keys.
     PerUnit {
-        /// Hits allowed in each unit.
+        /// Hits allowed in each window.
         requests_per_unit: u32,
-        /// The window's length.
-        unit: Unit,
+        /// Envoy's `unit` times its `unit_multiplier`.
+        window: Window,
     },
     /// The quota of the caller's tier, applied to the configured limit's bucket. Ignored if its
     /// shape differs.

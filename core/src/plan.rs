@@ -265,8 +265,8 @@ impl<'a> Plan<'a> {
         let charge = request.charge_of(descriptor);
         let label = Label { domain: request.domain, entries, named: None };
         let start = self.operations.len();
-        if let Some(Override::PerUnit { requests_per_unit, unit }) = descriptor.limit_override {
-            let quota = Quota::per_unit(requests_per_unit, unit);
+        if let Some(Override::PerUnit { requests_per_unit, window }) = descriptor.limit_override {
+            let quota = Quota::per_window(requests_per_unit, window);
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
             let key = bucket_key(domain, entries, None, &quota, 0);
             let (domain, limit, first_shared) = (domain.tag(), None, None);

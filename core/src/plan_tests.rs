@@ -3,7 +3,7 @@
 use super::*;
 use crate::descriptor::Override;
 use crate::key::KeySecret;
-use crate::limit::{Node, Options, Rules, Unit};
+use crate::limit::{Node, Options, Rules, Unit, Window};
 
 fn limit(name: &str, replaces: &[&str]) -> Limit {
     Limit {
@@ -40,7 +40,8 @@ const B: &[Entry<'_>] = &[Entry { key: "b", value: "1" }];
 #[test]
 fn unknown_domain_ignores_overrides() {
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
-    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
+    let custom =
+        Some(Override::PerUnit { requests_per_unit: 5, window: Window::from_unit(Unit::Minute) });
     let descriptors = [Descriptor { limit_override: custom, ..descriptor(A) }];
     let plan = plan(&set, "other", &descriptors);
     assert!(plan.domain.is_none());
@@ -50,7 +51,8 @@ fn unknown_domain_ignores_overrides() {
 #[test]
 fn override_replaces_domain_rules() {
     let set = set(vec![node("a", "", vec![limit("x", &[])])]);
-    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
+    let custom =
+        Some(Override::PerUnit { requests_per_unit: 5, window: Window::from_unit(Unit::Hour) });
     let descriptors = [
         Descriptor { limit_override: custom, ..descriptor(A) },
         Descriptor { limit_override: custom, ..descriptor(B) },
@@ -66,7 +68,8 @@ fn override_replaces_domain_rules() {
 #[test]
 fn same_window_override_shares_bucket() {
     let set = set(vec![node("a", "", vec![limit("", &[])])]);
-    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Minute });
+    let custom =
+        Some(Override::PerUnit { requests_per_unit: 5, window: Window::from_unit(Unit::Minute) });
     let descriptors =
         [descriptor(A), Descriptor { limit_override: custom, ..descriptor(A) }, descriptor(A2)];
     let plan = plan(&set, "d", &descriptors);
@@ -136,7 +139,8 @@ fn incomplete_label_does_not_parse() {
 fn each_limit_has_its_own_share() {
     let other = Limit { path: Arc::from("d.other"), ..limit("", &[]) };
     let set = set(vec![node("a", "", vec![limit("", &[])]), node("b", "", vec![other])]);
-    let custom = Some(Override::PerUnit { requests_per_unit: 5, unit: Unit::Hour });
+    let custom =
+        Some(Override::PerUnit { requests_per_unit: 5, window: Window::from_unit(Unit::Hour) });
     let custom = Descriptor { limit_override: custom, ..descriptor(A) };
     let descriptors = [descriptor(A), descriptor(A2), descriptor(B), custom];
     let plan = plan(&set, "d", &descriptors);

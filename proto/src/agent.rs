@@ -27,8 +27,8 @@ impl From<&core::Descriptor<'_>> for Descriptor {
         let entry =
             |entry: &Entry<'_>| v1::Entry { key: entry.key.into(), value: entry.value.into() };
         let limit_override = match descriptor.limit_override {
-            Some(Override::PerUnit { requests_per_unit, unit }) => {
-                Some(LimitOverride::PerUnit((&Quota::per_unit(requests_per_unit, unit)).into()))
+            Some(Override::PerUnit { requests_per_unit, window }) => {
+                Some(LimitOverride::PerUnit((&Quota::per_window(requests_per_unit, window)).into()))
             }
             Some(Override::Tier(quota)) => Some(LimitOverride::Tier((&quota).into())),
             Some(Override::Inline(_)) | None => None,
@@ -58,7 +58,7 @@ impl Descriptor {
         let limit_override = match self.limit_override {
             Some(LimitOverride::PerUnit(quota)) => {
                 let Quota { limit, window, .. } = quota.try_into().ok()?;
-                Some(Override::PerUnit { requests_per_unit: limit, unit: window.whole_unit()? })
+                Some(Override::PerUnit { requests_per_unit: limit, window })
             }
             Some(LimitOverride::Tier(quota)) => Some(Override::Tier(quota.try_into().ok()?)),
             None => None,
@@ -124,5 +124,20 @@ impl DecideResponse {
             exceeds_limit: self.exceeds_limit,
         };
         Some((decision, self.at?.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tollgate_core::limit::Window;
+
+    use super::*;
+
+    #[test]
+    fn multiplied_override_reaches_the_node() {
+        let window = Window::from_duration(Duration::from_secs(300)).unwrap();
+        let limit_override = Some(Override::PerUnit { requests_per_unit: 2, window });
+        let sent = core::Descriptor { entries: &[], limit_override, charge: None };
+        assert_eq!(Descriptor::from(&sent).read(&[]), Some(sent));
     }
 }

@@ -66,3 +66,25 @@ async fn example_configuration_is_valid() -> anyhow::Result<()> {
     ensure!(!notes.contains(OPEN_LISTENER), "{notes}");
     Ok(())
 }
+
+#[tokio::test]
+async fn multiplied_window_needs_the_setting() -> anyhow::Result<()> {
+    let name = "envoy_example::multiplied_window_needs_the_setting";
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
+    let limits =
+        "domain: api\ndescriptors: [{key: user, rate_limit: {window: 5m, requests_per_unit: 60}}]";
+    let version = std::process::Command::new(&binary).arg("--version").output()?.stdout;
+    let has_multiplier = String::from_utf8(version)?.split('/').nth(1) >= Some("1.40");
+    let always = if has_multiplier { "60, 60;w=300" } else { "60, 60;w=60" };
+    for (setting, expected) in [("auto", "60"), ("always", always)] {
+        let sections = format!("ratelimit: {{unit_multiplier: {setting}}}");
+        let tollgate =
+            Tollgate::builder().limits("api.yaml", limits).sections(&sections).start().await?;
+        let text = bootstrap(tollgate.decide_addr())?.replace("timeout: 0.1s", "timeout: 20s");
+        let envoy = Envoy::start_text(&binary, &text, &[]).await?;
+        let response = envoy.get("/api", &[("x-user", "alice")]).await?;
+        let limit = response.headers.get("x-ratelimit-limit").context("no header")?;
+        ensure!(limit == expected, "{setting}: {limit:?}");
+    }
+    Ok(())
+}

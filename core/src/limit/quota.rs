@@ -73,7 +73,7 @@ impl Window {
         self.unit
     }
 
-    /// The unit that is exactly this window, if one is: Envoy's protocol has no other windows.
+    /// The unit that is exactly this window, if one is.
     pub fn whole_unit(self) -> Option<Unit> {
         (self == Self::from_unit(self.unit)).then_some(self.unit)
     }
@@ -108,7 +108,11 @@ pub struct Quota {
 impl Quota {
     /// `limit` hits in each `unit`, counted in fixed windows: the protocol's own kind of limit.
     pub fn per_unit(limit: u32, unit: Unit) -> Self {
-        let window = Window::from_unit(unit);
+        Self::per_window(limit, Window::from_unit(unit))
+    }
+
+    /// `limit` hits in each fixed `window`.
+    pub fn per_window(limit: u32, window: Window) -> Self {
         Self {
             limit,
             window,

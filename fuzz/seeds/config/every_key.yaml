@@ -28,6 +28,7 @@ ratelimit:
   response_headers: off
   dynamic_metadata: false
   near_limit_ratio: 0.8
+  unit_multiplier: auto
 limits:
   login:
     by: [client]

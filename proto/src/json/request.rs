@@ -70,6 +70,8 @@ struct Limit {
     #[serde(alias = "requestsPerUnit")]
     requests_per_unit: Option<Unsigned<u32>>,
     unit: Option<UnitNumber>,
+    #[serde(alias = "unitMultiplier")]
+    unit_multiplier: Option<Unsigned<u32>>,
 }
 
 /// A unit by name or by number; any number is kept, to be validated with the rest of the message.
@@ -126,6 +128,7 @@ impl Descriptor {
         let limit = |Object(limit): Object<Limit>| RateLimitOverride {
             requests_per_unit: limit.requests_per_unit.map_or(0, |number| number.0),
             unit: limit.unit.map_or(0, |unit| unit.0),
+            unit_multiplier: limit.unit_multiplier.map(|number| number.0),
         };
         rls::RateLimitDescriptor {
             entries: entries.into_iter().map(entry).collect(),
@@ -147,14 +150,17 @@ mod tests {
     #[test]
     fn all_name_and_number_forms_parse() {
         let camel = r#"{"domain":"d","hitsAddend":"2","descriptors":[{"entries":[{"key":"a","value":"b"}],
-            "limit":{"requestsPerUnit":5.0,"unit":"MINUTE"},"hitsAddend":3,"isNegativeHits":true}]}"#;
+            "limit":{"requestsPerUnit":5.0,"unit":"MINUTE","unitMultiplier":4},
+            "hitsAddend":3,"isNegativeHits":true}]}"#;
         let snake = r#"{"domain":"d","hits_addend":2,"descriptors":[{"entries":[{"key":"a","value":"b"}],
-            "limit":{"requests_per_unit":"5","unit":2},"hits_addend":"3","is_negative_hits":true}]}"#;
+            "limit":{"requests_per_unit":"5","unit":2,"unit_multiplier":"4"},
+            "hits_addend":"3","is_negative_hits":true}]}"#;
         let parsed = parse(camel).unwrap();
         assert_eq!(parsed, parse(snake).unwrap());
         assert_eq!(parsed.hits_addend, 2);
         let descriptor = &parsed.descriptors[0];
-        assert_eq!(descriptor.limit, Some(RateLimitOverride { requests_per_unit: 5, unit: 2 }));
+        let limit = RateLimitOverride { requests_per_unit: 5, unit: 2, unit_multiplier: Some(4) };
+        assert_eq!(descriptor.limit, Some(limit));
         assert_eq!(descriptor.hits_addend, Some(rls::UInt64Value { value: 3 }));
         assert!(descriptor.is_negative_hits);
     }

@@ -51,6 +51,8 @@ struct Limit<'a> {
     unit: &'static str,
     #[serde(skip_serializing_if = "str::is_empty")]
     name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unit_multiplier: Option<u32>,
 }
 
 #[derive(Serialize)]
@@ -80,6 +82,7 @@ impl<'a> Status<'a> {
             requests_per_unit: limit.requests_per_unit,
             unit: limit.unit().as_str_name(),
             name: &limit.name,
+            unit_multiplier: limit.unit_multiplier,
         };
         let seconds = |duration: &rls::Duration| format!("{}s", duration.seconds);
         Self {

@@ -74,12 +74,13 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
         // The override enum has no week, so print its number, as the reference does.
         let unit = RateLimitUnit::try_from(limit.unit)
             .map_or_else(|_| limit.unit.to_string(), |unit| unit.as_str_name().to_owned());
-        let rendered = match (limit.requests_per_unit, limit.unit) {
+        let mut rendered = match (limit.requests_per_unit, limit.unit) {
             (0, 0) => String::new(),
             (0, _) => format!("unit:{unit}"),
             (number, 0) => format!("requests_per_unit:{number}"),
             (number, _) => format!("requests_per_unit:{number} unit:{unit}"),
         };
+        rendered.extend(limit.unit_multiplier.map(|it| format!(" unit_multiplier:{{value:{it}}}")));
         fields.push(("limit".to_owned(), text(&rendered)));
     }
     if let Some(hits) = &descriptor.hits_addend {

@@ -1,7 +1,9 @@
 //! `RateLimitRequest` to the core's borrowed request.
 
+use std::time::Duration;
+
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override};
-use tollgate_core::limit::Unit;
+use tollgate_core::limit::{Unit, Window};
 
 use crate::Bounds;
 use crate::rls::{RateLimitDescriptor, RateLimitRequest};
@@ -34,6 +36,19 @@ pub enum RequestError {
         descriptor: usize,
         /// The number that was sent.
         unit: i32,
+    },
+    /// An override whose window would be empty or longer than a year.
+    #[error(
+        "descriptors[{descriptor}].limit.unit_multiplier: expected 1 to {max} for a window of at \
+         most 365 days, found {found}"
+    )]
+    InvalidMultiplier {
+        /// The descriptor's index.
+        descriptor: usize,
+        /// The multiplier that was sent.
+        found: u32,
+        /// The greatest multiplier for the override's unit.
+        max: u32,
     },
 }
 
@@ -72,7 +87,7 @@ pub fn entries<'a>(
 /// The descriptors of `request`, over the entries that [`entries`] returned for it.
 ///
 /// # Errors
-/// [`RequestError::UnknownUnit`] for an override whose unit is undefined.
+/// [`RequestError`] for an override with an invalid unit or multiplier.
 pub fn descriptors<'a>(
     request: &RateLimitRequest,
     mut entries: &'a [Entry<'a>],
@@ -115,7 +130,25 @@ fn read_override(
     };
     let unit = unit(limit.unit)
         .ok_or(RequestError::UnknownUnit { descriptor: index, unit: limit.unit })?;
-    Ok(Some(Override::PerUnit { requests_per_unit: limit.requests_per_unit, unit }))
+    let found = limit.unit_multiplier.unwrap_or(1);
+    let error =
+        || RequestError::InvalidMultiplier { descriptor: index, found, max: multiplier_max(unit) };
+    let window = window(unit, found).ok_or_else(error)?;
+    Ok(Some(Override::PerUnit { requests_per_unit: limit.requests_per_unit, window }))
+}
+
+/// The window of `multiplier` units, if it is valid.
+pub(super) fn window(unit: Unit, multiplier: u32) -> Option<Window> {
+    match multiplier {
+        1 => Some(Window::from_unit(unit)),
+        _ if multiplier > multiplier_max(unit) => None,
+        _ => Window::from_duration(Duration::from_secs((unit.seconds() * multiplier).into())),
+    }
+}
+
+/// A window is at most a year long, as in rate-limit files.
+const fn multiplier_max(unit: Unit) -> u32 {
+    Unit::Year.seconds() / unit.seconds()
 }
 
 /// The unit of this number. An override's own enum has no week, but week's number is taken: it is

@@ -1,6 +1,9 @@
 //! Reading requests: bounds, order of refusals, charges, overrides.
 
+use prost::Message as _;
+
 use super::*;
+use crate::ratelimit::RequestView;
 use crate::rls::UInt64Value;
 use crate::rls::rate_limit_descriptor::{Entry as WireEntry, RateLimitOverride};
 
@@ -62,7 +65,8 @@ fn bound_errors_name_the_field() {
 #[test]
 fn undefined_override_unit_is_refused() {
     for number in [0, 8, 99, -1, i32::MIN] {
-        let limit = Some(RateLimitOverride { requests_per_unit: 1, unit: number });
+        let limit =
+            Some(RateLimitOverride { requests_per_unit: 1, unit: number, unit_multiplier: None });
         let wire = RateLimitDescriptor { limit, ..descriptor(&[("a", "b")]) };
         let text = format!("descriptors[0].limit.unit: {number} is not a unit");
         assert_eq!(refusal(&request(vec![wire])), text);
@@ -96,4 +100,33 @@ fn hits_peeks_and_refunds_are_decoded() {
     assert_eq!(with(Some(5), false), Some(Charge::Hits(5)));
     assert_eq!(with(Some(5), true), Some(Charge::Refund(5)));
     assert_eq!(with(None, true), Some(Charge::Refund(7)));
+}
+
+#[test]
+fn override_window_is_unit_times_multiplier() {
+    for (unit, unit_multiplier, expected) in [
+        (2, None, Ok(60)),
+        (2, Some(1), Ok(60)),
+        (2, Some(5), Ok(300)),
+        (1, Some(3_600), Ok(3_600)),
+        (4, Some(365), Ok(31_536_000)),
+        (4, Some(366), Err("1 to 365 for a window of at most 365 days, found 366")),
+        (1, Some(0), Err("1 to 31536000 for a window of at most 365 days, found 0")),
+        (6, Some(u32::MAX), Err("1 to 1 for a window of at most 365 days, found 4294967295")),
+    ] {
+        let limit = Some(RateLimitOverride { requests_per_unit: 2, unit, unit_multiplier });
+        let wire = request(vec![RateLimitDescriptor { limit, ..descriptor(&[]) }]);
+        let expected = expected.map(|seconds| {
+            let window = Window::from_duration(Duration::from_secs(seconds)).unwrap();
+            Some(Override::PerUnit { requests_per_unit: 2, window })
+        });
+        let prefix = "descriptors[0].limit.unit_multiplier: expected";
+        assert_eq!(
+            descriptors(&wire, &[]).map(|all| all[0].limit_override).map_err(|it| it.to_string()),
+            expected.map_err(|text| format!("{prefix} {text}"))
+        );
+        let encoded = wire.encode_to_vec();
+        let view = RequestView::decode(&encoded, &BOUNDS);
+        assert_eq!(view.map(|view| view.descriptors()[0].limit_override), expected.ok());
+    }
 }

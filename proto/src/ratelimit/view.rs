@@ -2,7 +2,7 @@
 
 use tollgate_core::descriptor::{Descriptor, Entry, Override, Request};
 
-use super::read::{charge, unit};
+use super::read::{charge, unit, window};
 use crate::Bounds;
 use crate::protobuf::{for_each_field, set_once, string_pair};
 
@@ -79,7 +79,7 @@ impl<'a> RequestView<'a> {
                     self.entries.push(Entry { key, value });
                 }
                 2 => set_once(&mut fields.limit_override, limit_override(field.bytes()?)?)?,
-                3 => set_once(&mut fields.hits, uint64_value(field.bytes()?)?)?,
+                3 => set_once(&mut fields.hits, wrapped_number(field.bytes()?)?)?,
                 4 => fields.is_negative_hits = field.varint()? != 0,
                 _ => {}
             }
@@ -91,19 +91,22 @@ impl<'a> RequestView<'a> {
 }
 
 fn limit_override(message: &[u8]) -> Option<Override> {
-    let (mut requests_per_unit, mut unit_number) = (0, 0);
+    let (mut requests_per_unit, mut unit_number, mut multiplier) = (0, 0, None);
     for_each_field(message, |number, field| {
         match number {
             1 => requests_per_unit = field.varint()? as u32,
             2 => unit_number = field.varint()? as i32,
+            3 => set_once(&mut multiplier, wrapped_number(field.bytes()?)? as u32)?,
             _ => {}
         }
         Some(())
     })?;
-    Some(Override::PerUnit { requests_per_unit, unit: unit(unit_number)? })
+    let window = window(unit(unit_number)?, multiplier.unwrap_or(1))?;
+    Some(Override::PerUnit { requests_per_unit, window })
 }
 
-fn uint64_value(message: &[u8]) -> Option<u64> {
+/// The value of a `UInt32Value` or `UInt64Value`.
+fn wrapped_number(message: &[u8]) -> Option<u64> {
     let mut value = 0;
     for_each_field(message, |number, field| {
         if number == 1 {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use tollgate_core::decision::{Code, CurrentLimit, Decision, Status};
-use tollgate_core::limit::Unit;
+use tollgate_core::limit::{Unit, Window};
+use tollgate_core::time::NANOS_PER_SECOND;
 
 use crate::limit_headers::ceil_seconds;
 use crate::protobuf::Encoder;
@@ -12,25 +13,36 @@ use crate::rls::rate_limit_response::rate_limit::Unit as WireUnit;
 use crate::rls::rate_limit_response::{Code as WireCode, DescriptorStatus, RateLimit};
 
 /// Builds the response: one status per descriptor, in request order.
-pub fn response(decision: &Decision<'_>) -> RateLimitResponse {
+///
+/// `reads_multiplier` says whether the caller knows `unit_multiplier`. It is called only for a
+/// window that needs one.
+pub fn response(decision: &Decision<'_>, reads_multiplier: &dyn Fn() -> bool) -> RateLimitResponse {
     RateLimitResponse {
         overall_code: code(decision.overall).into(),
-        statuses: decision.statuses.iter().map(status).collect(),
+        statuses: decision.statuses.iter().map(|one| status(one, reads_multiplier)).collect(),
         ..RateLimitResponse::default()
     }
 }
 
 /// Encodes the same response.
-pub fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
+pub fn encode_response(
+    decision: &Decision<'_>,
+    reads_multiplier: &dyn Fn() -> bool,
+    response: &mut Encoder<'_>,
+) {
     response.varint(1, code(decision.overall) as u32);
     for status in &decision.statuses {
         response.message(2, |wire| {
             wire.varint(1, code(status.code) as u32);
             if let Some(current) = &status.current {
                 wire.message(2, |limit| {
+                    let (unit, multiplier) = wire_window(current.quota.window, reads_multiplier);
                     limit.varint(1, current.quota.limit);
-                    limit.varint(2, window_unit(current) as u32);
+                    limit.varint(2, unit as u32);
                     limit.string(3, current.name.map_or("", |name| name));
+                    if let Some(multiplier) = multiplier {
+                        limit.message(4, |wrapper| wrapper.varint(1, multiplier));
+                    }
                 });
             }
             wire.varint(3, status.remaining);
@@ -41,28 +53,44 @@ pub fn encode_response(decision: &Decision<'_>, response: &mut Encoder<'_>) {
     }
 }
 
-fn status(status: &Status<'_>) -> DescriptorStatus {
+fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> DescriptorStatus {
     DescriptorStatus {
         code: code(status.code).into(),
-        current_limit: status.current.as_ref().map(limit),
+        current_limit: status.current.as_ref().map(|current| limit(current, reads_multiplier)),
         limit_remaining: status.remaining,
         duration_until_reset: status.current.as_ref().map(|at| whole_seconds(at.reset_after)),
-        ..DescriptorStatus::default()
     }
 }
 
-fn limit(current: &CurrentLimit<'_>) -> RateLimit {
+fn limit(current: &CurrentLimit<'_>, reads_multiplier: &dyn Fn() -> bool) -> RateLimit {
+    let (unit, unit_multiplier) = wire_window(current.quota.window, reads_multiplier);
     RateLimit {
         name: current.name.map(|name| name.to_string()).unwrap_or_default(),
         requests_per_unit: current.quota.limit,
-        unit: window_unit(current).into(),
+        unit: unit.into(),
+        unit_multiplier,
     }
 }
 
-/// Envoy tells clients the unit's length as the window, and none where the unit is not known
-/// (source/extensions/filters/http/ratelimit/ratelimit_headers.cc).
-fn window_unit(current: &CurrentLimit<'_>) -> WireUnit {
-    current.quota.window.whole_unit().map_or(WireUnit::Unknown, unit)
+/// A window's unit and multiplier. Envoy reports their product to clients, and no window if the
+/// unit is unknown (source/extensions/filters/http/ratelimit/ratelimit_headers.cc). A caller that
+/// skips the multiplier would report the bare unit, so it gets no unit either.
+#[inline]
+fn wire_window(window: Window, reads_multiplier: &dyn Fn() -> bool) -> (WireUnit, Option<u32>) {
+    match window.whole_unit() {
+        Some(whole) => (unit(whole), None),
+        None => factor(window).filter(|_| reads_multiplier()).unwrap_or((WireUnit::Unknown, None)),
+    }
+}
+
+/// Divides a window by the longest unit that leaves no remainder. Units above a day are not used,
+/// because a reader may take them for calendar periods.
+fn factor(window: Window) -> Option<(WireUnit, Option<u32>)> {
+    [Unit::Day, Unit::Hour, Unit::Minute, Unit::Second].into_iter().find_map(|base| {
+        let length = u64::from(base.seconds()) * NANOS_PER_SECOND;
+        let multiplier = u32::try_from(window.nanos() / length).ok()?;
+        window.nanos().is_multiple_of(length).then_some((unit(base), Some(multiplier)))
+    })
 }
 
 fn whole_seconds(duration: Duration) -> crate::rls::Duration {
@@ -93,7 +121,7 @@ fn unit(unit: Unit) -> WireUnit {
 mod tests {
     use std::sync::Arc;
 
-    use tollgate_core::limit::{Quota, Window};
+    use tollgate_core::limit::Quota;
 
     use super::*;
 
@@ -128,7 +156,7 @@ mod tests {
             retry_after: None,
             exceeds_limit: false,
         };
-        let wire = response(&decision);
+        let wire = response(&decision, &|| true);
         assert_eq!(wire.overall_code(), WireCode::OverLimit);
         let [first, second] = &wire.statuses[..] else { panic!("two statuses") };
         let limit = first.current_limit.as_ref().unwrap();
@@ -140,23 +168,26 @@ mod tests {
     }
 
     #[test]
-    fn irregular_window_reports_unknown_unit() {
-        let wire_unit = |window| {
-            let quota = Quota { window, ..Quota::per_unit(20, Unit::Second) };
-            limit(&CurrentLimit { quota, name: None, reset_after: Duration::ZERO }).unit()
+    fn multiplier_goes_only_to_its_readers() {
+        let wire = |millis, reads_multiplier: bool| {
+            let window = Window::from_duration(Duration::from_millis(millis)).unwrap();
+            wire_window(window, &|| reads_multiplier)
         };
         for base in Unit::ALL {
-            let length = Duration::from_secs(base.seconds().into());
-            assert_eq!(wire_unit(Window::from_duration(length).unwrap()), unit(base));
-            for other in [length * 5, length * 2, length * 3 / 2, length + Duration::from_millis(1)]
-            {
-                let actual = wire_unit(Window::from_duration(other).unwrap());
-                assert_eq!(actual, WireUnit::Unknown, "{other:?}");
-            }
+            let millis = u64::from(base.seconds()) * 1_000;
+            assert_eq!([wire(millis, true), wire(millis, false)], [(unit(base), None); 2]);
         }
-        assert_eq!(
-            wire_unit(Window::from_duration(Duration::from_millis(100)).unwrap()),
-            WireUnit::Unknown
-        );
+        for (millis, expected) in [
+            (15_000, (WireUnit::Second, Some(15))),
+            (90_000, (WireUnit::Second, Some(90))),
+            (300_000, (WireUnit::Minute, Some(5))),
+            (36 * 3_600_000, (WireUnit::Hour, Some(36))),
+            (60 * 86_400_000, (WireUnit::Day, Some(60))),
+            (100, (WireUnit::Unknown, None)),
+            (60_001, (WireUnit::Unknown, None)),
+        ] {
+            assert_eq!(wire(millis, true), expected);
+            assert_eq!(wire(millis, false), (WireUnit::Unknown, None));
+        }
     }
 }

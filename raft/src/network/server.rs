@@ -3,18 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::TryFutureExt as _;
+use futures_util::future::{self, BoxFuture, Either};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use openraft::alias::SnapshotOf;
 use openraft::vote::RaftLeaderId as _;
 use tokio_util::sync::CancellationToken;
+use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_proto::peer as message;
 use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::peer_server::{self, PeerServer};
 use tollgate_proto::peer::snapshot_request::Part;
+use tonic::body::Body;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
+use tower::Service as _;
 
 use super::convert;
 use super::forward_server;
@@ -66,7 +70,14 @@ pub(crate) fn serve(
         PeerServer::new(PeerService { handler, refusals, executor, shutdown: shutdown.clone() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let service = tonic::service::interceptor::InterceptedService::new(service, auth);
+    let mut service = tonic::service::interceptor::InterceptedService::new(service, auth);
+    let service = tower::service_fn(move |request: http::Request<Body>| {
+        match reject_non_grpc(request.method(), request.headers()) {
+            Some(response) => Either::Left(future::ok(response)),
+            // The generated server is always ready.
+            None => Either::Right(service.call(request).map_ok(|response| response.map(Body::new))),
+        }
+    });
     let served = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))

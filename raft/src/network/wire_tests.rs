@@ -267,3 +267,12 @@ fn one_way_partition_report_is_delayed() {
     assert!(!peers.note_one_way("a", false));
     assert!(!peers.note_one_way("a", true), "from then on anew");
 }
+
+#[tokio::test]
+async fn plain_http2_gets_415() {
+    let (address, _, _shutdown) = start_server().await;
+    let uri = format!("http://{address}/healthz");
+    let request = http::Request::get(&uri).body(tonic::body::Body::empty()).unwrap();
+    let channel = tonic::transport::Endpoint::from_shared(uri).unwrap().connect().await.unwrap();
+    assert_eq!(tower::ServiceExt::oneshot(channel, request).await.unwrap().status(), 415);
+}

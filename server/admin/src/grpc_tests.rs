@@ -82,6 +82,21 @@ pub(super) async fn call<R: Message + Default>(
     }
 }
 
+#[test]
+fn plain_http2_gets_415_or_405() {
+    run(async {
+        let fixture = Fixture::new();
+        for (method, kind, status) in
+            [("POST", "text/plain", 415), ("GET", "application/grpc", 405)]
+        {
+            let (peer, token) = fixture.credentials(OPERATOR);
+            let mut call = request(method, "http://node/tollgate.v1.Admin/ListCounters", "", token);
+            call.headers_mut().insert(CONTENT_TYPE, kind.parse().unwrap());
+            assert_eq!(fixture.send(peer, call, true).await.head.status, status);
+        }
+    });
+}
+
 /// Calls a method with a valid message about an existing counter.
 async fn call_valid(fixture: &Fixture, column: usize, method: &str) -> Result<(), Status> {
     let key = fixture.hit();

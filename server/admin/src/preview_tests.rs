@@ -171,7 +171,8 @@ impl OwnedRequest {
             let pair = |rng: &mut Rng| (rng.pick(KEYS), rng.pick(VALUES));
             let length = 1 + rng.below(3).min(rng.below(3));
             let entries = (0..length).map(|_| pair(rng)).collect();
-            let inline = Override::PerUnit { requests_per_unit: 2, unit: Unit::Minute };
+            let inline =
+                Override::PerUnit { requests_per_unit: 2, window: Window::from_unit(Unit::Minute) };
             let charge = match rng.below(8) {
                 0 => Some(Charge::Hits(0)),
                 1 => Some(Charge::Refund(1)),

@@ -96,7 +96,7 @@ bounds: {descriptors_max: 7, entries_max: 5, key_bytes_max: 10, value_bytes_max:
   domain_bytes_max: 20B, message_bytes_max: 2MiB, in_flight_bytes_max: 3MiB}
 ledger: {keys_max: 5000, bytes_max: 4194304, reservations_max: 0}
 telemetry: {log_format: json, log_level: warn}
-ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true,
+ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true, unit_multiplier: never,
   response_headers: draft-11, header_names: {limit: X-Most}, dynamic_metadata: true, near_limit_ratio: 1}
 ",
     );
@@ -127,6 +127,7 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true,
         header_names: HeaderNames { limit: "X-Most".into(), ..HeaderNames::default() },
         dynamic_metadata: true,
         near_limit_ratio: 1.0,
+        unit_multiplier: crate::UnitMultiplier::Never,
     };
     assert_eq!((config.responses, config.merge_domains), (expected, true));
 }

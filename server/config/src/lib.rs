@@ -57,7 +57,7 @@ pub use self::report::{ISSUES_MAX, Issue, Issues, Report, excerpt, truncate};
 pub use self::rollout::Rollout;
 pub use self::schema::SCHEMA;
 pub use self::service::{
-    CertificateRole, HealthPolicy, IssueSettings, OriginBounds, ResponseOptions,
+    CertificateRole, HealthPolicy, IssueSettings, OriginBounds, ResponseOptions, UnitMultiplier,
 };
 pub use self::suggest::did_you_mean;
 pub use self::telemetry::{LogFormat, LogLevel, RatelimitPrometheus, Statsd, Telemetry};

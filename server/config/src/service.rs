@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tollgate_api::role::Role;
 use tollgate_auth::Peppers;
 use tollgate_core::decision::Modes;
@@ -26,6 +27,22 @@ pub struct ResponseOptions {
     pub dynamic_metadata: bool,
     /// The part of a limit from which hits count as near it.
     pub near_limit_ratio: f32,
+    /// The callers that get `unit_multiplier`.
+    pub unit_multiplier: UnitMultiplier,
+}
+
+/// Callers whose responses have `unit_multiplier`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(rename_all = "lowercase")]
+pub enum UnitMultiplier {
+    /// Every caller except Envoy, whose calls do not show its version, unless the call itself has a
+    /// multiplier.
+    Auto,
+    /// Every caller. Use this if every Envoy is version 1.40 or newer.
+    Always,
+    /// No caller.
+    Never,
 }
 
 impl Default for ResponseOptions {
@@ -36,6 +53,7 @@ impl Default for ResponseOptions {
             header_names: HeaderNames::default(),
             dynamic_metadata: false,
             near_limit_ratio: NEAR_LIMIT_RATIO,
+            unit_multiplier: UnitMultiplier::Auto,
         }
     }
 }

@@ -12,6 +12,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_api::openapi;
 use tollgate_listen::budget::{MemoryBudget, MeteredBody};
 use tollgate_listen::call_peer;
+use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_registry::access::{AccessControl, Actor, Caller, SESSION_HEADER};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_service::http::connection::{Body, BodyError, Http1Bounds};
@@ -77,6 +78,9 @@ impl Admin {
         limits: &BodyLimits,
     ) -> AdminResponse {
         if is_grpc(&request) {
+            if let Some(response) = reject_non_grpc(request.method(), request.headers()) {
+                return response;
+            }
             let request = request.map(|body| MeteredBody::grpc(body, limits.budget));
             let caller = match auth.caller(request.headers()) {
                 Ok(caller) => caller,
@@ -292,9 +296,10 @@ impl Admin {
 /// [`tonic::Code::PermissionDenied`] on the wire.
 const PERMISSION_DENIED: &[u8] = b"7";
 
-/// Whether a call is of gRPC, which is HTTP/2 only.
+/// Whether a request is meant for gRPC, by its content type or its path. gRPC is HTTP/2 only.
 fn is_grpc<B>(request: &Request<B>) -> bool {
     let kind = request.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     request.version() == Version::HTTP_2
-        && kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
+        && (kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
+            || request.uri().path().starts_with("/tollgate.v1.Admin/"))
 }

@@ -16,6 +16,8 @@ pub(super) fn request() -> Value {
         ("requests_per_unit", number(u64::from(u32::MAX))),
         ("requestsPerUnit", number(u64::from(u32::MAX))),
         ("unit", unit),
+        ("unit_multiplier", number(u64::from(u32::MAX))),
+        ("unitMultiplier", number(u64::from(u32::MAX))),
     ]);
     let negative = || json!({ "type": ["boolean", "null"] });
     let descriptor = object([

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use tollgate_core::limit::HeaderStyle;
 use tollgate_proto::ratelimit::HeaderNames;
 
+use crate::service::UnitMultiplier;
+
 /// Behaviour of the rate-limit service.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
@@ -29,6 +31,12 @@ pub(crate) struct RawRatelimit {
     /// Range: above 0, up to 1.
     #[cfg_attr(test, schemars(extend("exclusiveMinimum" = 0, "maximum" = 1)))]
     pub(crate) near_limit_ratio: f64,
+    /// Callers that get a window such as `5m` as a unit and a `unit_multiplier`. Others get the
+    /// unit `UNKNOWN`. Default: `auto`.
+    ///
+    /// Envoy before 1.40 ignores the multiplier, and would report `5m` to clients as one minute.
+    /// `auto` recognizes Envoy by an `x-envoy-` header or by the user agent `grpc-c++`.
+    pub(crate) unit_multiplier: UnitMultiplier,
 }
 
 impl Default for RawRatelimit {
@@ -41,6 +49,7 @@ impl Default for RawRatelimit {
             header_names: RawHeaderNames::default(),
             dynamic_metadata: false,
             near_limit_ratio: 0.8,
+            unit_multiplier: UnitMultiplier::Auto,
         }
     }
 }

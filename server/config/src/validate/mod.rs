@@ -253,6 +253,7 @@ impl Validator<'_> {
             header_names: self.header_names(&section.key("header_names"), &raw.header_names),
             dynamic_metadata: raw.dynamic_metadata,
             near_limit_ratio: ratio,
+            unit_multiplier: raw.unit_multiplier,
         }
     }
 

@@ -7,7 +7,7 @@ use tollgate_config::ResponseOptions;
 use tollgate_core::command::CommandError;
 use tollgate_core::descriptor::{Descriptor, Entry, Override, Request};
 use tollgate_core::key::KeySecret;
-use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit};
+use tollgate_core::limit::{Bound, Limit, Node, Options, Quota, Rules, Unit, Window};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -90,8 +90,10 @@ fn with_request<R>(
     let descriptors: Vec<_> = std::iter::zip(keys, &entries)
         .map(|(&key, entries)| Descriptor {
             entries,
-            limit_override: (key == "brought")
-                .then_some(Override::PerUnit { requests_per_unit: 9, unit: Unit::Hour }),
+            limit_override: (key == "brought").then_some(Override::PerUnit {
+                requests_per_unit: 9,
+                window: Window::from_unit(Unit::Hour),
+            }),
             charge,
         })
         .collect();

@@ -14,11 +14,13 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use h2::RecvStream;
 use h2::server::SendResponse;
-use http::Request;
 use http::request::Parts;
+use http::{Request, Response};
 use tollgate_listen::budget::MeteredBody;
+use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_runtime::boxed::pin_in_place;
 use tonic::Status;
+use tonic::body::Body;
 use tower::Service as _;
 
 use super::Router;
@@ -130,6 +132,9 @@ impl Handlers {
     /// Has `tonic` answer a call, in a task.
     fn route(self: Rc<Self>, call: Call) {
         let Call { mut head, body, mut responder } = call;
+        if let Some(response) = reject_non_grpc(&head.method, &head.headers) {
+            return self.send(responder, response);
+        }
         let path = head.uri.path();
         let (refuse, timeout) = (refuser_for(path), CallTimeout::for_path(path));
         if let Some(origin) = self.origin.filter(|_| path == RESERVE) {
@@ -158,8 +163,12 @@ impl Handlers {
 
     /// Fails a call with a status; one of ext_authz gets a denial.
     fn refuse(&self, call: Call, status: Status) {
-        let Call { head, mut responder, .. } = call;
-        let response = refuser_for(head.uri.path())(status);
+        let Call { head, responder, .. } = call;
+        let rejection = reject_non_grpc(&head.method, &head.headers);
+        self.send(responder, rejection.unwrap_or_else(|| refuser_for(head.uri.path())(status)));
+    }
+
+    fn send(&self, mut responder: Responder, response: Response<Body>) {
         // The caller may be gone.
         self.executor
             .spawn(async move { drop(responder.send(response).await) }, CallTimeout::Fixed);

@@ -135,3 +135,31 @@ fn too_many_fields_are_refused() {
         assert_eq!(client.call(head, &request()).await.code(), Code::ResourceExhausted);
     });
 }
+
+#[test]
+fn plain_http2_gets_415_or_405() {
+    run(async {
+        let budget = MemoryBudget::new(1 << 20);
+        let client = client(Duration::ZERO, Http2Bounds::default(), budget, 1_000).await;
+        for path in [SHOULD_RATE_LIMIT, CHECK, "/grpc.health.v1.Health/Check", "/healthz"] {
+            for (method, content_type, expected) in [
+                ("GET", None, 415),
+                ("POST", None, 415),
+                ("POST", Some("text/plain"), 415),
+                ("POST", Some("application/grpc-web"), 415),
+                ("GET", Some("application/grpc"), 405),
+                ("POST", Some("application/grpc+proto"), 200),
+            ] {
+                let mut head =
+                    http::Request::builder().method(method).uri(format!("http://a{path}"));
+                if let Some(content_type) = content_type {
+                    head = head.header("content-type", content_type);
+                }
+                let (response, _) = client.start(head.body(()).unwrap(), &request(), true).await;
+                let response = response.await.unwrap();
+                assert_eq!(response.status(), expected, "{method} {path} {content_type:?}");
+                assert_eq!(response.headers().contains_key("allow"), expected == 405);
+            }
+        }
+    });
+}

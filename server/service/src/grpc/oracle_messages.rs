@@ -56,8 +56,12 @@ fn count() -> impl Strategy<Value = usize> {
 }
 
 pub(super) fn rate_limit() -> impl Strategy<Value = Vec<u8>> {
-    let limit = (0..5_u32, 0..9)
-        .prop_map(|(requests_per_unit, unit)| RateLimitOverride { requests_per_unit, unit });
+    let limit = (0..5_u32, 0..9, weighted(0.3, select(&[0, 1, 5, 60, 400, u32::MAX][..])));
+    let limit = limit.prop_map(|(requests_per_unit, unit, unit_multiplier)| RateLimitOverride {
+        requests_per_unit,
+        unit,
+        unit_multiplier,
+    });
     let descriptor =
         (entries(), weighted(0.2, limit), weighted(0.2, hits()), prop::bool::weighted(0.1));
     let descriptor =

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, USER_AGENT};
+use tollgate_config::UnitMultiplier;
 use tollgate_core::decision::Code;
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{Descriptor, Override, Request};
 use tollgate_proto::Encoder;
 use tollgate_proto::ratelimit::{self, Bounds, RequestView};
-use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
@@ -86,6 +86,7 @@ impl RateLimit {
         &self,
         message: &[u8],
         call: CallInfo,
+        headers: &HeaderMap,
         buffer: &mut Vec<u8>,
     ) -> Option<Result<(), CallError>> {
         let active = self.decider.active();
@@ -111,7 +112,8 @@ impl RateLimit {
             }
         };
         let (response, decision) = (&mut Encoder::new(buffer), &checked.decision);
-        ratelimit::encode_response(decision, response);
+        let reads = || reads_multiplier(active.responses.unit_multiplier, headers, &descriptors);
+        ratelimit::encode_response(decision, &reads, response);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);
             ratelimit::encode_headers(response, decision, style, names, checked.now);
@@ -157,7 +159,8 @@ impl RateLimit {
         });
         let options = CallOptions { credential, ..self.options(call) };
         let checked = self.decider.check(&active, &request, options).await?;
-        let mut response = ratelimit::response(&checked.decision);
+        let reads = || reads_multiplier(active.responses.unit_multiplier, headers, &descriptors);
+        let mut response = ratelimit::response(&checked.decision, &reads);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);
             ratelimit::add_headers(&mut response, &checked.decision, style, names, checked.now);
@@ -168,12 +171,10 @@ impl RateLimit {
         }
         Ok(response)
     }
-}
 
-#[tonic::async_trait]
-impl RateLimitService for RateLimit {
-    async fn should_rate_limit(
-        &self,
+    /// Answers a call that `tonic` has decoded.
+    pub(super) async fn should_rate_limit(
+        self: Arc<Self>,
         request: tonic::Request<RateLimitRequest>,
     ) -> Result<tonic::Response<RateLimitResponse>, Status> {
         time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
@@ -184,6 +185,32 @@ impl RateLimitService for RateLimit {
     }
 }
 
+/// Whether a caller may be sent `unit_multiplier`. Envoy 1.40 sends the same calls as older
+/// versions, which would report a wrong window to clients.
+fn reads_multiplier(
+    setting: UnitMultiplier,
+    headers: &HeaderMap,
+    descriptors: &[Descriptor<'_>],
+) -> bool {
+    let has_multiplier = |descriptor: &Descriptor<'_>| match descriptor.limit_override {
+        Some(Override::PerUnit { window, .. }) => window.whole_unit().is_none(),
+        _ => false,
+    };
+    // The headers are those of its `envoy_grpc` client, and the agent that of `google_grpc`.
+    let may_be_envoy = || {
+        headers.keys().any(|name| name.as_str().starts_with("x-envoy-"))
+            || headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"grpc-c++"))
+    };
+    match setting {
+        UnitMultiplier::Auto => !may_be_envoy() || descriptors.iter().any(has_multiplier),
+        UnitMultiplier::Always => true,
+        UnitMultiplier::Never => false,
+    }
+}
+
+#[cfg(test)]
+#[path = "multiplier_tests.rs"]
+mod multiplier_tests;
 #[cfg(test)]
 #[path = "recorded_tests.rs"]
 mod recorded_tests;

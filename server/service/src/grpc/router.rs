@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_util::FutureExt as _;
@@ -11,15 +12,17 @@ use http_body::Body as HttpBody;
 use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
-use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::StdError;
+use tonic::server::Grpc;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::HealthService;
+use tonic_prost::ProstCodec;
 use tower::Service;
 
 use super::drain_body::DrainBody;
@@ -52,7 +55,7 @@ const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";
 /// The services of the decide listener.
 #[derive(Clone)]
 pub struct Router {
-    rate_limit: RateLimitServiceServer<RateLimit>,
+    rate_limit: Arc<RateLimit>,
     authorization: AuthorizationServer<ExtAuthz>,
     unary: UnaryServices,
     native: DecisionsServer<native::Service>,
@@ -121,8 +124,7 @@ impl Router {
         let check_stream = native::EncodedCheckStream::new(&native, message_bytes_max);
         let authorization =
             AuthorizationServer::new(authorization).max_decoding_message_size(message_bytes_max);
-        let rate_limit =
-            RateLimitServiceServer::new(rate_limit).max_decoding_message_size(message_bytes_max);
+        let rate_limit = Arc::new(rate_limit);
         let native = DecisionsServer::new(native).max_decoding_message_size(message_bytes_max);
         let leases = LeasesServer::new(leases).max_decoding_message_size(message_bytes_max);
         let agents = AgentsServer::new(agents).max_decoding_message_size(message_bytes_max);
@@ -153,6 +155,24 @@ impl Router {
     #[cfg(test)]
     pub(super) fn without_encoded_stream(self) -> Self {
         Self { check_stream: None, ..self }
+    }
+
+    /// The generated server cannot serve this call, because its messages lack `unit_multiplier`.
+    fn call_rate_limit<B>(&self, mut request: Request<B>) -> RouterFuture
+    where
+        B: HttpBody + Send + Unpin + 'static,
+        B::Error: Into<StdError> + Send,
+    {
+        let timer = self.stopwatches.rls.start(deadline::from_headers(request.headers()));
+        if let Some(expires_at) = timer.deadline().filter(|_| self.is_replicated) {
+            request.extensions_mut().insert(Deadline(expires_at));
+        }
+        let service = Arc::clone(&self.rate_limit);
+        let method = tower::service_fn(move |call| Arc::clone(&service).should_rate_limit(call));
+        let mut grpc = Grpc::new(ProstCodec::default())
+            .max_decoding_message_size(self.unary.message_bytes_max);
+        let call = async move { Ok(grpc.unary(method, request.map(TimeoutBody::new)).await) };
+        RouterFuture { call: Box::pin(call), timer: Some(timer) }
     }
 
     fn call_own<B>(&mut self, request: Request<B>) -> RouterFuture
@@ -229,17 +249,11 @@ where
             let call = async move { Ok(deny_on_error(call.await?)) };
             return RouterFuture { call: Box::pin(call), timer: Some(timer) };
         }
-        let is_measured = request.uri().path() == SHOULD_RATE_LIMIT;
-        let timer = is_measured
-            .then(|| self.stopwatches.rls.start(deadline::from_headers(request.headers())));
-        if let Some(expires_at) =
-            timer.as_ref().and_then(CallTimer::deadline).filter(|_| self.is_replicated)
-        {
-            request.extensions_mut().insert(Deadline(expires_at));
+        if request.uri().path() == SHOULD_RATE_LIMIT {
+            return self.call_rate_limit(request);
         }
-        // A path of no service is answered UNIMPLEMENTED by the generated code.
-        let call = self.rate_limit.call(request.map(TimeoutBody::new));
-        RouterFuture { call, timer }
+        let response = Status::unimplemented("").into_http();
+        RouterFuture { call: Box::pin(std::future::ready(Ok(response))), timer: None }
     }
 }
 

@@ -5,8 +5,10 @@
 //! protocol error has one source.
 
 use bytes::Bytes;
-use http::HeaderMap;
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
+use http::{HeaderMap, Method};
+use tollgate_proto::grpc;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
@@ -15,7 +17,7 @@ use tonic::Status;
 
 use super::authorization::PANIC_DENIAL;
 use super::fail_closed::denial_frame;
-use super::frame::{self, FrameBuffer, find_header};
+use super::frame::{self, FrameBuffer};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::call_info::CallInfo;
 
@@ -45,9 +47,16 @@ impl UnaryMethod {
             CHECK => Self::Check,
             _ => return None,
         };
-        find_header(&head.headers, "grpc-encoding")
-            .is_none_or(|name| name == "identity")
-            .then_some(method)
+        let mut is_grpc = false;
+        // A call has few headers, so one scan costs less than hashing two names.
+        for (name, value) in &head.headers {
+            if name == CONTENT_TYPE {
+                is_grpc = grpc::is_content_type(value);
+            } else if name.as_str() == "grpc-encoding" && value != "identity" {
+                return None;
+            }
+        }
+        (is_grpc && head.method == Method::POST).then_some(method)
     }
 }
 
@@ -72,7 +81,8 @@ impl UnaryServices {
         let (timer, call) = start(&self.rate_limit_stopwatch, self.rate_limit.tracer(), headers);
         let answer = async {
             let mut frame = FrameBuffer::with_capacity(RATE_LIMIT_BYTES);
-            let result = self.rate_limit.answer_encoded(message, call, frame.buffer()).await?;
+            let result =
+                self.rate_limit.answer_encoded(message, call, headers, frame.buffer()).await?;
             Some(result.map(|()| frame.finish()).map_err(Status::from))
         };
         let panicked = || Some(Err(Status::internal("internal error")));
