@@ -186,6 +186,12 @@ impl From<UpstreamError> for EdgeError {
                     ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "overflow", message)
                 };
             }
+            UpstreamError::NoAddress => {
+                let message = "DNS has no address for the service";
+                // Error: None of the upstream's names exists in DNS. See the event
+                // `upstream_unknown`.
+                (StatusCode::SERVICE_UNAVAILABLE, "upstream_unknown", message)
+            }
             // Error: No endpoint accepted a connection. See the event `upstream_failed`.
             UpstreamError::Unreachable => (
                 StatusCode::BAD_GATEWAY,

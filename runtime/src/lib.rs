@@ -1,11 +1,12 @@
-//! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, the
-//! open-file limit, one current-thread runtime per core, cross-core wake-ups, time slicing, and
-//! drain.
+//! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, name
+//! resolution, the open-file limit, one current-thread runtime per core, cross-core wake-ups, time
+//! slicing, and drain.
 
 pub mod boxed;
 pub mod clock;
 pub mod connections;
 pub mod cores;
+pub mod dns;
 pub mod drain;
 pub mod fair_queue;
 pub mod files;

@@ -34,9 +34,9 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("edge", Only(&["core", "json", "runtime"])),
     ("testing", Only(&[])),
     ("api", Only(&["auth", "core", "runtime"])),
-    ("telemetry", Only(&["auth", "core", "edge", "proto"])),
+    ("telemetry", Only(&["auth", "core", "edge", "proto", "runtime"])),
     ("listen", Only(&["auth", "core", "runtime", "telemetry", "testing"])),
-    ("otlp", Only(&["core", "listen", "telemetry"])),
+    ("otlp", Only(&["core", "listen", "runtime", "telemetry"])),
     ("config", Only(&[
         "api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",

@@ -67,7 +67,7 @@ impl AttemptLog {
 /// The value of a span's `error.type`.
 const fn error_type(error: UpstreamError) -> &'static str {
     match error {
-        UpstreamError::Unreachable => "connect_failure",
+        UpstreamError::NoAddress | UpstreamError::Unreachable => "connect_failure",
         UpstreamError::Late | UpstreamError::Deadline => "timeout",
         UpstreamError::BodyTimeout | UpstreamError::BodyTooLong | UpstreamError::BodyAborted => {
             "request_body"

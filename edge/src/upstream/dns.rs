@@ -1,62 +1,138 @@
 //! DNS discovery: every address of a name is an endpoint.
+//!
+//! The process's resolver holds the addresses, so they survive reloads and outages. This module
+//! decides when to look names up, and copies the results into the service.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::lookup_host;
+use futures_util::future::{join, join_all};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
+use tollgate_runtime::dns::{self, LookupError, Name, OnNotFound};
+use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::endpoint::EndpointAddr;
 use super::service::Service;
 
-/// How often names are looked up.
+/// The pause between lookups of a name that has addresses.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long that may take.
-const LOOKUP_MAX: Duration = Duration::from_secs(5);
+/// The pause between lookups of a name that has none, while requests may be failing.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A lookup that takes longer is logged. Its answer still counts.
+const SLOW_LOOKUP: Duration = Duration::from_secs(5);
+
+/// Answers that arrive within this time change the endpoint set in one step.
+const BATCH_DELAY: Duration = Duration::from_millis(50);
 
 /// Addresses of one service, at most.
 const ADDRESSES_MAX: usize = 1_000;
 
-/// Keeps a service's names resolved; never returns if it has any. Old addresses stay until
-/// replaced, so a DNS outage does not take the service down.
-pub(super) async fn refresh(service: &Service) {
-    let is_name = |endpoint: &Arc<str>| endpoint.parse::<SocketAddr>().is_err();
-    if !service.endpoints.iter().any(is_name) {
+/// One entry of a service's `endpoints`.
+struct Target<'a> {
+    configured: &'a Arc<str>,
+    /// The host and the port; `None` for an IP address.
+    name: Option<(Arc<Name>, u16)>,
+    on_not_found: OnNotFound,
+}
+
+/// Keeps a service's names resolved. Never returns if it has any.
+pub(crate) async fn refresh(service: &Service, on_not_found: OnNotFound) {
+    refresh_with(service, on_not_found, Name::shared).await;
+}
+
+async fn refresh_with(
+    service: &Service,
+    on_not_found: OnNotFound,
+    find_name: impl Fn(&str) -> Arc<Name>,
+) {
+    let mut targets = Vec::new();
+    for configured in &service.endpoints {
+        let is_name = configured.parse::<SocketAddr>().is_err();
+        let name = dns::split_host_port(configured).ok().filter(|_| is_name);
+        let name = name.map(|(host, port)| (find_name(host), port));
+        targets.push(Target { configured, name, on_not_found });
+    }
+    if targets.iter().all(|target| target.name.is_none()) {
         return;
     }
-    let mut resolved: Vec<_> =
-        service.endpoints.iter().map(|one| vec![EndpointAddr::unresolved(one)]).collect();
-    loop {
-        for (endpoint, resolved) in service.endpoints.iter().zip(&mut resolved) {
-            if !is_name(endpoint) {
-                continue;
-            }
-            match timeout(LOOKUP_MAX, lookup_host(&**endpoint)).await {
-                Ok(Ok(found)) => {
-                    let to_addr = |address: SocketAddr| EndpointAddr {
-                        address: address.to_string().into(),
-                        name: Arc::clone(endpoint),
-                    };
-                    let mut found: Vec<_> = found.map(to_addr).collect();
-                    found.sort();
-                    found.dedup();
-                    if !found.is_empty() {
-                        *resolved = found;
-                    }
-                }
-                Ok(Err(error)) => {
-                    // Event: An endpoint's DNS lookup failed or timed out. Its known addresses stay
-                    // in use. Action: Check the name server and the upstream's `endpoints`.
-                    tracing::warn!(event = "upstream_unknown", endpoint = %endpoint, %error);
-                }
-                Err(_) => tracing::warn!(event = "upstream_unknown", endpoint = %endpoint, "late"),
+    let answered = Notify::new();
+    let publish = async {
+        loop {
+            sleep(BATCH_DELAY).await;
+            service.replace(&endpoints(&targets));
+            answered.notified().await;
+        }
+    };
+    let lookups: Vec<_> = targets.iter().map(|target| target.poll(&answered)).collect();
+    let (_, ()) = join(join_all(lookups), publish).await;
+}
+
+/// Lists the addresses of all targets. A name without an answer yet stands in for its addresses
+/// only if the service has no others, because requests to it wait for DNS.
+fn endpoints(targets: &[Target<'_>]) -> Vec<EndpointAddr> {
+    let (mut resolved, mut unanswered) = (Vec::new(), Vec::new());
+    for target in targets {
+        match target.endpoints() {
+            Ok(found) => resolved.extend(found),
+            Err(LookupError::NotFound) => {}
+            Err(LookupError::Failed(_)) => {
+                unanswered.push(EndpointAddr::unresolved(target.configured));
             }
         }
-        let mut all: Vec<_> = resolved.iter().flatten().cloned().collect();
-        all.truncate(ADDRESSES_MAX);
-        service.replace(&all);
-        sleep(REFRESH_INTERVAL).await;
+    }
+    resolved.truncate(ADDRESSES_MAX);
+    if resolved.is_empty() { unanswered } else { resolved }
+}
+
+impl Target<'_> {
+    fn endpoints(&self) -> Result<Vec<EndpointAddr>, LookupError> {
+        let Some((name, port)) = &self.name else {
+            return Ok(vec![EndpointAddr::unresolved(self.configured)]);
+        };
+        let endpoint = |address: &SocketAddr| EndpointAddr {
+            address: address.to_string().into(),
+            name: Arc::clone(self.configured),
+        };
+        let mut found: Vec<_> =
+            name.addresses(*port, self.on_not_found)?.iter().map(endpoint).collect();
+        found.sort();
+        Ok(found)
+    }
+
+    /// Looks the name up for ever, independently of the service's other names.
+    async fn poll(&self, answered: &Notify) {
+        let Some((name, port)) = &self.name else { return };
+        let mut failures = LogThrottle::default();
+        loop {
+            let Ok(result) = timeout(SLOW_LOOKUP, name.lookup()).await else {
+                self.log(&failures, &LookupError::Failed("no name server has answered yet".into()));
+                continue;
+            };
+            match result {
+                Ok(()) => failures = LogThrottle::default(),
+                Err(error) => self.log(&failures, &error),
+            }
+            answered.notify_one();
+            let has_addresses = name.addresses(*port, OnNotFound::Forget).is_ok();
+            sleep(if has_addresses { REFRESH_INTERVAL } else { RETRY_INTERVAL }).await;
+        }
+    }
+
+    fn log(&self, failures: &LogThrottle, error: &LookupError) {
+        let Some(number) = failures.count() else { return };
+        let (endpoint, addresses) =
+            (&**self.configured, self.endpoints().map_or(0, |all| all.len()));
+        // Event: An endpoint's DNS lookup failed, timed out or found no such name. `addresses`
+        // counts those that stay in use.
+        // Action: Check the name server and the upstream's `endpoints`.
+        tracing::warn!(event = "upstream_unknown", %endpoint, %error, addresses, number);
     }
 }
+
+#[cfg(test)]
+#[path = "dns_tests.rs"]
+mod tests;

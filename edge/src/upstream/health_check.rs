@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join, join_all};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -17,7 +17,7 @@ use tollgate_core::time::Clock;
 use super::attempt_error::cause;
 use super::endpoint::Endpoint;
 use super::service::Service;
-use super::{dns, jitter, outlier_detection, transport};
+use super::{jitter, outlier_detection, transport};
 use crate::grpc::grpc_status;
 use crate::protocol::Protocol;
 
@@ -60,14 +60,21 @@ pub enum HealthCheckKind {
     Grpc,
 }
 
-/// Runs DNS refresh, active health checks and outlier detection for one service.
+/// Runs active health checks and outlier detection for one service.
 pub(crate) async fn monitor(service: Arc<Service>, clock: Arc<dyn Clock>) {
     let detection = outlier_detection::run(&service, &*clock);
-    join3(dns::refresh(&service), run_checks(&service, &*clock), detection).await;
+    join(run_checks(&service, &*clock), detection).await;
 }
 
 async fn run_checks(service: &Service, clock: &dyn Clock) {
-    let Some(check) = &service.check else { return };
+    let Some(check) = &service.check else {
+        // A reload may have removed the checks that marked an endpoint down.
+        return service
+            .members()
+            .endpoints
+            .iter()
+            .for_each(|one| one.is_down.store(false, Relaxed));
+    };
     // Per endpoint, the consecutive results that contradict its current state.
     let mut streaks = std::collections::HashMap::<Arc<str>, u32>::new();
     loop {

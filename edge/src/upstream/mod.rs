@@ -22,6 +22,7 @@ mod load_balancer;
 mod maglev;
 mod outlier_detection;
 mod pool;
+mod reload;
 mod request_body;
 mod response_body;
 mod retry;
@@ -49,6 +50,7 @@ pub(crate) use self::attempt_error::cause;
 pub(crate) use self::attempt_log::AttemptLog;
 pub(crate) use self::breaker_permit::BreakerPermit;
 pub(crate) use self::classify::{is_grpc_server_error, outcome};
+pub(crate) use self::dns::refresh as refresh_addresses;
 use self::endpoint::Endpoint;
 pub use self::grpc_client::{GrpcClient, GrpcError};
 pub(crate) use self::health_check::monitor;
@@ -91,6 +93,8 @@ pub(crate) enum UpstreamError {
     Open(Duration),
     /// The concurrency limit is reached.
     Busy,
+    /// DNS says that none of the service's names has an address.
+    NoAddress,
     /// No endpoint takes connections.
     Unreachable,
     /// The connection closed, or the response is not HTTP.
@@ -110,7 +114,15 @@ pub(crate) enum UpstreamError {
 impl UpstreamError {
     /// Whether the upstream is to blame, and not the client.
     pub(crate) const fn is_upstream_fault(self) -> bool {
-        matches!(self, Self::Open(_) | Self::Busy | Self::Unreachable | Self::Broken | Self::Late)
+        matches!(
+            self,
+            Self::Open(_)
+                | Self::Busy
+                | Self::NoAddress
+                | Self::Unreachable
+                | Self::Broken
+                | Self::Late
+        )
     }
 }
 

@@ -293,6 +293,9 @@ impl Upstreams {
         let ctx = PickContext { now, random: self.next_random(), key, tried: &failures.endpoints };
         let (endpoint, pass) = call.service.choose(&ctx).map_err(|error| match error {
             PickError::Open(open) if attempts.count == 0 => UpstreamError::Open(open.retry_after),
+            _ if attempts.count == 0 && call.service.members().endpoints.is_empty() => {
+                UpstreamError::NoAddress
+            }
             _ => failures.last,
         })?;
         attempts.count += 1;

@@ -71,8 +71,8 @@ pub struct Service {
     pub outliers: Option<OutlierDetection>,
     /// Maximum requests in flight, if bounded.
     pub requests_max: Option<u32>,
-    /// The runtime state.
-    pub(super) live: Arc<OnceLock<ServiceState>>,
+    /// The runtime state, shared with earlier configurations that had the same settings.
+    pub(super) live: OnceLock<Arc<ServiceState>>,
 }
 
 /// TLS towards servers.
@@ -141,19 +141,16 @@ impl Service {
             ejection: EJECTION,
             outliers: None,
             requests_max: None,
-            live: Arc::default(),
+            live: OnceLock::new(),
         }
     }
 
     /// Takes over the endpoint state of the previous configuration.
     pub fn inherit(&self, previous: &Self) {
-        let fingerprint = |service: &Self| service.tls.as_ref().map(|tls| tls.fingerprint);
-        let existing = previous.live().members.load();
-        let is_same =
-            self.protocol == previous.protocol && fingerprint(self) == fingerprint(previous);
-        let existing = if is_same { &*existing.endpoints } else { &[] };
-        let requests = Arc::clone(&previous.live().requests);
-        self.live.get_or_init(|| ServiceState::new(self, existing, requests));
+        self.live.get_or_init(|| match self.has_same_settings(previous) {
+            true => Arc::clone(previous.live()),
+            false => Arc::new(ServiceState::new(self, Some(previous))),
+        });
     }
 
     /// Opens a dedicated long-lived connection, preferring healthy endpoints. Each call starts at
@@ -225,8 +222,8 @@ impl Service {
         if self.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP }
     }
 
-    pub(super) fn live(&self) -> &ServiceState {
-        self.live.get_or_init(|| ServiceState::new(self, &[], Arc::default()))
+    pub(super) fn live(&self) -> &Arc<ServiceState> {
+        self.live.get_or_init(|| Arc::new(ServiceState::new(self, None)))
     }
 
     pub(super) fn members(&self) -> arc_swap::Guard<Arc<EndpointSet>> {
@@ -248,7 +245,10 @@ impl Service {
 pub(super) struct OverflowError;
 
 impl ServiceState {
-    fn new(service: &Service, existing: &[Arc<Endpoint>], requests: Arc<AtomicU32>) -> Self {
+    fn new(service: &Service, previous: Option<&Service>) -> Self {
+        let existing = previous.map(|previous| previous.members().endpoints.clone());
+        let existing = &*existing.unwrap_or_default();
+        let requests = previous.map_or_else(Arc::default, |it| Arc::clone(&it.live().requests));
         let addrs: Vec<_> = service.endpoints.iter().map(EndpointAddr::unresolved).collect();
         // Keep resolved addresses until the next lookup.
         let resolved = |addr: &EndpointAddr| -> Vec<EndpointAddr> {
@@ -258,7 +258,9 @@ impl ServiceState {
             if found.is_empty() { vec![addr.clone()] } else { found }
         };
         let addrs: Vec<_> = addrs.iter().flat_map(resolved).collect();
-        let members = EndpointSet::new(service, &addrs, existing);
+        // Connections are pooled by endpoint, so other connection settings need new endpoints.
+        let is_same = previous.is_some_and(|previous| service.connects_like(previous));
+        let members = EndpointSet::new(service, &addrs, if is_same { existing } else { &[] });
         let (members, budget) = (ArcSwap::from_pointee(members), SharedRetryBudget::default());
         Self { members, budget, requests, dials: AtomicUsize::default() }
     }

@@ -1,6 +1,7 @@
 //! Opens upstream connections, in cleartext or with TLS.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
@@ -8,6 +9,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
+use tollgate_runtime::dns;
 use tollgate_runtime::keepalive::configure;
 
 use super::endpoint::EndpointAddr;
@@ -18,7 +20,14 @@ pub(crate) type Transport = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// Connects to a server.
 pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::Result<Transport> {
-    let stream = TcpStream::connect(&*addr.address).await?;
+    let stream = match addr.address.parse::<SocketAddr>() {
+        Ok(address) => TcpStream::connect(address).await?,
+        // Discovery has no address for the name yet. Boxed, because that is rare.
+        Err(_) => {
+            let (host, port) = dns::split_host_port(&addr.address)?;
+            Box::pin(dns::connect(host, port)).await?
+        }
+    };
     configure(&stream)?;
     let Some(tls) = tls else { return Ok(Either::Left(stream)) };
     let name = match &tls.name {

@@ -11,9 +11,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
+use tollgate_runtime::dns::{self, Name, OnNotFound};
 use tonic::transport::server::Connected;
 
 use super::refusals::{Refusal, RefusalStats};
@@ -24,7 +25,8 @@ pub const CONNECTIONS_MAX: usize = 128;
 /// How long a connection may stay open without presenting the cluster secret.
 pub const AUTH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// DNS timeout; shorter than the overall dial timeout.
+/// How long a dial waits for a name's first address. It is shorter than the dial's timeout, so that
+/// the error names DNS. The lookup goes on, and a later dial uses its result.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Wait after an error of the listener that another connection cannot help (no descriptors).
@@ -80,11 +82,13 @@ pub fn incoming_with(
 }
 
 async fn connect(address: &str) -> io::Result<TcpStream> {
-    let resolved = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host(address)).await;
-    let resolved = resolved.unwrap_or_else(|_| Err(io::Error::other("no name server answers")));
-    let resolved = resolved.map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
-    let resolved: Vec<_> = resolved.collect();
-    TcpStream::connect(resolved.as_slice()).await.map(with_nodelay)
+    let (host, port) = dns::split_host_port(address)?;
+    let name = Name::shared(host);
+    if name.addresses(port, OnNotFound::Keep).is_err() {
+        drop(tokio::time::timeout(LOOKUP_TIMEOUT, name.lookup()).await);
+        name.addresses(port, OnNotFound::Keep)?;
+    }
+    name.connect(port, OnNotFound::Keep).await.map(with_nodelay)
 }
 
 async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {

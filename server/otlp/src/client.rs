@@ -13,7 +13,6 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
@@ -136,7 +135,7 @@ impl Connection {
 async fn connect(target: &Target) -> Result<Connection, BoxError> {
     let host = target.uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let port = target.uri.port_u16().unwrap_or(if target.is_tls() { 443 } else { 80 });
-    let tcp = TcpStream::connect((host, port)).await?;
+    let tcp = tollgate_runtime::dns::connect(host, port).await?;
     tcp.set_nodelay(true)?;
     let stream = if target.is_tls() {
         let mut config = Arc::unwrap_or_clone(target.tls.load()?);

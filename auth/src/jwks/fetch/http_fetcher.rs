@@ -15,16 +15,17 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tollgate_runtime::dns::{self, Name};
 
 use super::connection::{Connection, ForwardProxy, Stream};
 use super::proxy::{Proxies, ProxyVar, authority};
 use super::public_address::is_public;
 use super::{Fetch, FetchError, FetchRequest, FetchResponse, tunnel};
 
-/// Minimum timeout per address; a dead one must leave time for the next.
-const ATTEMPT_MIN: Duration = Duration::from_millis(500);
-/// Addresses of one name that are tried.
-const ADDRESSES_MAX: u32 = 4;
+/// Minimum wait for a pooled connection before a new one is tried beside it.
+const HEDGE_DELAY_MIN: Duration = Duration::from_millis(500);
+/// The wait for a pooled connection is the fetch's timeout divided by this.
+const HEDGE_DIVISOR: u32 = 4;
 /// Pooled connections: discovery and JWKS may be on two servers.
 const POOLED_MAX: usize = 2;
 
@@ -70,7 +71,7 @@ pub trait Resolve: Send + Sync {
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
 }
 
-/// The operating system's resolver.
+/// The operating system's resolver, with the last known addresses during an outage.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemResolver;
 
@@ -80,7 +81,7 @@ impl Resolve for SystemResolver {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) }.boxed()
+        async move { Ok(Name::shared(host).resolve(port).await?) }.boxed()
     }
 }
 
@@ -90,7 +91,7 @@ pub struct HttpFetcher {
     policy: FetchPolicy,
     resolver: Box<dyn Resolve>,
     proxies: Proxies,
-    attempt_timeout: Duration,
+    hedge_delay: Duration,
     pooled: Mutex<Vec<(Origin, Connection)>>,
 }
 
@@ -131,7 +132,7 @@ impl HttpFetcher {
             policy,
             resolver: Box::new(resolver),
             proxies: Proxies::default(),
-            attempt_timeout: ATTEMPT_MIN,
+            hedge_delay: HEDGE_DELAY_MIN,
             pooled: Mutex::default(),
         }
     }
@@ -141,9 +142,9 @@ impl HttpFetcher {
         Self { proxies, ..self }
     }
 
-    /// Divides the overall `timeout` among the addresses.
+    /// Adapts the wait for a pooled connection to the `timeout` that the caller applies to a fetch.
     pub fn with_timeout(self, timeout: Duration) -> Self {
-        Self { attempt_timeout: (timeout / ADDRESSES_MAX).max(ATTEMPT_MIN), ..self }
+        Self { hedge_delay: (timeout / HEDGE_DIVISOR).max(HEDGE_DELAY_MIN), ..self }
     }
 
     async fn fetch(&self, request: FetchRequest<'_>) -> Result<FetchResponse, FetchError> {
@@ -153,7 +154,7 @@ impl HttpFetcher {
             return self.fetch_fresh(&origin, request).await;
         };
         let mut pooled = pin!(self.fetch_on(&origin, conn, request));
-        match timeout(self.attempt_timeout, pooled.as_mut()).await {
+        match timeout(self.hedge_delay, pooled.as_mut()).await {
             // The server just closed the pooled connection.
             Ok(Err(FetchError::Http(_))) => return self.fetch_fresh(&origin, request).await,
             Ok(response) => return response,
@@ -235,9 +236,7 @@ impl HttpFetcher {
             |reason: String| FetchError::Proxy { variable, reason: format!("{proxy}: {reason}") };
         // The proxy's own address is not checked; it is usually private.
         let addresses = self.resolver.resolve(&proxy.host, proxy.port).await;
-        let mut addresses =
-            addresses.map_err(|error| failed(FetchError::Dns(error).to_string()))?;
-        addresses.truncate(ADDRESSES_MAX as usize);
+        let addresses = addresses.map_err(|error| failed(FetchError::Dns(error).to_string()))?;
         let stream = self.connect(&addresses).await.map_err(|error| failed(error.to_string()))?;
         let mut stream: Box<dyn Stream> = Box::new(stream);
         if proxy.is_tls {
@@ -257,15 +256,11 @@ impl HttpFetcher {
 
     /// Connects to exactly the validated addresses; resolving again could return others.
     async fn connect(&self, addresses: &[SocketAddr]) -> Result<TcpStream, FetchError> {
-        let mut error = io::Error::from(io::ErrorKind::TimedOut);
-        for address in addresses {
-            match timeout(self.attempt_timeout, TcpStream::connect(address)).await {
-                Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(reason)) => error = reason,
-                Err(_) => {}
-            }
-        }
-        Err(FetchError::Connect(error))
+        let connected =
+            timeout(self.hedge_delay * HEDGE_DIVISOR, dns::connect_any(addresses)).await;
+        connected
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+            .map_err(FetchError::Connect)
     }
 
     /// The addresses of a host that may be connected to; one at least.
@@ -281,7 +276,6 @@ impl HttpFetcher {
         if !self.policy.private_networks {
             addresses.retain(|address| is_public(address.ip()));
         }
-        addresses.truncate(ADDRESSES_MAX as usize);
         if addresses.is_empty() { Err(FetchError::Address(first)) } else { Ok(addresses) }
     }
 }
@@ -344,7 +338,7 @@ mod tests {
             let resolver = FakeResolver::always(listener.local_addr().unwrap());
             let policy = FetchPolicy { insecure_http: true, private_networks: true };
             let fetcher = HttpFetcher::with_resolver(&client_config(None), policy, resolver);
-            let fetcher = HttpFetcher { attempt_timeout: Duration::from_millis(50), ..fetcher };
+            let fetcher = HttpFetcher { hedge_delay: Duration::from_millis(50), ..fetcher };
             let url = "http://idp.test/keys".parse().unwrap();
             let request = FetchRequest { url: &url, etag: None, bytes_max: 1000 };
             let fetched = async {

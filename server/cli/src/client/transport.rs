@@ -13,10 +13,11 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tollgate_api::socket;
 use tollgate_listen::tls;
+use tollgate_runtime::dns::{self, Name};
 
 use super::connection::ConnectionConfig;
 use super::endpoint::Endpoint;
@@ -29,9 +30,6 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 /// Bytes of an answer: a page of counters has at most 1 000 rows.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-/// Addresses of one name that are tried.
-const ADDRESSES_MAX: usize = 8;
 
 /// A request to the admin API.
 #[derive(Clone, Debug)]
@@ -113,19 +111,16 @@ async fn connect_tcp(
     port: u16,
     loopback_only: bool,
 ) -> Result<TcpStream, TransportError> {
-    let found = lookup_host((host, port)).await.map_err(TransportError::Connect)?;
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    for address in found.take(ADDRESSES_MAX) {
-        if loopback_only && !address.ip().to_canonical().is_loopback() {
-            last = io::Error::other(format!("{address} is not this machine"));
-            continue;
-        }
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
-        }
+    let found = Name::shared(host).resolve(port).await;
+    let found = found.map_err(|error| TransportError::Connect(error.into()))?;
+    let (allowed, remote): (Vec<_>, Vec<_>) = found
+        .into_iter()
+        .partition(|address| !loopback_only || address.ip().to_canonical().is_loopback());
+    if let ([], [address, ..]) = (&*allowed, &*remote) {
+        let error = io::Error::other(format!("{address} is not this machine"));
+        return Err(TransportError::Connect(error));
     }
-    Err(TransportError::Connect(last))
+    dns::connect_any(&allowed).await.map_err(TransportError::Connect)
 }
 
 fn request(

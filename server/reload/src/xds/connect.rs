@@ -8,7 +8,6 @@ use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tollgate_config::xds::Settings;
 use tonic::transport::{Channel, Endpoint};
@@ -72,7 +71,7 @@ async fn tls(settings: &Arc<Settings>) -> Result<Tls, String> {
 }
 
 async fn dial(settings: Arc<Settings>, tls: Tls) -> std::io::Result<TokioIo<Box<dyn Io>>> {
-    let tcp = TcpStream::connect((&*settings.target.host, settings.target.port)).await?;
+    let tcp = tollgate_runtime::dns::connect(&settings.target.host, settings.target.port).await?;
     tollgate_runtime::keepalive::configure(&tcp)?;
     let stream: Box<dyn Io> = match tls {
         Some((connector, name)) => Box::new(connector.connect(name, tcp).await?),

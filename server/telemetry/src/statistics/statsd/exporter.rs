@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::MissedTickBehavior;
+use tollgate_runtime::dns::Name;
 
 use super::Statsd;
 use super::deltas::{Delta, DeltaTracker};
@@ -29,6 +30,7 @@ const LAST_FLUSH_MAX: Duration = Duration::from_secs(1);
 /// Sends deltas to a peer.
 pub struct Exporter {
     settings: Statsd,
+    host: Arc<Name>,
     statistics: Arc<Statistics>,
     loads: Box<dyn Fn() -> LoadCounts + Send + Sync>,
     lines: LineFormatter,
@@ -52,6 +54,7 @@ impl Exporter {
         let deltas = DeltaTracker::default();
         let transport = None;
         Self {
+            host: Name::shared(&settings.host),
             settings,
             statistics,
             loads: Box::new(loads),
@@ -121,7 +124,9 @@ impl Exporter {
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        self.transport = self.transport.take().filter(Transport::is_reusable);
+        if let Some(transport) = self.transport.take() {
+            self.transport = transport.follow(&self.host, self.settings.port).await;
+        }
         // What is sent is remembered chunk by chunk, so that an error costs one chunk at most.
         let mut chunk = Chunk::new(chunk_bytes_max(self.settings.protocol));
         let mut bytes = 0;
@@ -162,7 +167,7 @@ impl Exporter {
         let open = self.transport.take().filter(Transport::is_open);
         let transport = match open {
             Some(transport) => transport,
-            None => Transport::open(&self.settings).await?,
+            None => Transport::open(&self.settings, &self.host).await?,
         };
         let sent = transport.send(chunk.text.as_bytes()).await;
         let maybe_sent = match &sent {

@@ -240,3 +240,52 @@ async fn colliding_domains_are_sent_once() {
     exporter.flush().await.unwrap();
     assert_eq!(sums(&mut peer, 1).await, named(&[("global_shadow_mode", 1)]));
 }
+
+/// A name whose addresses are `127.0.0.N` for each `N` in `hosts`.
+fn loopback_name(hosts: &Arc<parking_lot::Mutex<Vec<u8>>>) -> Arc<Name> {
+    let hosts = Arc::clone(hosts);
+    Name::with_query(move || {
+        Ok(hosts.lock().iter().map(|host| ([127, 0, 0, *host], 0).into()).collect())
+    })
+}
+
+#[tokio::test]
+async fn datagrams_follow_the_working_address() {
+    let first = UdpSocket::bind("127.0.0.2:0").await.unwrap();
+    let port = first.local_addr().unwrap().port();
+    let moved = UdpSocket::bind(("127.0.0.3", port)).await.unwrap();
+    let (statistics, mut exporter) = exporter(Protocol::StatsdUdp, port);
+    let hosts = Arc::new(parking_lot::Mutex::new(vec![4]));
+    exporter.host = loopback_name(&hosts);
+    hit(&statistics, "d.k", 1, 0);
+    assert_eq!(exporter.flush().await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+    for (addresses, peer, hits) in [([4, 2], &first, 3), ([4, 3], &moved, 2)] {
+        *hosts.lock() = addresses.into();
+        exporter.host.lookup().await.unwrap();
+        hit(&statistics, "d.k", 2, 0);
+        exporter.flush().await.unwrap();
+        let mut datagram = [0; 2_048];
+        let bytes = tokio::time::timeout(TIMEOUT, peer.recv(&mut datagram)).await.unwrap().unwrap();
+        let sums = add_up(std::str::from_utf8(&datagram[..bytes]).unwrap());
+        assert_eq!(sums["ratelimit.service.rate_limit.d.k.total_hits"], hits);
+    }
+}
+
+#[tokio::test]
+async fn connection_follows_a_changed_address() {
+    let first = TcpListener::bind("127.0.0.2:0").await.unwrap();
+    let port = first.local_addr().unwrap().port();
+    let moved = TcpListener::bind(("127.0.0.3", port)).await.unwrap();
+    let (statistics, mut exporter) = exporter(Protocol::StatsdTcp, port);
+    let (hosts, mut open) = (Arc::default(), Vec::new());
+    exporter.host = loopback_name(&hosts);
+    for (addresses, listener) in [([4, 2], &first), ([4, 3], &moved)] {
+        *hosts.lock() = addresses.into();
+        exporter.host.lookup().await.unwrap();
+        hit(&statistics, "d.k", 2, 0);
+        exporter.flush().await.unwrap();
+        let (mut peer, _) = accept(listener).await;
+        assert_eq!(sums(&mut peer, 2).await["ratelimit.service.rate_limit.d.k.total_hits"], 2);
+        open.push(peer);
+    }
+}

@@ -2,11 +2,13 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpStream, UdpSocket, lookup_host};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
+use tollgate_runtime::dns::{Name, OnNotFound};
 
 use super::{Protocol, Statsd};
 
@@ -27,7 +29,16 @@ const DATAGRAM_BYTES_MAX: usize = 1_432;
 #[derive(Debug)]
 pub(super) enum Transport {
     Tcp(TcpStream),
-    Udp(UdpSocket),
+    Udp(UdpPeer),
+}
+
+/// Sends datagrams to one address of a name, and moves to the next if that one refuses them.
+#[derive(Debug)]
+pub(super) struct UdpPeer {
+    /// The first is in use.
+    addresses: Vec<SocketAddr>,
+    /// Connected, and kept between flushes, because only then does it learn of refusals.
+    socket: Option<UdpSocket>,
 }
 
 /// A chunk was not sent.
@@ -48,23 +59,38 @@ pub(super) fn chunk_bytes_max(protocol: Protocol) -> usize {
 
 impl Transport {
     /// Connects to the peer.
-    pub(super) async fn open(settings: &Statsd) -> io::Result<Self> {
+    pub(super) async fn open(settings: &Statsd, name: &Arc<Name>) -> io::Result<Self> {
         let opening = async {
-            match settings.protocol {
+            Ok(match settings.protocol {
                 Protocol::StatsdTcp => {
-                    let stream = TcpStream::connect((&*settings.host, settings.port)).await?;
-                    Ok(Self::Tcp(stream))
+                    Self::Tcp(name.connect(settings.port, OnNotFound::Forget).await?)
                 }
-                Protocol::StatsdUdp | Protocol::Dogstatsd => open_udp(settings).await,
-            }
+                Protocol::StatsdUdp | Protocol::Dogstatsd => {
+                    let addresses = name.resolve(settings.port).await?;
+                    Self::Udp(UdpPeer { addresses, socket: None })
+                }
+            })
         };
         with_timeout(CONNECT_TIMEOUT, opening).await
     }
 
-    /// Whether it can serve another flush. UDP re-resolves each time, since a peer that moved gives
-    /// no notice.
-    pub(super) fn is_reusable(&self) -> bool {
-        matches!(self, Self::Tcp(_))
+    /// Looks the name up again, and keeps the transport unless the peer has moved, of which it
+    /// gives no notice. An open connection outlives the deletion of its name.
+    pub(super) async fn follow(mut self, name: &Arc<Name>, port: u16) -> Option<Self> {
+        let found = with_timeout(CONNECT_TIMEOUT, async { Ok(name.resolve(port).await?) }).await;
+        match (&mut self, found) {
+            (Self::Tcp(stream), Ok(found)) => {
+                found.contains(&stream.peer_addr().ok()?).then_some(self)
+            }
+            (Self::Tcp(_), Err(_)) => Some(self),
+            (Self::Udp(peer), Ok(mut found)) => {
+                let current = found.iter().position(|one| Some(one) == peer.addresses.first())?;
+                found.rotate_left(current);
+                peer.addresses = found;
+                Some(self)
+            }
+            (Self::Udp(_), Err(_)) => None,
+        }
     }
 
     /// Whether chunks can still be sent: a connection that the peer has closed is known by reading
@@ -92,13 +118,7 @@ impl Transport {
                     }
                     Ok(())
                 }
-                Self::Udp(socket) => {
-                    // The first error is about an earlier datagram, and this one was not sent.
-                    if socket.send(chunk).await.is_err() {
-                        socket.send(chunk).await?;
-                    }
-                    Ok(())
-                }
+                Self::Udp(peer) => peer.send(chunk).await,
             }
         };
         match with_timeout(WRITE_TIMEOUT, sending).await {
@@ -108,16 +128,43 @@ impl Transport {
     }
 }
 
-async fn open_udp(settings: &Statsd) -> io::Result<Transport> {
-    let peer = lookup_host((&*settings.host, settings.port)).await?.next();
-    let peer = peer.ok_or_else(|| io::Error::other("the name has no address"))?;
+impl UdpPeer {
+    /// Sends a datagram to the first address that does not refuse it (RFC 1123 §2.3).
+    async fn send(&mut self, chunk: &[u8]) -> io::Result<()> {
+        let mut result = Err(ErrorKind::NotFound.into());
+        // The error of a used socket may be about an earlier datagram, so its address gets a
+        // second turn.
+        for _ in 0..self.addresses.len() + usize::from(self.socket.is_some()) {
+            result = self.send_to_first(chunk).await;
+            if result.is_ok() {
+                break;
+            }
+            self.addresses.rotate_left(1);
+        }
+        result
+    }
+
+    async fn send_to_first(&mut self, chunk: &[u8]) -> io::Result<()> {
+        let socket = match self.socket.take() {
+            Some(socket) => socket,
+            None => open_udp(*self.addresses.first().ok_or(ErrorKind::NotFound)?).await?,
+        };
+        socket.send(chunk).await?;
+        // This host refuses at once. The refusal of another host fails a later datagram.
+        socket.take_error()?.map_or(Ok(()), Err)?;
+        self.socket = Some(socket);
+        Ok(())
+    }
+}
+
+async fn open_udp(peer: SocketAddr) -> io::Result<UdpSocket> {
     let any: IpAddr = match peer {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(peer).await?;
-    Ok(Transport::Udp(socket))
+    Ok(socket)
 }
 
 async fn with_timeout<T>(
