@@ -11,6 +11,7 @@ use tollgate_core::path::NormalizedPath;
 
 use crate::RouteTable;
 use crate::request_trace::RequestTrace;
+use crate::upstream::Caller;
 
 /// Decides about requests. A clone is another handle to the same.
 pub trait Decide: 'static {
@@ -107,6 +108,11 @@ pub struct Allowed {
 impl Allowed {
     /// The subject for logs: the user, or else the client.
     pub(crate) fn subject(&self) -> Option<Arc<str>> {
-        self.user.as_ref().or(self.client.as_ref()).cloned()
+        self.caller(None).subject.cloned()
+    }
+
+    /// The sender of a request from this address.
+    pub(crate) fn caller(&self, address: Option<IpAddr>) -> Caller<'_> {
+        Caller { address, subject: self.user.as_ref().or(self.client.as_ref()) }
     }
 }

@@ -1,7 +1,6 @@
 //! HOT PATH: dispatches a forwarded request to a service version, through the route's circuit
 //! breaker, or to the fallback.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +19,16 @@ use crate::request_context::RequestContext;
 use crate::response::ResponseBody;
 use crate::route_table::{Fallback, Forward, ResponseTimeout};
 use crate::traffic_split::{Sender, VersionSample};
-use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError, outcome};
+use crate::upstream::{
+    AttemptLog, BreakerPermit, Call, Caller, NotCounted, RequestHead, RouteCircuit, TimeoutSource,
+    Upload, UpstreamError, outcome,
+};
 
 /// Request options that apply to whichever service is chosen.
 #[derive(Clone, Copy)]
 pub(crate) struct Dispatch<'a> {
     pub(crate) forward: &'a Forward,
-    pub(crate) client: Option<IpAddr>,
+    pub(crate) caller: Caller<'a>,
     /// The client's deadline, if it sent one.
     pub(crate) deadline: Option<Duration>,
     /// Whether the client takes trailers.
@@ -37,14 +39,37 @@ pub(crate) struct Dispatch<'a> {
 
 impl<'a> Dispatch<'a> {
     pub(crate) fn call(&self, service: &'a Service) -> Call<'a> {
-        let response_timeout = match self.forward.response_timeout {
-            ResponseTimeout::Inherit => Some(service.response_timeout),
-            ResponseTimeout::After(max) => Some(max),
-            ResponseTimeout::Off => None,
+        let (response_timeout, timeout_source) = match self.forward.response_timeout {
+            ResponseTimeout::Inherit => (Some(service.response_timeout), TimeoutSource::Service),
+            ResponseTimeout::After(max) => (Some(max), TimeoutSource::Route),
+            ResponseTimeout::Short(max) => (Some(max), TimeoutSource::ShortRoute),
+            ResponseTimeout::Off => (None, TimeoutSource::Route),
         };
-        let Self { client, deadline, trailers, .. } = *self;
-        let interim = self.interim.filter(|_| service.forwards_interim);
-        Call { service, client, response_timeout, deadline, trailers, interim }
+        let Self { caller, deadline, trailers, .. } = *self;
+        let (interim, has_fallback) = (self.interim.filter(|_| service.forwards_interim), false);
+        Call {
+            service,
+            caller,
+            response_timeout,
+            timeout_source,
+            deadline,
+            trailers,
+            interim,
+            has_fallback,
+        }
+    }
+}
+
+/// A request that a route's breaker admitted. Dropping it reports that the client gave up.
+struct Admitted<'a> {
+    permit: Option<BreakerPermit<RouteCircuit>>,
+    call: &'a Call<'a>,
+    upload: &'a Upload,
+}
+
+impl Drop for Admitted<'_> {
+    fn drop(&mut self) {
+        self.permit.iter_mut().for_each(|permit| permit.give_up(self.call.witness(), self.upload));
     }
 }
 
@@ -77,24 +102,26 @@ impl<D: Decide> Edge<D> {
     /// have a breaker.
     pub(crate) async fn with_breaker(
         &self,
-        dispatch: &Dispatch<'_>,
-        service: &Service,
+        forward: &Forward,
+        call: &Call<'_>,
         upload: &Upload,
         future: impl Future<Output = Result<Response<ResponseBody>, UpstreamError>>,
     ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let Some(breaker) = dispatch.forward.breaker_for(service) else { return future.await };
+        let Some(breaker) = forward.breaker_for(call.service) else { return future.await };
         let permit = self.upstreams.admit(breaker);
-        let mut permit = permit.map_err(|open| UpstreamError::Open(open.retry_after))?;
-        let result = permit.wait(future, upload).await;
-        let outcome = route_outcome(&result, dispatch.deadline.is_some());
+        let permit = permit.map_err(|open| UpstreamError::Open(open.retry_after))?;
+        let mut admitted = Admitted { permit: None, call, upload };
+        let result = admitted.permit.insert(permit).wait(future, upload).await;
+        let has_waited_out = matches!(result, Err(UpstreamError::Deadline));
+        let Some(mut permit) = admitted.permit.take_if(|_| !has_waited_out) else { return result };
         let has_more = result.as_ref().is_ok_and(|response| !response.body().is_end_stream());
-        permit.report(outcome, has_more, self.clock.monotonic());
+        permit.report(route_outcome(&result), has_more, self.clock.monotonic());
         result.map(|response| response.map(|body| body.with_permit(permit)))
     }
 
     pub(crate) async fn send(
         &self,
-        call: Call<'_>,
+        call: &Call<'_>,
         head: &RequestHead,
         upload: &Upload,
         record: &mut AccessRecord,
@@ -122,7 +149,7 @@ impl<D: Decide> Edge<D> {
             Fallback::Reply(reply) => Ok(ResponseBody::local(reply.to_response())),
             Fallback::Service(service) => {
                 record.service = Some(Arc::clone(&service.name));
-                self.send(dispatch.call(service), head, upload, record).await
+                self.send(&dispatch.call(service), head, upload, record).await
             }
         }
     }
@@ -147,15 +174,9 @@ impl Drop for AttemptGuard<'_> {
 }
 
 /// Classifies a result for the route's breaker.
-fn route_outcome(
-    result: &Result<Response<ResponseBody>, UpstreamError>,
-    has_deadline: bool,
-) -> Outcome {
+fn route_outcome(result: &Result<Response<ResponseBody>, UpstreamError>) -> Outcome {
     match result {
-        // The client's own deadline may have caused it.
-        Ok(response) if has_deadline && response.status() == StatusCode::GATEWAY_TIMEOUT => {
-            Outcome::Unknown
-        }
+        Ok(response) if response.extensions().get::<NotCounted>().is_some() => Outcome::Unknown,
         Ok(response) => outcome(response.status(), response.headers()),
         Err(UpstreamError::Unreachable | UpstreamError::Broken | UpstreamError::Late) => {
             Outcome::Failure { retry_after: None }
@@ -198,7 +219,7 @@ impl From<UpstreamError> for EdgeError {
                 "upstream_unreachable",
                 "the service takes no connections",
             ),
-            UpstreamError::Broken => {
+            UpstreamError::Broken | UpstreamError::Rejected => {
                 // Error: The upstream closed the connection early or sent an invalid response.
                 (StatusCode::BAD_GATEWAY, "upstream_broken", "the service gave no answer")
             }

@@ -61,11 +61,13 @@ impl<D: Decide> Edge<D> {
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let edit = |headers: &mut HeaderMap| edit_interim(headers, ctx);
         let interim = InterimSender { writer: &exchange.conn.interim, edit: &edit };
-        let (client, trailers, interim) = (ctx.client, hop_options.trailers, Some(&interim));
-        let dispatch = Dispatch { forward, client, deadline, trailers, interim };
+        let (caller, trailers, interim) =
+            (allowed.caller(ctx.client), hop_options.trailers, Some(&interim));
+        let dispatch = Dispatch { forward, caller, deadline, trailers, interim };
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         let method = forward.method.as_ref().unwrap_or(ctx.method).clone();
         let mut head = RequestHead { method, uri, headers };
+        let mut call = dispatch.call(service);
         let is_h1 = service.protocol == Protocol::Http1;
         if let (Some(client), Some(active), &Method::GET, true) =
             (upgrade, exchange.active, ctx.method, is_h1)
@@ -75,10 +77,9 @@ impl<D: Decide> Edge<D> {
                 PendingUpgrade { tunnel: exchange.conn.tunnel(), client, answering: active };
             let (record, empty) = (exchange.record, Upload::empty());
             let mut guard = AttemptGuard::new(&mut *record);
-            let handshake =
-                self.upgrade(dispatch.call(service), &head, upgrade, &mut guard.attempts);
+            let handshake = self.upgrade(&call, &head, upgrade, &mut guard.attempts);
             // Rare and large: boxed to keep the common future small.
-            let result = Box::pin(self.with_breaker(&dispatch, service, &empty, handshake)).await;
+            let result = Box::pin(self.with_breaker(forward, &call, &empty, handshake)).await;
             drop(guard);
             record.record_outcome(&result, deadline);
             return finalize(result, ctx, allowed);
@@ -95,18 +96,17 @@ impl<D: Decide> Edge<D> {
             }
         };
         let record = exchange.record;
-        let call = dispatch.call(service);
+        let fallback = forward.fallback.as_deref().filter(|fallback| !fallback.is(service));
+        call.has_fallback = fallback.is_some();
         let result = if forward.breakers.is_empty() {
-            self.send(call, &head, upload, record).await
+            self.send(&call, &head, upload, record).await
         } else {
-            let send = self.send(call, &head, upload, record);
-            Box::pin(self.with_breaker(&dispatch, service, upload, send)).await
+            let send = self.send(&call, &head, upload, record);
+            Box::pin(self.with_breaker(forward, &call, upload, send)).await
         };
         record.record_outcome(&result, deadline);
-        let result = match (result, forward.fallback.as_deref()) {
-            (Err(error), Some(fallback))
-                if can_fall_back(error, record, upload) && !fallback.is(service) =>
-            {
+        let result = match (result, fallback) {
+            (Err(error), Some(fallback)) if can_fall_back(error, record, upload) => {
                 Box::pin(self.fall_back(&dispatch, fallback, error, &head, upload, record)).await
             }
             (result, _) => result,
@@ -118,7 +118,7 @@ impl<D: Decide> Edge<D> {
     /// further client bytes are ordinary requests (CVE-2026-2833).
     async fn upgrade(
         &self,
-        call: Call<'_>,
+        call: &Call<'_>,
         head: &RequestHead,
         upgrade: PendingUpgrade<'_>,
         attempts: &mut AttemptLog,

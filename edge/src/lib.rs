@@ -47,6 +47,7 @@ mod rewrite;
 mod route_action;
 mod route_table;
 mod routing;
+mod short_timeouts;
 mod supervisor;
 mod template;
 #[cfg(test)]
@@ -77,6 +78,7 @@ pub use self::rewrite::{Rewrite, RewriteError};
 pub use self::route_table::{
     Action, Composition, Fallback, Forward, Leg, ResponseTimeout, Route, RouteTable,
 };
+pub use self::short_timeouts::mark_short_timeouts;
 pub use self::supervisor::maintain;
 pub use self::template::{HeaderTemplate, JsonTemplate, Scope, TemplateError, TextTemplate};
 pub use self::traffic_split::{

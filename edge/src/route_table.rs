@@ -253,6 +253,8 @@ pub enum ResponseTimeout {
     Inherit,
     /// Use this timeout.
     After(Duration),
+    /// Use this timeout, which is much shorter than another route's for the same service.
+    Short(Duration),
     /// No timeout.
     Off,
 }

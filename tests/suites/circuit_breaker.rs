@@ -75,6 +75,45 @@ async fn breaker_opens_until_probe_succeeds() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The route `/quick` waits much less than the other route, or is the upstream's only one.
+#[tokio::test]
+async fn short_timeouts_spare_shared_endpoints() -> anyhow::Result<()> {
+    let quick = "upstream: {service: shop, answer_timeout: 50ms}";
+    let leg = "compose: {legs: [{name: news, service: shop, path: /news, timeout: 50ms}]}";
+    let other = ", {id: other, require: none, upstream: {service: shop}}";
+    for (action, other, last) in [(quick, other, 504), (leg, other, 504), (quick, "", 503)] {
+        let upstream = Upstream::start().await?;
+        let sections = format!(
+            "upstreams: {{shop: {{endpoints: [\"{}\"], breaker: {{}}}}}}
+routes: [{{id: quick, match: {{path: /quick}}, require: none, {action}}}{other}]",
+            upstream.address()
+        );
+        let node =
+            Tollgate::builder().edge("access_log: access.log").sections(&sections).start().await?;
+        upstream.hold(true);
+        let mut statuses = Vec::new();
+        for _ in 0..7 {
+            statuses.push(http::get(node.edge_addr()?, "/quick", &[]).await?.status.as_u16());
+        }
+        ensure!(statuses.last() == Some(&last), "{action}{other}: {statuses:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn failed_health_checks_lead_to_fallback() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    upstream.fail(100, 500);
+    let sections = format!(
+        "upstreams: {{shop: {{endpoints: [\"{}\"], health: {{interval: 20ms}}}}}}
+routes: [{{id: all, require: none, upstream: {{service: shop, fallback: {{answer: {{status: 200}}}}}}}}]",
+        upstream.address()
+    );
+    let node =
+        Tollgate::builder().edge("access_log: access.log").sections(&sections).start().await?;
+    wait_ok(node.edge_addr()?, TIMEOUT).await
+}
+
 /// Five hundred clients send continuously while the upstream hangs.
 #[tokio::test]
 async fn hung_upstream_gets_only_probes() -> anyhow::Result<()> {

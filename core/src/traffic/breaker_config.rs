@@ -17,6 +17,20 @@ pub struct BreakerConfig {
     pub half_open: HalfOpen,
 }
 
+impl BreakerConfig {
+    /// The open time after this many earlier openings.
+    pub(super) fn open_duration(&self, backoff_steps: u32, at_least: Duration) -> Duration {
+        let Self { open, open_max, .. } = *self;
+        open.saturating_mul(1 << backoff_steps.min(16)).max(at_least).min(open_max.max(open))
+    }
+
+    /// Whether this many abandoned requests in a row reach one of the triggers.
+    pub(super) fn opens_on_abandoned(&self, requests: u32) -> bool {
+        (1..=requests).contains(&self.failures)
+            || self.rate.as_ref().is_some_and(|rate| requests >= rate.requests_min)
+    }
+}
+
 /// A rate of failures over a window.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ErrorRate {
@@ -56,7 +70,13 @@ pub enum Outcome {
         /// `Retry-After`.
         retry_after: Option<Duration>,
     },
-    /// Not attributable: the client left or was at fault.
+    /// The client gave up after waiting longer than any recent response took. It counts only if
+    /// many clients agree.
+    Abandoned {
+        /// A hash of the client's identity or address.
+        client: u64,
+    },
+    /// Not attributable: the client left early or was at fault.
     Unknown,
 }
 
@@ -89,17 +109,25 @@ pub enum Cause {
     Failures,
     /// The error rate was too high.
     Rate,
-    /// Outlier detection ejected it.
+    /// The endpoint did worse than the others.
     Outlier,
+    /// Many clients gave up waiting.
+    Abandoned,
 }
 
 impl Cause {
+    /// Whether errors such as 500 can open a breaker for this cause.
+    pub(super) const fn counts_errors(self) -> bool {
+        matches!(self, Self::Rate | Self::Outlier)
+    }
+
     /// A human-readable description.
     pub const fn description(self) -> &'static str {
         match self {
             Self::Failures => "failures in a row",
             Self::Rate => "the share of errors",
             Self::Outlier => "others do better",
+            Self::Abandoned => "clients gave up waiting",
         }
     }
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use super::breaker_config::{BreakerConfig, Cause, HalfOpen, Outcome, State};
 use super::breaker_permit::{OpenError, Permit};
 use super::rolling_window::{Count, RollingWindow};
+use super::silence::Silence;
 use crate::time::{Monotonic, saturating_nanos};
 
 /// Delay after a probe that its client abandoned. It doubles each time, or a hanging endpoint would
@@ -39,6 +40,7 @@ pub struct Breaker {
     epoch: u64,
     failures: u32,
     window: RollingWindow,
+    silence: Silence,
     /// How often it opened without recovering in between.
     backoff_steps: u32,
     /// How long it was open the last time.
@@ -62,6 +64,7 @@ impl Breaker {
             epoch: 0,
             failures: 0,
             window: RollingWindow::default(),
+            silence: Silence::default(),
             backoff_steps: 0,
             last_open: Duration::ZERO,
             openings: 0,
@@ -87,7 +90,8 @@ impl Breaker {
             return;
         }
         self.config = config;
-        let length = self.open_duration(self.backoff_steps.saturating_sub(1), Duration::ZERO);
+        let length =
+            self.config.open_duration(self.backoff_steps.saturating_sub(1), Duration::ZERO);
         if let (Stage::Open { until, .. }, Some(less)) =
             (&mut self.stage, self.last_open.checked_sub(length))
         {
@@ -128,6 +132,7 @@ impl Breaker {
     pub fn is_pristine(&self) -> bool {
         matches!(self.stage, Stage::Closed { .. })
             && self.failures == 0
+            && self.silence.is_empty()
             && self.backoff_steps == 0
             && self.config.rate.is_none()
     }
@@ -207,8 +212,11 @@ impl Breaker {
         }
         match self.stage {
             Stage::Probing { cause, .. } if permit.is_probe => match outcome {
-                Outcome::Unknown => {
-                    let wait = PROBE_BACKOFF.saturating_mul(1 << self.abandoned.min(16));
+                Outcome::Unknown | Outcome::Abandoned { .. } => {
+                    let still_hangs = outcome != Outcome::Unknown
+                        && matches!(cause, Cause::Abandoned | Cause::Outlier);
+                    let backoff = PROBE_BACKOFF.saturating_mul(1 << self.abandoned.min(16));
+                    let wait = if still_hangs { self.last_open } else { backoff };
                     let until = now.plus(wait.min(self.last_open));
                     self.abandoned = self.abandoned.saturating_add(1);
                     self.epoch += 1;
@@ -218,8 +226,8 @@ impl Breaker {
                     self.close(now);
                     self.closed_by = Some((permit.epoch, cause));
                 }
-                // Rate-only errors fail a probe only if the rate opened the breaker.
-                Outcome::Error if cause == Cause::Rate => {
+                // Rate-only errors fail a probe only if errors may have opened the breaker.
+                Outcome::Error if cause.counts_errors() => {
                     self.open(cause, Duration::ZERO, now, jitter);
                 }
                 Outcome::Success | Outcome::Error => self.close(now),
@@ -279,7 +287,7 @@ impl Breaker {
             return;
         }
         if let Some((_, cause)) = self.closed_by.take_if(|(epoch, _)| *epoch == permit.epoch) {
-            if cause == Cause::Rate || outcome != Outcome::Error {
+            if cause.counts_errors() || outcome != Outcome::Error {
                 self.open(cause, Duration::ZERO, now, jitter);
             }
             return;
@@ -310,9 +318,19 @@ impl Breaker {
     fn count(&mut self, since: Monotonic, outcome: Outcome, now: Monotonic, jitter: f64) {
         match outcome {
             Outcome::Unknown => return,
+            Outcome::Abandoned { client } => {
+                let requests = self.silence.add(client, now);
+                if requests.is_some_and(|requests| self.config.opens_on_abandoned(requests)) {
+                    self.open(Cause::Abandoned, Duration::ZERO, now, jitter);
+                }
+                return;
+            }
             Outcome::Success | Outcome::Error => self.reset_failures(since, now),
             Outcome::Started => {}
             Outcome::Failure { .. } => self.failures += 1,
+        }
+        if !matches!(outcome, Outcome::Failure { .. }) {
+            self.silence = Silence::default();
         }
         let is_failure = !matches!(outcome, Outcome::Success | Outcome::Started);
         let count = Count { requests: 1, failures: u32::from(is_failure) };
@@ -346,7 +364,7 @@ impl Breaker {
     }
 
     fn open(&mut self, cause: Cause, at_least: Duration, now: Monotonic, jitter: f64) {
-        let length = self.open_duration(self.backoff_steps, at_least);
+        let length = self.config.open_duration(self.backoff_steps, at_least);
         let length = match self.config.half_open {
             HalfOpen::OneProbe { .. } => length.mul_f64(1.0 + jitter.clamp(0.0, 1.0) / 10.0),
             HalfOpen::AllRequests => length,
@@ -357,12 +375,6 @@ impl Breaker {
         self.transition(Stage::Open { until: now.plus(length), cause });
     }
 
-    /// The open time after this many earlier openings.
-    fn open_duration(&self, backoff_steps: u32, at_least: Duration) -> Duration {
-        let BreakerConfig { open, open_max, .. } = self.config;
-        open.saturating_mul(1 << backoff_steps.min(16)).max(at_least).min(open_max.max(open))
-    }
-
     fn close(&mut self, since: Monotonic) {
         self.transition(Stage::Closed { since });
     }
@@ -370,7 +382,7 @@ impl Breaker {
     fn transition(&mut self, stage: Stage) {
         self.stage = stage;
         self.epoch += 1;
-        self.failures = 0;
+        (self.failures, self.silence) = (0, Silence::default());
         (self.late_probe, self.closed_by, self.abandoned) = (None, None, 0);
         self.window.clear();
     }

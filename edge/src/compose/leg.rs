@@ -26,7 +26,9 @@ use crate::route_table::Leg;
 use crate::template::TemplateVars;
 use crate::traffic_split::VersionSample;
 use crate::transform::{TransformError, has_body};
-use crate::upstream::{AttemptLog, Call, RequestHead, Upload, UpstreamError};
+use crate::upstream::{
+    AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamError, is_much_shorter,
+};
 
 const TIMEOUT: EdgeError = EdgeError::new(
     StatusCode::GATEWAY_TIMEOUT,
@@ -154,10 +156,10 @@ impl<D: Decide> Edge<D> {
         let dispatch = Dispatch { forward: &leg.forward, ..state.dispatch };
         let call = budget.apply(dispatch.call(service));
         let send = async {
-            let response = self.upstreams.send(call, &head, &upload, &mut guard.attempts).await?;
+            let response = self.upstreams.send(&call, &head, &upload, &mut guard.attempts).await?;
             Ok(Body::relayed(response))
         };
-        let result = self.with_breaker(&dispatch, service, &upload, send).await;
+        let result = self.with_breaker(&leg.forward, &call, &upload, send).await;
         let elapsed = self.clock.monotonic().since(guard.started);
         guard.time_to_headers = Some(elapsed);
         guard.sample.iter_mut().for_each(|sample| sample.classify(&result, None));
@@ -254,7 +256,10 @@ impl LegTimeout {
         let response_timeout =
             Some(call.response_timeout.map_or(self.own, |max| max.min(self.own)));
         let deadline = self.is_shortened().then_some(self.left);
-        Call { response_timeout, deadline, ..call }
+        let is_short = is_much_shorter(self.effective(), call.service.response_timeout);
+        let timeout_source =
+            if is_short { TimeoutSource::ShortLeg } else { TimeoutSource::Service };
+        Call { response_timeout, timeout_source, deadline, ..call }
     }
 }
 

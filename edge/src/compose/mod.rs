@@ -118,7 +118,7 @@ impl<D: Decide> Edge<D> {
         let RequestParts { mut headers, hop_options, .. } = request;
         let trailers = hop_options.trailers;
         let is_authenticated = allowed.is_private || headers.contains_key(AUTHORIZATION);
-        let (client, forward) = (ctx.client, &first.forward);
+        let (caller, forward) = (allowed.caller(ctx.client), &first.forward);
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         prepare_headers(&mut headers);
         let table: &RouteTable = exchange.snapshot;
@@ -130,7 +130,7 @@ impl<D: Decide> Edge<D> {
             allowed: &allowed,
             headers,
             body,
-            dispatch: Dispatch { forward, client, deadline: None, trailers, interim: None },
+            dispatch: Dispatch { forward, caller, deadline: None, trailers, interim: None },
             tolerated: table.tolerated,
             // The client's upload time does not count against the legs.
             started: self.clock.monotonic(),

@@ -13,6 +13,8 @@ const CAUSE_MAX: usize = 256;
 pub(super) struct AttemptError {
     pub(super) failed: UpstreamError,
     pub(super) delivery: Delivery,
+    /// Whether the server reset the request's stream, and kept the connection.
+    pub(super) is_reset: bool,
     /// The readable connection error.
     pub(super) cause: Box<str>,
 }
@@ -35,17 +37,27 @@ pub(super) enum Delivery {
 impl AttemptError {
     /// A response that cannot be relayed.
     pub(super) fn broken(cause: &'static str) -> Self {
-        Self { failed: UpstreamError::Broken, delivery: Delivery::Unknown, cause: cause.into() }
+        Self {
+            failed: UpstreamError::Broken,
+            delivery: Delivery::Unknown,
+            is_reset: false,
+            cause: cause.into(),
+        }
     }
 
     /// No connection.
     pub(super) fn unconnected(failed: UpstreamError, error: &io::Error) -> Self {
-        Self { failed, delivery: Delivery::Unconnected, cause: cause(error) }
+        Self { failed, delivery: Delivery::Unconnected, is_reset: false, cause: cause(error) }
     }
 
     /// Nothing came in time.
     pub(super) fn timeout(failed: UpstreamError) -> Self {
-        Self { failed, delivery: Delivery::Unknown, cause: "no answer in time".into() }
+        Self {
+            failed,
+            delivery: Delivery::Unknown,
+            is_reset: false,
+            cause: "no answer in time".into(),
+        }
     }
 }
 

@@ -72,6 +72,9 @@ const fn error_type(error: UpstreamError) -> &'static str {
         UpstreamError::BodyTimeout | UpstreamError::BodyTooLong | UpstreamError::BodyAborted => {
             "request_body"
         }
-        UpstreamError::Broken | UpstreamError::Open(_) | UpstreamError::Busy => "reset",
+        UpstreamError::Broken
+        | UpstreamError::Rejected
+        | UpstreamError::Open(_)
+        | UpstreamError::Busy => "reset",
     }
 }

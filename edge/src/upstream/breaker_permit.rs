@@ -15,6 +15,9 @@ use super::request_body::Upload;
 /// How long a probe may upload before another request becomes the probe.
 const UPLOAD_MAX: Duration = Duration::from_secs(1);
 
+/// A client that leaves sooner than this never counts towards a breaker.
+const PATIENCE_MIN: Duration = Duration::from_millis(900);
+
 /// Something protected by a circuit breaker.
 pub(crate) trait HasBreaker {
     /// Its breaker.
@@ -28,6 +31,12 @@ pub(crate) trait HasBreaker {
         let (pass, change) = self.breaker().admit(now);
         change.into_iter().for_each(|change| self.on_transition(change));
         pass
+    }
+
+    /// Records the outcome of an admitted request.
+    fn report(&self, pass: Permit, outcome: Outcome, now: Monotonic) {
+        let change = self.breaker().report(pass, outcome, now);
+        change.into_iter().for_each(|change| self.on_transition(change));
     }
 }
 
@@ -44,14 +53,16 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) struct BreakerPermit<T: HasBreaker> {
     pub(super) target: Arc<T>,
-    pass: Permit,
+    pub(super) pass: Permit,
+    /// When the request was admitted.
+    pub(super) started: Monotonic,
     stage: Stage,
-    clock: SharedClock,
+    pub(super) clock: SharedClock,
 }
 
 impl<T: HasBreaker> BreakerPermit<T> {
-    pub(super) fn new(target: &Arc<T>, pass: Permit, clock: SharedClock) -> Self {
-        Self { target: Arc::clone(target), pass, stage: Stage::Pending, clock }
+    pub(super) fn new(target: &Arc<T>, pass: Permit, clock: SharedClock, now: Monotonic) -> Self {
+        Self { target: Arc::clone(target), pass, started: now, stage: Stage::Pending, clock }
     }
 
     /// Reports the response head or its absence. With `has_more`, success counts once the body
@@ -61,8 +72,26 @@ impl<T: HasBreaker> BreakerPermit<T> {
         let (outcome, stage) =
             if streams { (Outcome::Started, Stage::Streaming) } else { (outcome, Stage::Done) };
         self.stage = stage;
-        let change = self.target.breaker().report(self.pass, outcome, now);
-        change.into_iter().for_each(|change| self.target.on_transition(change));
+        if matches!(outcome, Outcome::Success | Outcome::Started) {
+            self.target.breaker().record_response_time(now.since(self.started));
+        }
+        self.target.report(self.pass, outcome, now);
+    }
+
+    /// Reports that the caller stopped waiting for the response head. `witness` is the client, if
+    /// it may count.
+    pub(super) fn abandon(&mut self, waited: Duration, witness: Option<u64>, now: Monotonic) {
+        let is_overdue = waited >= PATIENCE_MIN && waited > self.target.breaker().slowest();
+        let outcome = witness.filter(|_| is_overdue).map(|client| Outcome::Abandoned { client });
+        self.report(outcome.unwrap_or(Outcome::Unknown), false, now);
+    }
+
+    /// Reports that the client gave up, unless the request has a result or is still uploading.
+    pub(crate) fn give_up(&mut self, witness: Option<u64>, upload: &Upload) {
+        if self.stage == Stage::Pending && upload.is_sent() {
+            let now = self.clock.now();
+            self.abandon(now.since(self.started), witness, now);
+        }
     }
 
     /// Awaits the response. A probe with a slow upload yields its role to another request.
@@ -89,6 +118,9 @@ impl<T: HasBreaker> BreakerPermit<T> {
     pub(super) fn fail_body(&mut self, outcome: Outcome) {
         if self.is_streaming() {
             self.stage = Stage::Done;
+            if outcome == Outcome::Unknown {
+                return;
+            }
             let change = self.target.breaker().fail_body(self.pass, outcome, self.clock.now());
             change.into_iter().for_each(|change| self.target.on_transition(change));
         }

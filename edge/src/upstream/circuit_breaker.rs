@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tollgate_core::time::Monotonic;
+use tollgate_core::time::{Monotonic, saturating_nanos};
 use tollgate_core::traffic::{Breaker, BreakerConfig, Cause, OpenError, Outcome, Permit, State};
 
 use super::maglev;
@@ -14,6 +14,9 @@ use super::pool::SharedClock;
 
 /// The value of [`CircuitBreaker::open_until`] while closed.
 const CLOSED: u64 = 0;
+
+/// Each response shortens [`CircuitBreaker::slowest`] by this fraction.
+const SLOWEST_DECAY: u64 = 16;
 
 /// A thread-safe circuit breaker.
 #[derive(Debug)]
@@ -24,6 +27,8 @@ pub(crate) struct CircuitBreaker {
     epoch: AtomicU64,
     /// Whether a success would change nothing.
     is_clean: AtomicBool,
+    /// The slowest recent response, in nanoseconds.
+    slowest: AtomicU64,
 }
 
 /// A state transition to report.
@@ -45,7 +50,13 @@ impl CircuitBreaker {
         let breaker = Breaker::new(rules);
         let is_clean = AtomicBool::new(breaker.is_pristine());
         let (open_until, epoch) = (AtomicU64::new(CLOSED), AtomicU64::new(breaker.epoch()));
-        Self { breaker: Mutex::new(breaker), open_until, epoch, is_clean }
+        Self {
+            breaker: Mutex::new(breaker),
+            open_until,
+            epoch,
+            is_clean,
+            slowest: AtomicU64::default(),
+        }
     }
 
     /// Replaces the rules.
@@ -76,6 +87,11 @@ impl CircuitBreaker {
         self.open_until.load(Relaxed) > now.as_nanos()
     }
 
+    /// Whether the breaker is neither open nor half open.
+    pub(super) fn is_closed(&self) -> bool {
+        self.open_until.load(Relaxed) == CLOSED
+    }
+
     /// Whether the next request is a probe.
     pub(super) fn awaits_probe(&self, now: Monotonic) -> bool {
         let until = self.open_until.load(Relaxed);
@@ -98,7 +114,7 @@ impl CircuitBreaker {
     /// Admits a request, or returns when to retry.
     pub(super) fn admit(&self, now: Monotonic) -> (Result<Permit, OpenError>, Option<Transition>) {
         let epoch = self.epoch.load(Relaxed);
-        if self.open_until.load(Relaxed) == CLOSED {
+        if self.is_closed() {
             return (Ok(Permit::for_epoch(epoch)), None);
         }
         self.update(|breaker| breaker.admit(now, jitter(now)))
@@ -121,6 +137,17 @@ impl CircuitBreaker {
             return None;
         }
         self.update(|breaker| breaker.record(pass, outcome, now, jitter(now))).1
+    }
+
+    /// Records how long a response took to begin.
+    pub(super) fn record_response_time(&self, elapsed: Duration) {
+        let before = self.slowest.load(Relaxed);
+        self.slowest.store(saturating_nanos(elapsed).max(before - before / SLOWEST_DECAY), Relaxed);
+    }
+
+    /// The time of the slowest recent response. A client that waits less is merely impatient.
+    pub(super) fn slowest(&self) -> Duration {
+        Duration::from_nanos(self.slowest.load(Relaxed))
     }
 
     /// Lets another request probe, because this one is still uploading.

@@ -16,6 +16,10 @@ const GRPC_ERRORS: [u16; 5] = [2, 4, 13, 14, 15];
 const UNSUPPORTED: [StatusCode; 2] =
     [StatusCode::NOT_IMPLEMENTED, StatusCode::HTTP_VERSION_NOT_SUPPORTED];
 
+/// Marks an error response that the request itself may have caused. No breaker counts it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NotCounted;
+
 /// Whether the status means that the server is unavailable.
 pub(super) fn is_unavailable(status: StatusCode) -> bool {
     [StatusCode::BAD_GATEWAY, StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT]
@@ -27,7 +31,8 @@ pub(crate) fn outcome(status: StatusCode, headers: &HeaderMap) -> Outcome {
     if is_unavailable(status) {
         return Outcome::Failure { retry_after: retry_after(headers) };
     }
-    let is_error = status.is_server_error() && !UNSUPPORTED.contains(&status);
+    // A status above 599 is treated as 5xx (RFC 9110 §15).
+    let is_error = status.as_u16() >= 500 && !UNSUPPORTED.contains(&status);
     if is_error || is_grpc_error(headers) { Outcome::Error } else { Outcome::Success }
 }
 
@@ -40,6 +45,11 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     }
     let until = httpdate::parse_http_date(value).ok()?;
     until.duration_since(httpdate::parse_http_date(text(DATE)?).ok()?).ok()
+}
+
+/// Whether these trailers end a stream as a server does when it shuts down.
+pub(super) fn is_grpc_unavailable(trailers: &HeaderMap) -> bool {
+    grpc_status(trailers) == Some(14)
 }
 
 /// Whether gRPC says in these headers or trailers that a server failed.
@@ -83,7 +93,7 @@ mod tests {
         for status in [200, 204, 304, 400, 401, 404, 429, 499, 501, 505] {
             assert_eq!(run(status, "0"), Outcome::Success, "{status}");
         }
-        for status in [500, 507, 520] {
+        for status in [500, 507, 520, 999] {
             assert_eq!(run(status, "0"), Outcome::Error, "{status}");
         }
         for status in [502, 503, 504] {

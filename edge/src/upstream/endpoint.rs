@@ -1,4 +1,4 @@
-//! An endpoint with its peak-EWMA latency and health, shared by all cores.
+//! An endpoint with its load and health, shared by all cores.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -6,18 +6,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{BreakerConfig, Outcome, Permit, Sample, VersionStats};
+use tollgate_core::traffic::{BreakerConfig, Sample, VersionStats};
 
-use super::breaker_permit::{BreakerPermit, HasBreaker};
+use super::breaker_permit::HasBreaker;
 use super::circuit_breaker::{CircuitBreaker, Transition};
-use super::concurrency_limit::ConcurrencySlot;
-use super::pool::SharedClock;
-
-/// The latency decay time in nanoseconds: after it, a third of a sample remains.
-const DECAY_NANOS: f64 = 10e9;
-
-/// The latency charged for a failure, so that failing fast does not look fast.
-const FAILURE_PENALTY: Duration = Duration::from_secs(5);
+use super::latency::Latency;
+use super::request_kind::ServedKinds;
+use super::track_record::TrackRecord;
 
 /// After a logged failure, further ones of that endpoint are only counted for this long.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -38,11 +33,12 @@ pub(super) struct Endpoint {
     service: Arc<str>,
     pub(super) addr: EndpointAddr,
     /// Requests in flight.
-    in_flight: AtomicU32,
-    /// Peak EWMA of latency in nanoseconds, as `f64` bits.
-    cost: AtomicU64,
-    /// When the cost was last updated.
-    updated_at: AtomicU64,
+    pub(super) in_flight: AtomicU32,
+    pub(super) latency: Latency,
+    pub(super) track_record: TrackRecord,
+    pub(super) served: ServedKinds,
+    /// When a lasting request last broke off and counted.
+    broke_at: AtomicU64,
     /// Its circuit breaker.
     pub(super) breaker: CircuitBreaker,
     /// Whether health checks mark it down.
@@ -76,23 +72,16 @@ impl EndpointAddr {
     }
 }
 
-/// Tracks a request in flight at an endpoint.
-#[derive(Debug)]
-pub(super) struct InFlightGuard {
-    pub(super) permit: BreakerPermit<Endpoint>,
-    /// Whether the request was fully sent; only then do body failures count against the endpoint.
-    pub(super) is_sent: bool,
-    slot: Option<ConcurrencySlot>,
-}
-
 impl Endpoint {
     pub(super) fn new(service: &Arc<str>, addr: EndpointAddr, rules: &BreakerConfig) -> Self {
         Self {
             service: Arc::clone(service),
             addr,
             in_flight: AtomicU32::default(),
-            cost: AtomicU64::default(),
-            updated_at: AtomicU64::default(),
+            latency: Latency::default(),
+            track_record: TrackRecord::default(),
+            served: ServedKinds::default(),
+            broke_at: AtomicU64::default(),
             breaker: CircuitBreaker::new(rules.clone()),
             is_down: AtomicBool::default(),
             failure_log: FailureLog::default(),
@@ -110,48 +99,27 @@ impl Endpoint {
         self.in_flight.load(Relaxed)
     }
 
-    /// The expected wait for a new request; an unmeasured endpoint gets one request.
-    pub(super) fn load(&self, now: Monotonic) -> f64 {
-        let cost = f64::from_bits(self.cost.load(Relaxed)) * self.decay(now);
-        let in_flight = f64::from(self.in_flight());
-        if cost == 0.0 && in_flight > 0.0 { f64::MAX } else { cost * (in_flight + 1.0) }
+    /// Whether a request that broke off was already in flight at the last break. A restart ends all
+    /// streams at once, which is one failure and not many.
+    pub(super) fn repeats_break(&self, started: Monotonic, now: Monotonic) -> bool {
+        let advance = |broke_at| (broke_at <= started.as_nanos()).then_some(now.as_nanos());
+        self.broke_at.fetch_update(Relaxed, Relaxed, advance).is_err()
     }
 
-    /// The remaining weight of the last update, from 0 to 1.
-    fn decay(&self, now: Monotonic) -> f64 {
-        let since = now.as_nanos().saturating_sub(self.updated_at.load(Relaxed));
-        (-(since as f64) / DECAY_NANOS).exp()
-    }
-
-    fn observe(&self, elapsed: Duration, now: Monotonic) {
-        let (elapsed, before) =
-            (elapsed.as_nanos() as f64, f64::from_bits(self.cost.load(Relaxed)));
-        let decay = self.decay(now);
-        let cost =
-            if elapsed > before { elapsed } else { before * decay + elapsed * (1.0 - decay) };
-        self.cost.store(cost.to_bits(), Relaxed);
-        self.updated_at.store(now.as_nanos(), Relaxed);
-    }
-
-    /// Resets the latency estimate.
-    fn reset_cost(&self) {
-        self.cost.store(0, Relaxed);
-    }
-
-    /// Records a request's outcome, with its latency unless the client was still uploading.
-    fn record(&self, outcome: Outcome, elapsed: Option<Duration>, now: Monotonic) {
-        match outcome {
-            Outcome::Failure { .. } => self.observe(FAILURE_PENALTY, now),
-            Outcome::Success | Outcome::Started | Outcome::Error => {
-                elapsed.into_iter().for_each(|elapsed| self.observe(elapsed, now));
-            }
-            Outcome::Unknown => {}
-        }
-        if self.detects_outliers.load(Relaxed) && outcome != Outcome::Unknown {
+    /// Adds a request to the stats of outlier detection.
+    pub(super) fn sample_result(&self, is_error: bool, elapsed: Option<Duration>) {
+        if self.detects_outliers.load(Relaxed) {
             let mut stats = self.stats.lock();
             stats.requests += 1;
-            stats.errors += u64::from(outcome != Outcome::Success);
+            stats.errors += u64::from(is_error);
             elapsed.into_iter().for_each(|elapsed| stats.latency.record(elapsed));
+        }
+    }
+
+    /// Turns a sampled success into an error.
+    pub(super) fn sample_late_error(&self) {
+        if self.detects_outliers.load(Relaxed) {
+            self.stats.lock().errors += 1;
         }
     }
 
@@ -186,7 +154,8 @@ impl HasBreaker for Endpoint {
             }
             Transition::Closed => {
                 // Drop the failure penalty, or others would be preferred for long.
-                self.reset_cost();
+                self.latency.reset();
+                self.track_record.reset();
                 // Event: An endpoint's circuit breaker closed.
                 tracing::info!(event = "upstream_back", service, endpoint);
             }
@@ -206,51 +175,6 @@ impl FailureLog {
         }
         self.suppressed.fetch_add(1, Relaxed);
         None
-    }
-}
-
-impl InFlightGuard {
-    pub(super) fn new(
-        endpoint: &Arc<Endpoint>,
-        pass: Permit,
-        slot: Option<ConcurrencySlot>,
-        clock: SharedClock,
-    ) -> Self {
-        endpoint.in_flight.fetch_add(1, Relaxed);
-        Self { permit: BreakerPermit::new(endpoint, pass, clock), is_sent: false, slot }
-    }
-
-    /// Reports the response head or its absence; `has_more` means that a body follows.
-    pub(super) fn report(
-        &mut self,
-        outcome: Outcome,
-        elapsed: Option<Duration>,
-        has_more: bool,
-        now: Monotonic,
-    ) {
-        self.is_sent = elapsed.is_some();
-        self.permit.report(outcome, has_more, now);
-        self.permit.target.record(outcome, elapsed, now);
-    }
-
-    /// Reports that the response body failed or ended in an error.
-    pub(super) fn fail_body(&mut self, outcome: Outcome) {
-        let endpoint = &self.permit.target;
-        if self.permit.is_streaming() && endpoint.detects_outliers.load(Relaxed) {
-            endpoint.stats.lock().errors += 1;
-        }
-        self.permit.fail_body(outcome);
-    }
-
-    /// Takes the concurrency slot for the next attempt.
-    pub(super) fn take_slot(&mut self) -> Option<ConcurrencySlot> {
-        self.slot.take()
-    }
-}
-
-impl Drop for InFlightGuard {
-    fn drop(&mut self) {
-        self.permit.target.in_flight.fetch_sub(1, Relaxed);
     }
 }
 

@@ -11,8 +11,7 @@ use tokio::time::timeout;
 use tollgate_core::time::Clock;
 
 use super::attempt_log::AttemptLog;
-use super::retry::Call;
-use super::{RequestHead, Service, Upload, UpstreamError, Upstreams};
+use super::{Call, RequestHead, Service, Upload, UpstreamError, Upstreams};
 use crate::grpc::grpc_status;
 
 /// Maximum response size.
@@ -81,17 +80,10 @@ impl GrpcClient {
             headers.append(name, value.clone());
         }
         let head = RequestHead { method: Method::POST, uri: Uri::from_static(path), headers };
-        let response_timeout = Some(response_timeout);
-        let call = Call {
-            service,
-            client: None,
-            response_timeout,
-            deadline: None,
-            trailers: false,
-            interim: None,
-        };
+        let call =
+            Call { response_timeout: Some(response_timeout), trailers: true, ..Call::new(service) };
         let upload = Upload::from_bytes(body.freeze());
-        let result = self.0.send(call, &head, &upload, &mut AttemptLog::default()).await;
+        let result = self.0.send(&call, &head, &upload, &mut AttemptLog::default()).await;
         let response = result.map_err(|_: UpstreamError| GrpcError::Unavailable)?;
         let early = grpc_status(response.headers());
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;

@@ -6,7 +6,9 @@
 
 mod attempt_error;
 mod attempt_log;
+mod blame;
 mod breaker_permit;
+mod call;
 mod circuit_breaker;
 mod classify;
 mod concurrency_limit;
@@ -17,19 +19,25 @@ mod grpc_client;
 mod health_check;
 mod http1;
 mod http2;
+mod in_flight;
 mod jitter;
+mod latency;
 mod load_balancer;
 mod maglev;
 mod outlier_detection;
 mod pool;
 mod reload;
 mod request_body;
+mod request_kind;
 mod response_body;
 mod retry;
 mod retry_budget;
 mod route_breaker;
 mod service;
+#[cfg(test)]
+mod simulation_tests;
 mod timeouts;
+mod track_record;
 mod transport;
 mod tunnel;
 
@@ -49,7 +57,8 @@ use self::attempt_error::AttemptError;
 pub(crate) use self::attempt_error::cause;
 pub(crate) use self::attempt_log::AttemptLog;
 pub(crate) use self::breaker_permit::BreakerPermit;
-pub(crate) use self::classify::{is_grpc_server_error, outcome};
+pub(crate) use self::call::{Call, Caller, TimeoutSource, is_much_shorter};
+pub(crate) use self::classify::{NotCounted, is_grpc_server_error, outcome};
 pub(crate) use self::dns::refresh as refresh_addresses;
 use self::endpoint::Endpoint;
 pub use self::grpc_client::{GrpcClient, GrpcError};
@@ -61,7 +70,6 @@ pub use self::load_balancer::Balance;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::{BodyError, UpstreamBody};
-pub(crate) use self::retry::Call;
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
@@ -99,6 +107,8 @@ pub(crate) enum UpstreamError {
     Unreachable,
     /// The connection closed, or the response is not HTTP.
     Broken,
+    /// The endpoint gave no response to a request in a protocol that it may not speak.
+    Rejected,
     /// The response timed out.
     Late,
     /// The client's deadline expired.

@@ -61,11 +61,6 @@ pub(super) struct Pool {
 pub(super) struct SharedClock(Arc<dyn Clock>);
 
 impl SharedClock {
-    #[cfg(test)]
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self(clock)
-    }
-
     pub(super) fn now(&self) -> Monotonic {
         self.0.monotonic()
     }

@@ -36,6 +36,7 @@ impl Service {
             retries_max: _,
             idle_max: _,
             requests_max: _,
+            forwards_interim: _,
             live: _,
         } = self;
         self.connects_like(other)

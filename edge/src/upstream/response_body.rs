@@ -9,11 +9,13 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use tollgate_core::traffic::Outcome;
 
+use super::blame::LASTING;
 use super::breaker_permit::BreakerPermit;
-use super::classify::is_grpc_error;
-use super::endpoint::InFlightGuard;
+use super::classify::{is_grpc_error, is_grpc_unavailable};
 use super::http1::Http1Connection;
+use super::in_flight::InFlightGuard;
 use super::pool::Pool;
+use super::retry::FAILURE;
 use super::route_breaker::RouteCircuit;
 
 /// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
@@ -79,17 +81,23 @@ impl UpstreamBody {
 
     /// Records that the body timed out.
     pub(crate) fn time_out(&mut self) {
-        self.fail(Outcome::Failure { retry_after: None });
+        // The endpoint then sees a client that left.
+        drop(self.in_flight.take_if(|in_flight| in_flight.has_short_timeout));
+        self.fail(FAILURE, false);
     }
 
-    /// Records that the body failed or ended in an error.
-    fn fail(&mut self, outcome: Outcome) {
-        if self.in_flight.as_ref().is_none_or(|in_flight| in_flight.is_sent) {
-            self.in_flight.iter_mut().for_each(|in_flight| in_flight.fail_body(outcome));
-            // One dying endpoint aborts many responses at once, which must not open the whole
-            // route: there they count only toward the error rate.
-            self.permit.iter_mut().for_each(|permit| permit.fail_body(Outcome::Error));
-        }
+    /// Records that the body failed or ended in an error. `may_be_restart` means that a server ends
+    /// its streams in this way when it shuts down.
+    fn fail(&mut self, outcome: Outcome, may_be_restart: bool) {
+        let is_stream = self.size_hint().exact().is_none();
+        let counts = self.in_flight.as_mut().is_none_or(|in_flight| {
+            let is_lasting = may_be_restart && (is_stream || in_flight.age() > LASTING);
+            in_flight.fail_body(outcome, is_lasting)
+        });
+        // One dying endpoint aborts many responses at once, which must not open the whole route:
+        // there they count only toward the error rate.
+        let outcome = if counts { Outcome::Error } else { Outcome::Unknown };
+        self.permit.iter_mut().for_each(|permit| permit.fail_body(outcome));
     }
 
     /// Releases the connection.
@@ -115,12 +123,17 @@ impl Body for UpstreamBody {
             Source::Stream(body) => Pin::new(&mut **body).poll_frame(cx),
             Source::Done => Poll::Ready(None),
         };
+        if let Some(in_flight) = &mut this.in_flight {
+            in_flight.is_awaited = read.is_pending();
+        }
         match &read {
-            Poll::Ready(Some(Err(_))) => this.fail(Outcome::Failure { retry_after: None }),
-            Poll::Ready(Some(Ok(frame))) if frame.trailers_ref().is_some_and(is_grpc_error) => {
-                this.fail(Outcome::Error);
+            Poll::Ready(Some(Err(_))) => this.fail(FAILURE, true),
+            Poll::Ready(Some(Ok(frame))) => {
+                if let Some(trailers) = frame.trailers_ref().filter(|all| is_grpc_error(all)) {
+                    this.fail(Outcome::Error, is_grpc_unavailable(trailers));
+                }
             }
-            Poll::Ready(_) | Poll::Pending => {}
+            Poll::Ready(None) | Poll::Pending => {}
         }
         if matches!(read, Poll::Ready(None)) || this.is_end_stream() {
             this.release();

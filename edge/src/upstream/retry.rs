@@ -1,28 +1,31 @@
 //! The retry loop: how often a request is attempted, and at which endpoints.
 
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::Response;
 use http::header::RETRY_AFTER;
-use http::{Response, StatusCode};
 use http_body::Body;
 use tokio::time::sleep;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Outcome, Permit};
+use tollgate_core::traffic::Outcome;
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::attempt_log::AttemptLog;
-use super::classify::{is_unavailable, outcome};
-use super::endpoint::{Endpoint, InFlightGuard};
-use super::load_balancer::{Balance, PickContext, PickError};
+use super::blame::{Blame, Finished, Waiting};
+use super::classify::is_unavailable;
+use super::endpoint::Endpoint;
+use super::in_flight::InFlightGuard;
+use super::load_balancer::{Balance, Pick, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
-    Attempt, RequestHead, Reuse, Service, Upload, UpstreamBody, UpstreamError, Upstreams, jitter,
+    Attempt, Call, RequestHead, Reuse, Upload, UpstreamBody, UpstreamError, Upstreams, jitter,
     maglev,
 };
-use crate::framing::InterimSender;
+
+/// An attempt that got no response.
+pub(super) const FAILURE: Outcome = Outcome::Failure { retry_after: None };
 
 /// Maximum resends of an unprocessed request. Under load, a server that closes its connections may
 /// hit one request repeatedly.
@@ -32,22 +35,6 @@ const UNPROCESSED_MAX: u32 = 10;
 /// arrive closer together.
 const SLOW_CLIENT: Duration = Duration::from_millis(100);
 
-/// A request for a service.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Call<'a> {
-    pub(crate) service: &'a Service,
-    /// Whom it comes from.
-    pub(crate) client: Option<IpAddr>,
-    /// Timeout from the end of the request to the response head, if any.
-    pub(crate) response_timeout: Option<Duration>,
-    /// The client's deadline, if it sent one.
-    pub(crate) deadline: Option<Duration>,
-    /// Whether the client takes trailers.
-    pub(crate) trailers: bool,
-    /// Where interim responses go, if the client gets them.
-    pub(crate) interim: Option<&'a InterimSender<'a>>,
-}
-
 /// The retry state of one request.
 struct RetryState {
     deadlines: Deadlines,
@@ -56,6 +43,7 @@ struct RetryState {
     /// Attempts that the server did not process.
     unprocessed: u32,
     failures: Failures,
+    blame: Blame,
 }
 
 /// Failed attempts.
@@ -72,6 +60,14 @@ impl Default for Failures {
     }
 }
 
+impl Failures {
+    /// Whether an endpoint is left for another attempt.
+    fn leave_endpoint(&self, call: &Call<'_>, now: Monotonic) -> bool {
+        let (has_fallback, tried) = (call.has_fallback, &*self.endpoints);
+        call.service.has_untried(&PickContext { now, random: 0, key: None, has_fallback, tried })
+    }
+}
+
 impl RetryState {
     fn new(call: &Call<'_>, head: &RequestHead, started: Monotonic) -> Self {
         Self {
@@ -80,6 +76,52 @@ impl RetryState {
             reuse: Reuse::Any,
             unprocessed: 0,
             failures: Failures::default(),
+            blame: Blame::default(),
+        }
+    }
+
+    /// Records a response's outcome; true if it goes to the client without a retry.
+    fn is_final<T: Body>(
+        &mut self,
+        mut attempt: Finished<'_>,
+        response: &mut Response<T>,
+        upload: &Upload,
+        count: u32,
+    ) -> bool {
+        let failure = attempt.on_response(response, &self.deadlines);
+        let retries = is_unavailable(response.status())
+            && !response.headers().contains_key(RETRY_AFTER)
+            && self.is_idempotent
+            && upload.is_replayable()
+            && self.deadlines.has_time_left(attempt.now)
+            && self.retry(&attempt, Delivery::Unknown, count) != RetryAction::Stop;
+        if retries {
+            self.failures.last = UpstreamError::Broken;
+        }
+        failure.into_iter().for_each(|failure| self.blame.count(&mut attempt, failure, retries));
+        !retries
+    }
+
+    /// Decides on another attempt for a request that is safe to send again.
+    fn retry(&mut self, attempt: &Finished<'_>, delivery: Delivery, count: u32) -> RetryAction {
+        let Finished { call, now, .. } = *attempt;
+        if delivery == Delivery::Refused {
+            return self.resend(false);
+        }
+        self.failures.endpoints.push(Arc::clone(&attempt.guard.permit.target));
+        match delivery {
+            Delivery::Unknown => {
+                let can_retry = count <= call.service.retries_max
+                    && self.failures.leave_endpoint(call, now)
+                    && call.service.live().budget.withdraw(now);
+                if can_retry { RetryAction::Backoff } else { RetryAction::Stop }
+            }
+            // The last endpoint gets more attempts, because it may be reloading.
+            Delivery::EarlyGoaway if !self.failures.leave_endpoint(call, now) => {
+                self.failures.endpoints.pop();
+                self.resend(false)
+            }
+            _ => RetryAction::Retry,
         }
     }
 
@@ -94,17 +136,8 @@ impl RetryState {
     }
 }
 
-/// A finished attempt at one endpoint.
-struct AttemptContext<'a> {
-    service: &'a Service,
-    endpoint: Arc<Endpoint>,
-    turn: &'a mut InFlightGuard,
-    upload: &'a Upload,
-    /// When it finished.
-    now: Monotonic,
-}
-
 /// What to do after a failed attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum RetryAction {
     Stop,
     Retry,
@@ -116,7 +149,7 @@ impl Upstreams {
     /// Sends a request to a service, with retries, and returns the response head.
     pub(crate) async fn send(
         &self,
-        call: Call<'_>,
+        call: &Call<'_>,
         head: &RequestHead,
         upload: &Upload,
         attempts: &mut AttemptLog,
@@ -125,44 +158,48 @@ impl Upstreams {
         let mut started = self.clock.monotonic();
         service.live().budget.deposit();
         let mut slot = service.acquire_slot().map_err(|_| UpstreamError::Busy)?;
-        let mut state = RetryState::new(&call, head, started);
+        let mut state = RetryState::new(call, head, started);
         loop {
-            let (endpoint, pass) = self.choose(&call, head, &state.failures, attempts, started)?;
-            let clock = self.pools.clock().clone();
-            let mut guard = InFlightGuard::new(&endpoint, pass, slot.take(), clock);
+            let pick = self.choose(call, head, &state.failures, attempts, started)?;
+            let mut guard =
+                InFlightGuard::new(&pick, slot.take(), self.pools.clock().clone(), started);
             let traced = attempts.start_span(service, head, started);
             let (result, was_reused) = {
                 let no_timeout = state.deadlines.is_unbounded();
                 // A probe needs a new connection; one from before the failure proves nothing.
-                let is_any = state.reuse == Reuse::Any && pass.is_probe;
+                let is_any = state.reuse == Reuse::Any && pick.pass.is_probe;
                 let reuse =
                     if is_any { Reuse::NewerThan(self.pools.opened()) } else { state.reuse };
-                let (endpoint, Call { trailers, interim, .. }) = (&endpoint, call);
+                let (endpoint, Call { trailers, interim, .. }) = (&pick.endpoint, *call);
                 let attempt =
                     Attempt { service, endpoint, reuse, no_timeout, trailers, interim, started };
                 let sent =
                     pin!(self.send_once(attempt, traced.as_deref().unwrap_or(head), upload.body()));
-                let clock = &*self.clock;
-                let waited = if pass.is_probe {
-                    let waited = state.deadlines.wait(sent, upload, clock, started);
-                    Box::pin(guard.permit.wait(waited, upload)).await
+                let deadlines = &mut state.deadlines;
+                let mut waiting = Waiting { call, guard: &mut guard, deadlines, is_over: false };
+                let waited = if pick.pass.is_probe {
+                    let waited = waiting.deadlines.wait(sent, upload, &*self.clock, started);
+                    Box::pin(waiting.guard.permit.wait(waited, upload)).await
                 } else {
-                    state.deadlines.wait(sent, upload, clock, started).await
+                    waiting.deadlines.wait(sent, upload, &*self.clock, started).await
                 };
+                waiting.is_over = true;
                 waited.unwrap_or_else(|failed| (Err(AttemptError::timeout(failed)), false))
             };
             let now = self.clock.monotonic();
             attempts.end_span(result.as_ref().map(Response::status), now);
-            let attempt = AttemptContext { service, endpoint, turn: &mut guard, upload, now };
+            let attempt = Finished { call, head, guard: &mut guard, now };
             let next = match result {
-                Ok(response) => {
+                Ok(mut response) => {
                     attempts.reached_upstream = true;
-                    if self.is_final(&mut state, attempt, &response, attempts.count) {
+                    if state.is_final(attempt, &mut response, upload, attempts.count) {
                         return Ok(response.map(|body| body.with_guard(guard)));
                     }
                     RetryAction::Backoff
                 }
-                Err(error) => self.on_error(&mut state, attempt, error, attempts, was_reused),
+                Err(error) => {
+                    self.on_error(&mut state, attempt, error, upload, attempts, was_reused)
+                }
             };
             slot = guard.take_slot();
             drop(guard);
@@ -175,98 +212,63 @@ impl Upstreams {
         }
     }
 
-    /// Records a response's outcome; true if it goes to the client without a retry.
-    fn is_final<T: Body>(
-        &self,
-        state: &mut RetryState,
-        attempt: AttemptContext<'_>,
-        response: &Response<T>,
-        count: u32,
-    ) -> bool {
-        let AttemptContext { service, endpoint, turn: guard, upload, now } = attempt;
-        let status = response.status();
-        // The client's own deadline may have caused it.
-        let is_own = status != StatusCode::GATEWAY_TIMEOUT || !state.deadlines.has_deadline();
-        let outcome = if is_own { outcome(status, response.headers()) } else { Outcome::Unknown };
-        let elapsed = state.deadlines.sent_at.map(|sent| now.since(sent));
-        guard.report(outcome, elapsed, !response.body().is_end_stream(), now);
-        let can_retry = is_unavailable(status)
-            && !response.headers().contains_key(RETRY_AFTER)
-            && state.is_idempotent
-            && upload.is_replayable()
-            && count <= service.retries_max
-            && state.deadlines.has_time_left(now);
-        if !can_retry {
-            return true;
-        }
-        state.failures.endpoints.push(endpoint);
-        state.failures.last = UpstreamError::Broken;
-        !service.has_untried(&state.failures.endpoints, now) || !service.live().budget.withdraw(now)
-    }
-
     /// Attributes a failed attempt and decides whether to retry.
     fn on_error(
         &self,
         state: &mut RetryState,
-        attempt: AttemptContext<'_>,
-        error: AttemptError,
+        mut attempt: Finished<'_>,
+        mut error: AttemptError,
+        upload: &Upload,
         attempts: &mut AttemptLog,
         was_reused: bool,
     ) -> RetryAction {
-        let AttemptContext { service, endpoint, turn: guard, upload, now } = attempt;
-        let AttemptError { failed, delivery, .. } = error;
-        if let Some(failed) =
-            upload.error().or((failed == UpstreamError::Deadline).then_some(failed))
-        {
+        let (call, now, delivery) = (attempt.call, attempt.now, error.delivery);
+        if let Some(failed) = upload.error() {
             state.failures.last = failed;
             return RetryAction::Stop;
         }
-        service.log_failure(&endpoint, &error, now);
-        attempts.cause = Some(error.cause);
-        attempts.reached_upstream |= delivery == Delivery::Unknown;
-        // A connect failure is less informative than an earlier error.
-        if failed != UpstreamError::Unreachable {
-            state.failures.last = failed;
-        }
         // Neither a stale pooled connection nor giving up on a slow client is the endpoint's
         // failure.
-        let is_broken = delivery == Delivery::Unknown && failed == UpstreamError::Broken;
+        let is_broken = delivery == Delivery::Unknown && error.failed == UpstreamError::Broken;
         let is_first = state.reuse == Reuse::Any;
         let is_stale = was_reused && (delivery == Delivery::Unwritten || is_broken && is_first);
         let idle = upload.idle_time(now).filter(|_| delivery == Delivery::Unknown);
         // A server may refuse some, but not one again and again.
         let is_refused = delivery == Delivery::Refused && state.unprocessed < UNPROCESSED_MAX;
-        if !is_stale && idle.is_none() && !is_refused {
-            guard.report(Outcome::Failure { retry_after: None }, None, false, now);
+        let counts = !is_stale
+            && idle.is_none()
+            && !is_refused
+            && attempt.on_error(&mut error, &state.deadlines);
+        // A connect failure is less informative than an earlier error.
+        if error.failed != UpstreamError::Unreachable {
+            state.failures.last = error.failed;
+        }
+        attempts.reached_upstream |= delivery == Delivery::Unknown;
+        if error.failed == UpstreamError::Deadline {
+            return RetryAction::Stop;
+        }
+        call.service.log_failure(&attempt.guard.permit.target, &error, now);
+        attempts.cause = Some(error.cause);
+        if counts && delivery != Delivery::Unknown {
+            attempt.guard.report(FAILURE, None, false, now);
         }
         let can_retry = delivery != Delivery::Unknown || state.is_idempotent;
-        if !can_retry || !upload.is_replayable() || !state.deadlines.has_time_left(now) {
+        let next = if !can_retry || !upload.is_replayable() || !state.deadlines.has_time_left(now) {
             if idle.is_some_and(|idle| idle >= SLOW_CLIENT) {
                 state.failures.last = UpstreamError::BodyTimeout;
             }
-            return RetryAction::Stop;
-        }
-        if is_stale {
+            RetryAction::Stop
+        } else if is_stale {
             // The request itself may cause the close, so do not let it burn through the pool.
             state.reuse = Reuse::NewerThan(self.pools.opened());
+            state.resend(true)
+        } else {
+            state.retry(&attempt, delivery, attempts.count)
+        };
+        if counts && delivery == Delivery::Unknown {
+            state.blame.count(&mut attempt, FAILURE, next != RetryAction::Stop);
         }
-        if is_stale || delivery == Delivery::Refused {
-            return state.resend(is_stale);
-        }
-        state.failures.endpoints.push(endpoint);
-        match delivery {
-            Delivery::Unknown => {
-                let can_retry =
-                    attempts.count <= service.retries_max && service.live().budget.withdraw(now);
-                if can_retry { RetryAction::Backoff } else { RetryAction::Stop }
-            }
-            // The last endpoint gets more attempts, because it may be reloading.
-            Delivery::EarlyGoaway if !service.has_untried(&state.failures.endpoints, now) => {
-                state.failures.endpoints.pop();
-                state.resend(false)
-            }
-            _ => RetryAction::Retry,
-        }
+        next
     }
 
     /// Picks the next endpoint and gets its breaker's pass.
@@ -280,18 +282,20 @@ impl Upstreams {
         failures: &Failures,
         attempts: &mut AttemptLog,
         now: Monotonic,
-    ) -> Result<(Arc<Endpoint>, Permit), UpstreamError> {
+    ) -> Result<Pick, UpstreamError> {
         let key = match &call.service.balance {
             Balance::Hash(Some(name)) => {
-                maglev::hash(head.headers.get(name).map_or(b"", |value| value.as_bytes()))
+                let value = head.headers.get(name).filter(|value| !value.is_empty());
+                value.map(|value| maglev::hash(value.as_bytes()))
             }
             Balance::Hash(None) => {
-                maglev::hash(call.client.map(|ip| ip.to_string()).unwrap_or_default().as_bytes())
+                call.caller.address.map(|address| maglev::hash(address.to_string().as_bytes()))
             }
-            _ => 0,
+            _ => None,
         };
-        let ctx = PickContext { now, random: self.next_random(), key, tried: &failures.endpoints };
-        let (endpoint, pass) = call.service.choose(&ctx).map_err(|error| match error {
+        let (has_fallback, tried) = (call.has_fallback, &*failures.endpoints);
+        let ctx = PickContext { now, random: self.next_random(), key, has_fallback, tried };
+        let pick = call.service.choose(&ctx).map_err(|error| match error {
             PickError::Open(open) if attempts.count == 0 => UpstreamError::Open(open.retry_after),
             _ if attempts.count == 0 && call.service.members().endpoints.is_empty() => {
                 UpstreamError::NoAddress
@@ -299,9 +303,9 @@ impl Upstreams {
             _ => failures.last,
         })?;
         attempts.count += 1;
-        attempts.endpoint = Some(Arc::clone(&endpoint.addr.address));
-        attempts.is_probe |= pass.is_probe;
-        Ok((endpoint, pass))
+        attempts.endpoint = Some(Arc::clone(&pick.endpoint.addr.address));
+        attempts.is_probe |= pick.pass.is_probe;
+        Ok(pick)
     }
 
     /// A well-distributed, non-cryptographic random number.

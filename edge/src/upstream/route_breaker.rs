@@ -98,7 +98,7 @@ impl Upstreams {
         breaker: &RouteBreaker,
     ) -> Result<BreakerPermit<RouteCircuit>, OpenError> {
         let (live, clock) = (breaker.live(), self.pools.clock());
-        let pass = live.admit(clock.now())?;
-        Ok(BreakerPermit::new(live, pass, clock.clone()))
+        let now = clock.now();
+        Ok(BreakerPermit::new(live, live.admit(now)?, clock.clone(), now))
     }
 }

@@ -34,7 +34,7 @@ impl Deadlines {
     pub(super) fn new(call: &Call<'_>, started: Monotonic) -> Self {
         Self {
             response_timeout: call.response_timeout,
-            attempt_timeout: call.service.attempt_timeout,
+            attempt_timeout: call.attempt_timeout(),
             deadline: call.deadline.map(|max| started.plus(max)),
             started,
             sent_at: None,
@@ -43,9 +43,11 @@ impl Deadlines {
         }
     }
 
-    /// Whether the client set a deadline.
-    pub(super) const fn has_deadline(&self) -> bool {
-        self.deadline.is_some()
+    /// The time from which the client's deadline explains an error. A gRPC server enforces the
+    /// deadline too, and may be first.
+    pub(super) fn excused_from(&self) -> Option<Monotonic> {
+        let whole = self.deadline?.since(self.started);
+        Some(self.started.plus(whole - whole / 10))
     }
 
     /// Whether there is no upstream timeout.

@@ -16,10 +16,21 @@ use super::endpoint::EndpointAddr;
 use super::service::UpstreamTls;
 
 /// A connection to a server.
-pub(crate) type Transport = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+pub(crate) type Transport = Either<TcpStream, Box<Layered>>;
+
+#[cfg(not(test))]
+type Layered = TlsStream<TcpStream>;
+
+/// Tests also have simulated connections.
+#[cfg(test)]
+type Layered = Either<TlsStream<TcpStream>, tokio::io::DuplexStream>;
 
 /// Connects to a server.
 pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::Result<Transport> {
+    #[cfg(test)]
+    if let Some(server) = super::simulation_tests::servers::find(&addr.address) {
+        return server.accept().await;
+    }
     let stream = match addr.address.parse::<SocketAddr>() {
         Ok(address) => TcpStream::connect(address).await?,
         // Discovery has no address for the name yet. Boxed, because that is rare.
@@ -35,5 +46,7 @@ pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::
         None => ServerName::try_from(addr.host().to_owned()).map_err(io::Error::other)?,
     };
     let secured = TlsConnector::from(Arc::clone(&tls.config)).connect(name, stream).await?;
+    #[cfg(test)]
+    let secured = Either::Left(secured);
     Ok(Either::Right(Box::new(secured)))
 }

@@ -8,18 +8,22 @@ use http::Response;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
-use tokio::time::timeout;
 use tollgate_core::traffic::Outcome;
 use tollgate_runtime::io_timeout::TimeoutStream;
 
 use super::attempt_error::{AttemptError, Delivery};
+use super::blame::{Finished, Waiting};
 use super::classify::outcome;
-use super::endpoint::{Endpoint, InFlightGuard};
+use super::endpoint::Endpoint;
 use super::http1::Http1Connection;
-use super::retry::Failures;
+use super::in_flight::InFlightGuard;
+use super::request_kind::RequestKind;
+use super::retry::{FAILURE, Failures};
+use super::timeouts::Deadlines;
 use super::transport::Transport;
 use super::{
-    AttemptLog, Call, RequestHead, Upload, UpstreamBody, UpstreamError, Upstreams, connect,
+    AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamBody, UpstreamError, Upstreams,
+    connect,
 };
 
 /// An upgraded upstream connection.
@@ -77,44 +81,51 @@ impl Upstreams {
     /// Requests an upgrade on a dedicated connection.
     pub(crate) async fn upgrade(
         &self,
-        call: Call<'_>,
+        call: &Call<'_>,
         head: &RequestHead,
         attempts: &mut AttemptLog,
     ) -> Result<UpgradeResponse, UpstreamError> {
-        let (service, started) = (call.service, self.clock.monotonic());
+        let (service, mut now) = (call.service, self.clock.monotonic());
+        // A handshake that was sent is never retried, so an attempt has no timeout of its own.
+        let mut deadlines =
+            Deadlines::new(&Call { timeout_source: TimeoutSource::Route, ..*call }, now);
         let mut failures = Failures::default();
-        let mut now = started;
         loop {
-            let (endpoint, pass) = self.choose(&call, head, &failures, attempts, now)?;
-            let mut guard = InFlightGuard::new(&endpoint, pass, None, self.pools.clock().clone());
+            let pick = self.choose(call, head, &failures, attempts, now)?;
+            let mut guard = InFlightGuard::new(&pick, None, self.pools.clock().clone(), now);
             let traced = attempts.start_span(service, head, now);
             let head = traced.as_deref().unwrap_or(head);
-            let left = call.response_timeout.map(|max| max.saturating_sub(now.since(started)));
-            let attempt = Box::pin(self.request_upgrade(&call, &endpoint, head));
-            let result = match left {
-                // A timeout counts like any other failure.
-                Some(left) => timeout(left, attempt)
-                    .await
-                    .unwrap_or_else(|_| Err(AttemptError::timeout(UpstreamError::Late))),
-                None => attempt.await,
+            let result = {
+                let mut attempt = Box::pin(self.request_upgrade(call, &pick.endpoint, head));
+                let (guard, deadlines, upload) = (&mut guard, &mut deadlines, Upload::empty());
+                let mut waiting = Waiting { call, guard, deadlines, is_over: false };
+                let waited =
+                    waiting.deadlines.wait(attempt.as_mut(), &upload, &*self.clock, now).await;
+                waiting.is_over = true;
+                waited.unwrap_or_else(|failed| Err(AttemptError::timeout(failed)))
             };
             now = self.clock.monotonic();
             attempts.end_span(result.as_ref().map(UpgradeResponse::status), now);
-            let error = match result {
+            let mut error = match result {
                 Ok(result) => {
+                    if let UpgradeResponse::Accepted(..) = result {
+                        pick.endpoint.served.add(RequestKind::Upgrade);
+                    }
                     guard.report(result.outcome(), None, false, now);
                     return Ok(result);
                 }
                 Err(error) => error,
             };
-            service.log_failure(&endpoint, &error, now);
+            if (Finished { call, head, guard: &mut guard, now }).on_error(&mut error, &deadlines) {
+                guard.report(FAILURE, None, false, now);
+            }
+            service.log_failure(&pick.endpoint, &error, now);
             attempts.cause = Some(error.cause);
-            guard.report(Outcome::Failure { retry_after: None }, None, false, now);
             failures.last = error.failed;
-            if error.delivery != Delivery::Unconnected {
+            if error.delivery != Delivery::Unconnected || !deadlines.has_time_left(now) {
                 return Err(failures.last);
             }
-            failures.endpoints.push(endpoint);
+            failures.endpoints.push(pick.endpoint);
         }
     }
 

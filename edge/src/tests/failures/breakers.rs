@@ -19,6 +19,9 @@ use crate::*;
 /// How long a breaker is open first: long enough to be seen open, and no longer.
 const OPEN: Duration = Duration::from_millis(200);
 
+const ERROR_RATE: ErrorRate =
+    ErrorRate { percent: 50.0, requests_min: 5, window: Duration::from_secs(60) };
+
 fn ejection() -> BreakerConfig {
     BreakerConfig {
         failures: 5,
@@ -32,8 +35,7 @@ fn ejection() -> BreakerConfig {
 /// With a breaker of the route.
 fn with_breaker(forward: Forward) -> Forward {
     let service = Arc::clone(&forward.service.name);
-    let rate = ErrorRate { percent: 50.0, requests_min: 5, window: Duration::from_secs(60) };
-    let rules = BreakerConfig { rate: Some(rate), ..ejection() };
+    let rules = BreakerConfig { rate: Some(ERROR_RATE), ..ejection() };
     let breakers = [RouteBreaker::new("r".into(), service, rules)];
     Forward { breakers: breakers.into(), ..forward }
 }
@@ -105,6 +107,9 @@ fn failures_open_and_success_closes() {
     let faults = [("/breaks", 502), ("/never", 504), ("/busy", 503)];
     run(matrix(&faults, async |(path, expected), client, upstream| {
         let fixture = Fixture::new(client, upstream, |_| {}, |forward| forward).await;
+        if upstream == Protocol::Http2 {
+            assert_eq!(fixture.status("/who").await, 200, "it serves plain requests");
+        }
         for _ in 0..5 {
             assert_eq!(fixture.status(path).await, expected, "{path}, {client:?} to {upstream:?}");
         }
@@ -116,6 +121,28 @@ fn failures_open_and_success_closes() {
         assert_eq!(fixture.status("/who").await, 200);
         assert_eq!(fixture.openings(), 1);
     }));
+}
+
+/// A gRPC server resets a plain request, or rejects it with a gRPC status.
+#[test]
+fn plain_requests_never_open_grpc_breaker() {
+    run(async {
+        for (path, expected) in [("/breaks", 502), ("/grpc-unknown", 200)] {
+            let tune = |service: &mut Service| service.ejection.rate = Some(ERROR_RATE);
+            let fixture = Fixture::new(Protocol::Http2, Protocol::Http2, tune, with_breaker).await;
+            for _ in 0..10 {
+                assert_eq!(fixture.status(path).await, expected, "{path}");
+            }
+            assert_eq!(fixture.openings(), 0, "{path}");
+            for _ in 0..5 {
+                let mut call = request(path, BodyEnd::End, &[5]);
+                call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
+                call.headers_mut().insert("te", "trailers".parse().unwrap());
+                fetch(fixture.edge, fixture.client, call).await.unwrap();
+            }
+            assert_eq!(fixture.openings(), 1, "{path}: the same counts for gRPC calls");
+        }
+    });
 }
 
 /// The response heads look healthy. Covers endpoint and route breakers.

@@ -261,6 +261,7 @@ async fn respond(
         "/breaks" => return Err(gone()),
         "/never" => std::future::pending::<()>().await,
         "/error" => *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR,
+        "/grpc-unknown" => drop(response.headers_mut().insert("grpc-status", 2.into())),
         "/busy" => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
         _ => {}
     }

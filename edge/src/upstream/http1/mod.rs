@@ -254,6 +254,7 @@ impl Http1Connection {
             } else {
                 Delivery::Unwritten
             },
+            is_reset: false,
             cause: cause(&error),
         }))
     }

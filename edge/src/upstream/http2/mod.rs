@@ -239,7 +239,13 @@ impl StreamGuard {
         }
         let was_used = conn.peer.keepalive.has_responses() || is_closing;
         let is_connection_error = error.h2().is_some_and(|error| !error.is_reset());
-        let error = AttemptError { failed: classify_error(&error), delivery, cause: cause(&error) };
+        let is_reset = error.h2().is_some_and(h2::Error::is_reset);
+        let error = AttemptError {
+            failed: classify_error(&error),
+            delivery,
+            is_reset,
+            cause: cause(&error),
+        };
         (Err(error), was_used && is_connection_error)
     }
 }

@@ -46,9 +46,9 @@ pub(crate) struct RawForward {
     /// Replaces the 502 or 503 when no endpoint can take the request. Set either `service` or
     /// `answer`. Default: none.
     ///
-    /// It applies if the breakers are open, `requests_max` is reached, or no endpoint accepts a
-    /// connection. It never applies to WebSocket requests, or to a request that an endpoint may
-    /// have processed.
+    /// It applies if the breakers are open, `requests_max` is reached, or no endpoint passes its
+    /// health checks or accepts a connection. It never applies to WebSocket requests, or to a
+    /// request that an endpoint may have processed.
     #[serde(default)]
     pub(crate) fallback: Option<RawFallback>,
     /// Path and query sent to the upstream, such as `/orders?user_id=:id`. `:NAME` and a trailing
@@ -72,8 +72,11 @@ pub(crate) struct RawForward {
     #[serde(default = "body_bytes_max")]
     #[cfg_attr(test, schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max)))]
     pub(crate) body_bytes_max: ByteSize,
-    /// Overrides the upstream's `answer_timeout`. 0s keeps the upstream's value. `off` disables the
-    /// timeout, for long polling and event streams. Default: 0s. Range: 0s to 10m, or `off`.
+    /// Replaces the upstream's `answer_timeout` and `try_timeout`. 0s keeps the upstream's values.
+    /// `off` disables both, for long polling and event streams. Default: 0s. Range: 0s to 10m, or
+    /// `off`.
+    ///
+    /// The timeouts for connecting and for slow clients still apply.
     #[serde(default = "of_upstream")]
     pub(crate) answer_timeout: Timeout,
 }

@@ -32,7 +32,8 @@ pub(crate) struct RawBreaker {
     /// Range: 0 to 10000.
     ///
     /// Failures are failed or broken connections, timeouts, 502, 503 and 504. Errors caused by the
-    /// client never count.
+    /// client never count. This number also applies to abandoned requests, and to errors that no
+    /// other endpoint has.
     #[cfg_attr(test, schemars(range(min = FAILURES.min, max = FAILURES.max)))]
     pub(crate) failures: u64,
     /// Percentage of failed requests in `window` that opens the breaker. 0 disables this trigger.

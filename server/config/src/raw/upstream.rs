@@ -33,8 +33,8 @@ pub(crate) struct RawUpstream {
     ///
     /// Without `breaker`, an endpoint is ejected for 30s after 5 consecutive failures (no
     /// connection, timeout, 502, 503 or 504). The time doubles with each repeat, up to 5m. If fewer
-    /// than half of the endpoints remain, all of them get requests again. Errors caused by the
-    /// client never count.
+    /// than half of the endpoints remain, all of them get requests again. The manual's page on the
+    /// edge lists what else counts against an endpoint.
     pub(crate) endpoints: Vec<String>,
     /// HTTP version used with the endpoints. gRPC needs `http2`, and WebSocket needs `http1`.
     /// Default: `http1`.
@@ -48,11 +48,16 @@ pub(crate) struct RawUpstream {
     pub(crate) balance: RawBalance,
     /// Header to hash with `balance: hash`, as the upstream receives it, such as `x-user-id`.
     /// Default: the client address.
+    ///
+    /// A request without this value is balanced as by `least_requests`.
     pub(crate) hash_by: String,
     /// Active health checks. `{}` uses the defaults. Default: none.
     ///
     /// An endpoint is ejected after 3 consecutive failed checks. It returns after 2 successful
     /// checks, even if earlier failures would keep it ejected for longer.
+    ///
+    /// If no endpoint is healthy, a route's `fallback` gets the requests. Without a fallback, the
+    /// unhealthy endpoints get them.
     pub(crate) health: Option<RawHealthCheck>,
     /// Timeout for opening a connection, including the TLS handshake. Default: 1s. Range: 1ms to
     /// 10m.
@@ -68,6 +73,8 @@ pub(crate) struct RawUpstream {
     pub(crate) answer_timeout: HumanDuration,
     /// Timeout like `answer_timeout`, but for each attempt. 0s disables it. Default: 0s. Range: 0s
     /// to 10m.
+    ///
+    /// It does not apply on a route with an `answer_timeout` of its own.
     pub(crate) try_timeout: HumanDuration,
     /// Time for which an idle connection stays open. With 0s, each HTTP/1.1 request uses a new
     /// connection. Default: 30s. Range: 0s to 1h.
@@ -166,9 +173,9 @@ pub(crate) struct RawUpstreamTls {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawBalance {
-    /// Picks the better of two random endpoints, by recent latency and requests in flight.
+    /// Picks the better of two random endpoints, by recent latency, requests in flight and errors.
     Fastest,
-    /// Picks the one of two random endpoints that has fewer requests in flight.
+    /// Picks the better of two random endpoints, by requests in flight and errors.
     LeastRequests,
     /// Picks each endpoint in turn.
     RoundRobin,

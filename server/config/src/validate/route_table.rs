@@ -45,6 +45,7 @@ impl Validator<'_> {
             built.insert(Arc::clone(&one.id), one);
         }
         let has_response_edits = built.values().any(Route::edits_responses);
+        tollgate_edge::mark_short_timeouts(&mut built.values_mut().collect::<Vec<_>>());
         let all = routes.iter().map(|(matches, rule)| {
             let route = built.remove(&*rule.id);
             let without_action = || Route { id: Arc::clone(&rule.id), ..Route::default() };

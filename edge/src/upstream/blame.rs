@@ -1,0 +1,184 @@
+//! Decides what an attempt shows about its endpoint. Only the endpoint's own failures count towards
+//! its breaker, and each request counts once.
+
+use std::time::Duration;
+
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Response, StatusCode};
+use http_body::Body;
+use tollgate_core::time::Monotonic;
+use tollgate_core::traffic::Outcome;
+
+use super::attempt_error::{AttemptError, Delivery};
+use super::call::{Call, TimeoutSource};
+use super::classify::{NotCounted, outcome};
+use super::in_flight::{DeferredFailure, InFlightGuard};
+use super::request_kind::RequestKind;
+use super::timeouts::Deadlines;
+use super::{RequestHead, UpstreamError};
+use crate::grpc::{GRPC, grpc_status};
+use crate::protocol::Protocol;
+
+/// A request that is older than this lasts: a stream, a download or a long poll.
+pub(super) const LASTING: Duration = Duration::from_secs(1);
+
+/// The codes with which gRPC servers reject a request that is not gRPC: UNKNOWN and INTERNAL.
+const GRPC_REJECTIONS: [u16; 2] = [2, 13];
+
+/// A finished attempt at one endpoint.
+pub(super) struct Finished<'a> {
+    pub(super) call: &'a Call<'a>,
+    pub(super) head: &'a RequestHead,
+    pub(super) guard: &'a mut InFlightGuard,
+    /// When it finished.
+    pub(super) now: Monotonic,
+}
+
+/// The blame for the attempts of one request.
+#[derive(Debug, Default)]
+pub(super) struct Blame {
+    /// Whether an endpoint has received the request and failed.
+    has_counted: bool,
+    deferred: Option<Box<DeferredFailure>>,
+}
+
+/// Reports an attempt as abandoned if its future is dropped.
+pub(super) struct Waiting<'a> {
+    pub(super) call: &'a Call<'a>,
+    pub(super) guard: &'a mut InFlightGuard,
+    pub(super) deadlines: &'a mut Deadlines,
+    pub(super) is_over: bool,
+}
+
+impl Finished<'_> {
+    /// Reports a response head. Returns an endpoint's own failure, for [`Blame::count`].
+    pub(super) fn on_response<T: Body>(
+        &mut self,
+        response: &mut Response<T>,
+        deadlines: &Deadlines,
+    ) -> Option<Outcome> {
+        let (status, now) = (response.status(), self.now);
+        let outcome = outcome(status, response.headers());
+        let elapsed = deadlines.sent_at.map(|sent| now.since(sent));
+        let excused_from = deadlines.excused_from();
+        if outcome == Outcome::Success {
+            let has_more = !response.body().is_end_stream();
+            if has_more {
+                self.guard.excused_from = excused_from.unwrap_or(self.guard.excused_from);
+                self.guard.has_short_timeout = self.call.has_short_timeout();
+                self.guard.is_finite = response.body().size_hint().exact().is_some()
+                    || excused_from.is_some()
+                    || !deadlines.is_unbounded() && !is_stream(response.headers());
+            }
+            // Over HTTP/1.1 plain requests are expected, and need no lookup.
+            if self.call.service.protocol == Protocol::Http2 && status.is_success() {
+                self.mark_served(response.headers());
+            }
+            self.guard.report(outcome, elapsed, has_more, now);
+            return None;
+        }
+        let is_rejection = status.as_u16() < 500
+            && grpc_status(response.headers()).is_some_and(|code| GRPC_REJECTIONS.contains(&code))
+            && self.is_foreign();
+        if excused_from.is_some_and(|from| from <= now) {
+            self.abandon(deadlines);
+        } else if is_rejection || status == StatusCode::GATEWAY_TIMEOUT && excused_from.is_some() {
+            self.guard.excuse(now);
+        } else if outcome == Outcome::Error {
+            self.guard.report(outcome, elapsed, false, now);
+            return None;
+        } else {
+            return Some(outcome);
+        }
+        response.extensions_mut().insert(NotCounted);
+        None
+    }
+
+    /// Reports an attempt without a response, unless it is the endpoint's own failure. Returns
+    /// whether it is, and corrects the error if the request caused it.
+    pub(super) fn on_error(&mut self, error: &mut AttemptError, deadlines: &Deadlines) -> bool {
+        let (call, now) = (self.call, self.now);
+        if error.delivery != Delivery::Unknown {
+            return true;
+        }
+        if deadlines.excused_from().is_some_and(|from| from <= now) {
+            error.failed = UpstreamError::Deadline;
+        }
+        match error.failed {
+            UpstreamError::Deadline => self.abandon(deadlines),
+            UpstreamError::Late if call.has_short_timeout() && !deadlines.has_time_left(now) => {
+                self.abandon(deadlines);
+            }
+            UpstreamError::Broken if self.is_rejection(error) => {
+                error.failed = UpstreamError::Rejected;
+                self.guard.excuse(now);
+            }
+            UpstreamError::Broken => {
+                let permit = &self.guard.permit;
+                let is_lasting = deadlines.is_unbounded() || now.since(permit.started) > LASTING;
+                return !is_lasting || !permit.target.repeats_break(permit.started, now);
+            }
+            _ => return true,
+        }
+        false
+    }
+
+    /// Records that the endpoint serves this kind of request.
+    fn mark_served(&self, response: &HeaderMap) {
+        if grpc_status(response).is_none_or(|code| code == 0) {
+            self.guard.permit.target.served.add(RequestKind::of(self.head, self.call.trailers));
+        }
+    }
+
+    /// Whether the endpoint turned the request away because of its protocol. Over HTTP/2, that
+    /// leaves the connection working.
+    fn is_rejection(&self, error: &AttemptError) -> bool {
+        (error.is_reset || self.call.service.protocol == Protocol::Http1) && self.is_foreign()
+    }
+
+    /// Whether the endpoint may not speak the request's protocol.
+    fn is_foreign(&self) -> bool {
+        let kind = RequestKind::of(self.head, self.call.trailers);
+        !self.guard.permit.target.served.expects(kind, self.call.service.protocol)
+    }
+
+    fn abandon(&mut self, deadlines: &Deadlines) {
+        // All clients of a leg share its timeout, so they are one witness.
+        let witness =
+            self.call.witness().filter(|_| self.call.timeout_source != TimeoutSource::ShortLeg);
+        if let Some(sent) = deadlines.sent_at {
+            self.guard.abandon(sent, witness, self.now);
+        }
+    }
+}
+
+impl Blame {
+    /// Counts the failure of an endpoint that has received the request. Of several such failures,
+    /// only the first counts: retries must not multiply one broken path.
+    pub(super) fn count(&mut self, attempt: &mut Finished<'_>, outcome: Outcome, retries: bool) {
+        if std::mem::replace(&mut self.has_counted, true) {
+            let failures_max = attempt.call.service.ejection.failures;
+            self.deferred.iter_mut().for_each(|first| first.fails_elsewhere(failures_max));
+        } else if retries {
+            self.deferred = attempt.guard.defer(outcome, attempt.now);
+        } else {
+            attempt.guard.report(outcome, None, false, attempt.now);
+        }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if let (false, Some(sent)) = (self.is_over, self.deadlines.sent_at) {
+            let now = self.guard.permit.clock.now();
+            self.guard.abandon(sent, self.call.witness(), now);
+        }
+    }
+}
+
+/// Whether a response may pause for any time.
+fn is_stream(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_TYPE).is_some_and(|value| {
+        [GRPC, "text/event-stream"].iter().any(|kind| value.as_bytes().starts_with(kind.as_bytes()))
+    })
+}
