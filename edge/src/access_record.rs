@@ -12,9 +12,10 @@ use tollgate_core::traffic::State;
 
 use crate::client::Downstream;
 use crate::framing::RefusedHead;
+use crate::grpc::has_status_trailer;
 use crate::request_trace::RequestTrace;
-use crate::traffic_split::VersionSample;
-use crate::upstream::{AttemptLog, UpstreamError, is_grpc_server_error};
+use crate::traffic_split::{Ending, Expected, VersionSample};
+use crate::upstream::{AttemptLog, UpstreamError};
 
 /// Observes every request once its response is sent or its client disconnects.
 pub trait RequestObserver {
@@ -126,6 +127,17 @@ impl AccessRecord {
         }
     }
 
+    /// Notes what the request needs from the version of a rollout, if one gets it.
+    #[inline]
+    pub(crate) fn expect_response(&mut self, headers: &HeaderMap, is_upgrade: bool) {
+        let Some(sample) = &mut self.sample else { return };
+        if is_upgrade {
+            sample.expected = Expected::Upgrade;
+        } else if self.version == Version::HTTP_2 && has_status_trailer(headers) {
+            sample.expected = Expected::GrpcStatus;
+        }
+    }
+
     /// Records the outcome attributable to the upstream.
     pub(crate) fn record_outcome<T>(
         &mut self,
@@ -139,13 +151,17 @@ impl AccessRecord {
     }
 
     /// Counts the request for its version. Runs at the end, since gRPC reports its status last.
-    pub(crate) fn count_version(&mut self, has_response: bool) {
-        let Some(sample) = &mut self.sample else { return };
-        if sample.is_error == Some(false) {
-            let is_error = self.grpc_status.is_some_and(is_grpc_server_error);
-            sample.is_error = Some(self.is_truncated || is_error);
-        }
-        sample.count(has_response.then_some(self.time_to_headers), self.duration);
+    pub(crate) fn count_version(&self, has_response: bool) {
+        let Some(sample) = &self.sample else { return };
+        sample.count(&Ending {
+            time_to_headers: has_response.then_some(self.time_to_headers),
+            duration: self.duration,
+            // Over HTTP/1, the body of a response to HEAD is dropped unread.
+            is_complete: self.is_complete || has_response && self.method == Method::HEAD,
+            is_broken: self.is_truncated || self.reason.is_empty() && self.status.is_server_error(),
+            grpc_status: self.grpc_status,
+            attempts: self.attempts,
+        });
     }
 
     pub(crate) fn new(

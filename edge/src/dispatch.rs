@@ -94,7 +94,7 @@ impl<D: Decide> Edge<D> {
         let Some(chosen) = versions.choose(&sender, self.upstreams.next_random()) else {
             return &forward.service;
         };
-        *sample = chosen.sample().map(Box::new);
+        *sample = versions.sample(&chosen, &sender, &*self.clock).map(Box::new);
         chosen.service
     }
 

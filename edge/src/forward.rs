@@ -56,6 +56,7 @@ impl<D: Decide> Edge<D> {
         let service =
             self.pick_version(forward, ctx, &allowed, &headers, &mut exchange.record.sample);
         exchange.record.service = Some(Arc::clone(&service.name));
+        exchange.record.expect_response(&headers, upgrade.is_some());
         let uri = upstream_target(forward, ctx, &allowed)
             .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);

@@ -87,7 +87,7 @@ impl<D: Decide> Edge<D> {
         let changed = self.transform_response(response, edits, gzip_ok, &vars).await;
         changed.map_err(|error| {
             let sample = record.sample.iter_mut().filter(|_| error.is_upstream_fault());
-            sample.for_each(|sample| sample.is_error = Some(true));
+            sample.for_each(|sample| sample.fail());
             charged(error.to_response_error())
         })
     }

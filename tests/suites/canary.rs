@@ -159,6 +159,63 @@ async fn broken_canary_triggers_emergency_brake() -> anyhow::Result<()> {
     .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hung_canary_is_rolled_back() -> anyhow::Result<()> {
+    let versions = Versions::start().await?;
+    // One address without sticky users, as in a load test.
+    let sections = versions.sections("steps: [50, 100], interval: 1s, requests_min: 20");
+    let sections = sections.replace("'header:x-user'", "none");
+    let node = Tollgate::builder().edge("").sections(&sections).start().await?;
+    versions.next.hold(true);
+    node.run_json(&["canary", "start", "orders-2"])?;
+    let (edge, mut clients) = (node.edge_addr()?, JoinSet::new());
+    for _ in 0..2 * CLIENTS {
+        clients.spawn(async move {
+            loop {
+                let patience = Duration::from_millis(300);
+                let _ = tokio::time::timeout(patience, http::get(edge, "/", &[])).await;
+            }
+        });
+    }
+    let status = || node.run_json(&["canary", "status"]);
+    until("the end", status, |one| one["phase"] == "rolled_back").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refusing_canary_ends_at_deadline() -> anyhow::Result<()> {
+    let versions = Versions::start().await?;
+    let sections =
+        versions.sections("steps: [50, 100], interval: 1s, deadline: 2s, requests_min: 20");
+    let node = Tollgate::builder().edge("").sections(&sections).start().await?;
+    versions.next.fail(100, 501);
+    let _load = Load::start(&[node.edge_addr()?]);
+    node.run_json(&["canary", "start", "orders-2"])?;
+    node.wait_events("rollout_deadline_exceeded", 1).await?;
+    let ended = &node.run_json(&["canary", "status"])?["rollouts"][0];
+    ensure!(ended["phase"] == "rolled_back" && ended["deadline_seconds"] == 2.0, "{ended}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn readded_rollout_is_idle() -> anyhow::Result<()> {
+    let versions = Versions::start().await?;
+    let node = Tollgate::builder().edge("").sections(&versions.sections("")).start().await?;
+    node.run_json(&["canary", "start", "orders-2"])?;
+    node.run_json(&["canary", "promote", "orders-2", "--full"])?;
+    let file = std::fs::read_to_string(node.config_file())?;
+    let status = || node.run_json(&["canary", "status"]);
+    node.replace_config(&file.replace("rollouts:", "# rollouts:"))?;
+    until("the removal", status, |one| one["configured"] == false).await?;
+    node.replace_config(&file)?;
+    until("the new rollout", status, |one| one["phase"] == "idle").await?;
+    http::get(node.edge_addr()?, "/", &[]).await?;
+    ensure!(versions.next.received() == 0);
+    node.wait_events("rollout_reset", 1).await?;
+    let started = node.run_json(&["canary", "start", "orders-2"])?;
+    ensure!(started["rollout"]["weight_percent"] == 5.0, "{started}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn employees_get_the_new_version_first() -> anyhow::Result<()> {
     let (versions, issuer) = (Versions::start().await?, Issuer::new("k")?);

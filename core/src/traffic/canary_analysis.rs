@@ -15,56 +15,105 @@ use super::verdict::{Concern, Share};
 /// requests any difference.
 const TOLERATED_SHARE: f64 = 0.005;
 
-/// The canary's tolerated excess share of 4xx: one client that requests missing resources can cause
-/// many, all on one version.
-const TOLERATED_REFUSALS: f64 = 0.05;
+/// The canary's tolerated excess share of abandoned requests. A version that is slower within the
+/// tolerance loses a few more of the most impatient clients.
+const TOLERATED_ABANDONED: f64 = 0.05;
 
 /// The canary's tolerated extra latency, too small to notice.
 const TOLERATED_TIME: Duration = Duration::from_millis(10);
 
 /// Responses beyond this quantile of the stable version count as slow.
-const SLOW_QUANTILE: f64 = 0.9;
+pub(super) const SLOW_QUANTILE: f64 = 0.9;
 
-/// The concerns about the canary in these intervals, each with its [`evidence`].
-pub(super) fn concerns(intervals: &[&IntervalStats]) -> [(f64, Concern); 2] {
-    [errors(intervals), latency(intervals)]
+/// A second quantile for durations: long streams may fill the slowest tenth of both versions.
+pub(super) const MEDIAN: f64 = 0.5;
+
+/// A concern with the [`evidence`] for it.
+pub(super) type Finding = (f64, Concern);
+
+/// The comparisons that can roll a canary back.
+pub(super) const COMPARISONS: [fn(&[&IntervalStats]) -> Finding; 5] = [
+    errors,
+    abandoned,
+    latency,
+    |intervals| duration(intervals, SLOW_QUANTILE),
+    |intervals| duration(intervals, MEDIAN),
+];
+
+/// The thresholds for slow responses.
+#[derive(Clone, Copy)]
+pub(super) struct SlowBuckets {
+    /// The bucket of the stable version's quantile.
+    usual: usize,
+    /// The canary's threshold: one more bucket, or [`TOLERATED_TIME`]. So a version that takes less
+    /// than 1.2 times as long is as good as the stable one, and one that takes 1.4 times as long is
+    /// not.
+    pub(super) tolerated: usize,
 }
 
-fn errors(intervals: &[&IntervalStats]) -> (f64, Concern) {
-    let pairs = intervals.iter().map(|one| (one.canary.error_share(), one.stable.error_share()));
+impl SlowBuckets {
+    pub(super) fn new(stable: &Histogram, quantile: f64) -> Self {
+        let bound = stable.quantile(quantile).unwrap_or_default();
+        let usual = Histogram::bucket(bound);
+        Self { usual, tolerated: Histogram::bucket(bound + TOLERATED_TIME).max(usual + 1) }
+    }
+}
+
+pub(super) fn errors(intervals: &[&IntervalStats]) -> Finding {
+    let (evidence, canary, stable) = compare(intervals, VersionStats::error_share, TOLERATED_SHARE);
+    (evidence, Concern::Errors { canary, stable })
+}
+
+fn abandoned(intervals: &[&IntervalStats]) -> Finding {
+    let (evidence, canary, stable) =
+        compare(intervals, VersionStats::abandoned_share, TOLERATED_ABANDONED);
+    (evidence, Concern::Abandoned { canary, stable })
+}
+
+/// Compares the refused requests, and those that needed a retry.
+pub(super) fn doubts(interval: &IntervalStats, tolerated: f64) -> [Finding; 2] {
+    let (evidence, canary, stable) = compare(&[interval], VersionStats::refusal_share, tolerated);
+    let refusals = (evidence, Concern::Refusals { canary, stable });
+    let (evidence, canary, stable) = compare(&[interval], VersionStats::retry_share, tolerated);
+    [refusals, (evidence, Concern::Retries { canary, stable })]
+}
+
+pub(super) fn latency(intervals: &[&IntervalStats]) -> Finding {
+    compare_times(intervals, |stats| &stats.latency, SLOW_QUANTILE)
+}
+
+pub(super) fn duration(intervals: &[&IntervalStats], quantile: f64) -> Finding {
+    compare_times(intervals, |stats| &stats.duration, quantile)
+}
+
+/// The evidence that the canary has the greater share, then both versions' shares.
+fn compare(
+    intervals: &[&IntervalStats],
+    share: fn(&VersionStats) -> Share,
+    tolerated: f64,
+) -> (f64, Share, Share) {
+    let pairs = intervals.iter().map(|one| (share(&one.canary), share(&one.stable)));
     let (canary, stable) = sums(pairs.clone());
-    (evidence(pairs, TOLERATED_SHARE), Concern::Errors { canary, stable })
+    (evidence(pairs, tolerated), canary, stable)
 }
 
-/// The same for 4xx responses, which clients usually cause.
-pub(super) fn refusals(interval: &IntervalStats) -> (f64, Concern) {
-    let [canary, stable] = [&interval.canary, &interval.stable].map(VersionStats::refusal_share);
-    let pairs = std::iter::once((canary, stable));
-    (evidence(pairs, TOLERATED_REFUSALS), Concern::Refusals { canary, stable })
-}
-
-/// Compares the shares of slow responses, but allows the canary one more bucket, or
-/// [`TOLERATED_TIME`]: a version that takes less than 1.2 times as long is as good as the stable
-/// one, and one that takes 1.4 times as long is not.
-fn latency(intervals: &[&IntervalStats]) -> (f64, Concern) {
+/// Compares the shares of responses beyond a quantile of the stable version.
+fn compare_times(
+    intervals: &[&IntervalStats],
+    times: fn(&VersionStats) -> &Histogram,
+    quantile: f64,
+) -> Finding {
     let mut stable = Histogram::default();
-    intervals.iter().for_each(|one| stable.add(&one.stable.latency));
-    let slow_max = stable.total() as f64 * (1.0 - SLOW_QUANTILE);
-    let is_usual = |bucket: &usize| stable.slower_than(*bucket) as f64 <= slow_max;
-    let bucket = (0..Histogram::BUCKETS).find(is_usual).unwrap_or_default();
-
-    let share = |one: &VersionStats, bucket| {
-        Share::new(one.latency.slower_than(bucket), one.latency.total())
-    };
+    intervals.iter().for_each(|one| stable.add(times(&one.stable)));
+    let SlowBuckets { usual, tolerated } = SlowBuckets::new(&stable, quantile);
     let pairs = |canary_bucket| {
         let pair = move |one: &&IntervalStats| {
-            (share(&one.canary, canary_bucket), share(&one.stable, bucket))
+            (times(&one.canary).slow_share(canary_bucket), times(&one.stable).slow_share(usual))
         };
         intervals.iter().map(pair)
     };
-    let (canary, stable) = sums(pairs(bucket));
-    let bound = Histogram::bound(bucket).unwrap_or_default();
-    let tolerated = Histogram::bucket(bound + TOLERATED_TIME).max(bucket + 1);
+    let (canary, stable) = sums(pairs(usual));
+    let bound = Histogram::bound(usual).unwrap_or_default();
     (evidence(pairs(tolerated), TOLERATED_SHARE), Concern::Latency { bound, canary, stable })
 }
 

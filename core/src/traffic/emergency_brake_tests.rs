@@ -9,7 +9,7 @@ fn version(requests: u64, errors: u64) -> VersionStats {
 
 /// Cumulative stats of (requests, errors).
 fn total(stable: VersionStats, canary: VersionStats) -> IntervalStats {
-    IntervalStats { stable, canary }
+    IntervalStats::new(stable, canary)
 }
 
 fn second(second: u64) -> Monotonic {

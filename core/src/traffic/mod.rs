@@ -8,6 +8,9 @@
 pub mod breaker_config;
 mod breaker_permit;
 mod canary_analysis;
+pub mod canary_clients;
+mod canary_tally;
+mod canary_verdict;
 pub mod circuit_breaker;
 pub mod emergency_brake;
 pub mod outlier_detection;
@@ -23,6 +26,8 @@ pub mod weight;
 
 pub use self::breaker_config::{BreakerConfig, Cause, ErrorRate, HalfOpen, Outcome, State};
 pub use self::breaker_permit::{OpenError, Permit};
+pub use self::canary_clients::{ClientId, ClientStats};
+pub use self::canary_tally::{Observation, RequestResult, Tally};
 pub use self::circuit_breaker::Breaker;
 pub use self::emergency_brake::EmergencyBrake;
 pub use self::outlier_detection::{OutlierDetection, Sample};
@@ -35,6 +40,8 @@ pub use self::stats::{Histogram, IntervalStats, VersionStats};
 pub use self::verdict::{Concern, Share, Verdict};
 pub use self::weight::Weight;
 
+#[cfg(test)]
+mod rollout_deadline_tests;
 #[cfg(test)]
 mod rollout_tests;
 #[cfg(test)]

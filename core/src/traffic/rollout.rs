@@ -4,7 +4,9 @@
 //! next record of one; when an interval ends, and who may change something, is the callers'
 //! business.
 
-use super::canary_analysis;
+use std::time::Duration;
+
+use super::canary_verdict;
 use super::stats::IntervalStats;
 use super::weight::Weight;
 
@@ -13,21 +15,6 @@ pub use super::verdict::{Concern, Verdict};
 
 /// Past intervals retained; a few are enough to resolve an inconclusive one.
 pub const PAST_MAX: usize = 3;
-
-/// The evidence that triggers a rollback, as the natural logarithm of odds: 1 in 5,000. A run has
-/// several verdicts, and errors often come in groups, each of which counts as if it were more
-/// evidence than it is.
-const ROLLBACK_EVIDENCE: f64 = 8.5;
-
-/// The evidence that holds a rollout: 1 in 7. A hold costs an interval, a bad version much more.
-const HOLD_EVIDENCE: f64 = 2.0;
-
-/// Error percentages at which a canary without a baseline is held, and rolled back.
-const NO_BASELINE_PERCENT: (u64, u64) = (5, 50);
-
-/// The canary error percentage that blocks promotion whatever the stable version does: an outage is
-/// no evidence about either.
-const OUTAGE_PERCENT: u64 = 20;
 
 /// A rollout's phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,13 +43,18 @@ pub struct Rollout {
     /// The last intervals that were evaluated and in which both versions had requests: [`PAST_MAX`]
     /// at most, the latest one last.
     pub past: Vec<IntervalStats>,
+    /// The total length of the evaluated intervals since the rollout last advanced.
+    pub held_for: Duration,
+    /// The highest step that was held in that time. Returning to it is no advance.
+    pub held_step: usize,
 }
 
 impl Rollout {
     /// A rollout at its first step. A dry run sends the canary no requests.
     pub fn start(plan: &Plan, epoch: u64) -> Self {
         let weight = if plan.is_dry_run { Weight::NONE } else { plan.weight(0) };
-        Self { epoch, phase: Phase::Progressing, step: 0, weight, past: Vec::new() }
+        let (past, held_for, held_step) = Default::default();
+        Self { epoch, phase: Phase::Progressing, step: 0, weight, past, held_for, held_step }
     }
 
     /// Evaluates an interval.
@@ -74,27 +66,25 @@ impl Rollout {
     /// That cannot distinguish a worse version from a worse hour, so it may hold but never rolls
     /// back. Without past intervals either, a canary with 50 % errors is rolled back.
     pub fn evaluate(&self, plan: &Plan, interval: &IntervalStats) -> Verdict {
-        if self.phase != Phase::Progressing || !plan.has_enough_requests(interval) {
-            return Verdict::Wait;
+        match self.phase {
+            Phase::Progressing => canary_verdict::evaluate(plan, &self.past, interval),
+            _ => Verdict::Wait,
         }
-        let has_control = plan.has_control(interval);
-        if !has_control && self.past.is_empty() {
-            return evaluate_without_baseline(interval);
-        }
-        let strongest = if has_control {
-            self.compare_to_stable(interval)
-        } else {
-            self.compare_to_past(interval)
-        };
-        match strongest {
-            Some((evidence, concern)) if evidence >= ROLLBACK_EVIDENCE && has_control => {
-                Verdict::RollBack(concern)
+    }
+
+    /// The record with the length of the current interval added to [`Self::held_for`].
+    pub fn aged(&self, elapsed: Duration) -> Self {
+        Self { held_for: self.held_for.saturating_add(elapsed), ..self.clone() }
+    }
+
+    /// Replaces a verdict that keeps the step by a rollback, if the deadline has passed.
+    pub fn enforce_deadline(&self, verdict: Verdict, deadline: Option<Duration>) -> Verdict {
+        let is_overdue = deadline.is_some_and(|deadline| self.held_for >= deadline);
+        match verdict {
+            Verdict::Wait | Verdict::Hold(_) if is_overdue && self.phase == Phase::Progressing => {
+                Verdict::RollBack(Concern::Deadline)
             }
-            Some((evidence, concern)) if evidence >= HOLD_EVIDENCE => Verdict::Hold(concern),
-            _ => {
-                let doubt = outage_concern(interval).or_else(|| refusal_concern(interval));
-                doubt.map_or(Verdict::Promote, Verdict::Hold)
-            }
+            verdict => verdict,
         }
     }
 
@@ -119,6 +109,11 @@ impl Rollout {
             Verdict::Promote => self.promoted(plan),
             Verdict::RollBack(_) => self.rolled_back(),
         };
+        match verdict {
+            Verdict::Hold(_) => next.held_step = self.held_step.max(self.step),
+            Verdict::Promote if self.step < self.held_step => {}
+            _ => next = next.released(),
+        }
         if has_control {
             next.past.push(interval);
             next.past.drain(..next.past.len().saturating_sub(PAST_MAX));
@@ -126,8 +121,17 @@ impl Rollout {
         Some(next)
     }
 
-    /// The record after an operator's change.
+    /// The record after an operator's change, which also restarts the deadline.
     pub fn change(&self, plan: &Plan, change: Change) -> Result<Self, PhaseError> {
+        self.changed(plan, change).map(Self::released)
+    }
+
+    /// The record that sends the canary nothing.
+    pub fn rolled_back(&self) -> Self {
+        Self { phase: Phase::RolledBack, weight: Weight::NONE, ..self.next() }
+    }
+
+    fn changed(&self, plan: &Plan, change: Change) -> Result<Self, PhaseError> {
         match (self.phase, change) {
             // A fault found an hour later needs an immediate rollback, too.
             (Phase::Promoted, Change::Abort) => Ok(self.rolled_back()),
@@ -147,22 +151,9 @@ impl Rollout {
         }
     }
 
-    /// The strongest evidence of the interval alone, or together with those before it: so a version
-    /// that turned bad is not saved by its past, and one that is a little worse is found in time.
-    fn compare_to_stable(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
-        let intervals: Vec<_> = self.past.iter().chain([interval]).collect();
-        let spans = (0..intervals.len()).filter_map(|from| intervals.get(from..));
-        strongest(spans.flat_map(canary_analysis::concerns))
-    }
-
-    /// The strongest evidence against any past interval, so that an unrelated failure in one hides
-    /// nothing.
-    fn compare_to_past(&self, interval: &IntervalStats) -> Option<(f64, Concern)> {
-        let against = |past: &IntervalStats| {
-            let (stable, canary) = (past.stable.clone(), interval.canary.clone());
-            canary_analysis::concerns(&[&IntervalStats { stable, canary }])
-        };
-        strongest(self.past.iter().flat_map(against))
+    /// The same, with the whole deadline ahead.
+    fn released(self) -> Self {
+        Self { held_for: Duration::ZERO, held_step: 0, ..self }
     }
 
     /// The same, one epoch later.
@@ -199,37 +190,6 @@ impl Rollout {
             None => self.next(),
         }
     }
-
-    fn rolled_back(&self) -> Self {
-        Self { phase: Phase::RolledBack, weight: Weight::NONE, ..self.next() }
-    }
-}
-
-/// The concern raised while both versions fail.
-fn outage_concern(interval: &IntervalStats) -> Option<Concern> {
-    let (canary, stable) = (interval.canary.error_share(), interval.stable.error_share());
-    canary.is_at_least(OUTAGE_PERCENT).then_some(Concern::Errors { canary, stable })
-}
-
-/// The concern about excess 4xx responses. It never causes a rollback: one client requesting
-/// missing resources may be the cause.
-fn refusal_concern(interval: &IntervalStats) -> Option<Concern> {
-    let (evidence, concern) = canary_analysis::refusals(interval);
-    (evidence >= ROLLBACK_EVIDENCE).then_some(concern)
-}
-
-fn evaluate_without_baseline(interval: &IntervalStats) -> Verdict {
-    let canary = interval.canary.error_share();
-    let concern = Concern::NoBaseline { canary };
-    match NO_BASELINE_PERCENT {
-        (_, roll_back) if canary.is_at_least(roll_back) => Verdict::RollBack(concern),
-        (hold, _) if canary.is_at_least(hold) => Verdict::Hold(concern),
-        _ => Verdict::Promote,
-    }
-}
-
-fn strongest(concerns: impl Iterator<Item = (f64, Concern)>) -> Option<(f64, Concern)> {
-    concerns.max_by(|one, other| one.0.total_cmp(&other.0))
 }
 
 /// What an operator can do.

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::rollout::PAST_MAX;
 use super::{
-    Change, Concern, Histogram, IntervalStats, Phase, PhaseError, Plan, Rollout, Share, Verdict,
-    VersionStats, Weight,
+    Change, ClientId, ClientStats, Concern, Histogram, IntervalStats, Phase, PhaseError, Plan,
+    Rollout, Share, Verdict, VersionStats, Weight,
 };
 
 fn percent(percent: f64) -> Weight {
@@ -17,11 +17,11 @@ fn percent(percent: f64) -> Weight {
 /// Requests and errors, with the same latency for all.
 fn version(requests: u64, errors: u64) -> VersionStats {
     let latency = Histogram::from_counts(&[0, 0, 0, requests]);
-    VersionStats { requests, errors, refusals: 0, latency }
+    VersionStats { requests, errors, latency, ..VersionStats::default() }
 }
 
 fn interval(stable: VersionStats, canary: VersionStats) -> IntervalStats {
-    IntervalStats { stable, canary }
+    IntervalStats::new(stable, canary)
 }
 
 /// The verdict on an interval and the record after it.
@@ -82,7 +82,7 @@ fn only_noticeable_slowdown_rolls_back() {
             (0..requests).for_each(|_| version.latency.record(Duration::from_millis(millis)));
             version
         };
-        let stats = IntervalStats { stable: version(1_900, stable), canary: version(100, canary) };
+        let stats = interval(version(1_900, stable), version(100, canary));
         rollout.evaluate(&plan, &stats)
     };
     for (stable, canary) in [(1, 3), (1, 9), (100, 110), (131, 150), (2_000, 2_300)] {
@@ -104,7 +104,8 @@ fn excess_refusals_hold_the_rollout() {
         rollout.evaluate(&plan, &stats)
     };
     let Verdict::Hold(concern) = verdict(19, 100) else { panic!("promoted") };
-    let message = "100.0% of the canary's answers are 4xx, 1.0% of the stable version's";
+    let message =
+        "100.0% of the canary's answers are 4xx or other refusals, 1.0% of the stable version's";
     assert_eq!(concern.to_string(), message);
     // A client that asks for what was never there, and what both refuse.
     for (stable, canary) in [(19, 9), (950, 60), (0, 0), (1_900, 100)] {
@@ -163,6 +164,26 @@ fn missing_baseline_uses_absolute_thresholds() {
         let (verdict, next) =
             step(&rollout, &plan, interval(version(0, 0), version(1_000, errors)));
         assert_eq!(next.phase, phase, "{errors}: {verdict:?}");
+    }
+}
+
+#[test]
+fn missing_baseline_holds_unserved_requests() {
+    let plan = Plan { steps: vec![Weight::ALL], ..Plan::default() };
+    let canary = VersionStats { refusals: 500, abandoned: 450, ..version(1_000, 0) };
+    let verdict = Rollout::start(&plan, 1).evaluate(&plan, &interval(version(0, 0), canary));
+    assert!(matches!(verdict, Verdict::Hold(Concern::Unserved { .. })), "{verdict:?}");
+}
+
+#[test]
+fn missing_baseline_excuses_one_client() {
+    let plan = Plan { steps: vec![Weight::ALL], ..Plan::default() };
+    for (is_sticky, others, is_held) in [(true, 300, true), (true, 0, true), (false, 0, false)] {
+        let mut stats = interval(version(0, 0), version(700 + others, 700));
+        let id = ClientId::new(b"ann", is_sticky);
+        stats.clients.push(ClientStats { id, stable: version(0, 0), canary: version(700, 700) });
+        let phase = step(&Rollout::start(&plan, 1), &plan, stats).1.phase;
+        assert_eq!(phase, if is_held { Phase::Progressing } else { Phase::RolledBack });
     }
 }
 
@@ -251,7 +272,9 @@ fn stats() -> impl Strategy<Value = VersionStats> {
     let number = || prop_oneof![0..3_u64, 0..5_000_u64, Just(u64::MAX)];
     let counts = prop::collection::vec(number(), 0..40);
     (number(), number(), number(), counts).prop_map(|(requests, errors, refusals, counts)| {
-        VersionStats { refusals, requests, errors, latency: Histogram::from_counts(&counts) }
+        let (latency, retries, abandoned) = (Histogram::from_counts(&counts), errors, refusals);
+        let duration = latency.clone();
+        VersionStats { requests, errors, refusals, retries, abandoned, latency, duration }
     })
 }
 
@@ -262,10 +285,8 @@ fn event() -> impl Strategy<Value = Event> {
         [Verdict::Wait, Verdict::Hold(concern), Verdict::Promote, Verdict::RollBack(concern)];
     let weight = (0..=10_000_u64).prop_map(|weight| Weight::from_basis_points(weight).unwrap());
     prop_oneof![
-        (stats(), stats()).prop_map(|(stable, canary)| Event::Evaluated(Box::new(IntervalStats {
-            stable,
-            canary
-        }))),
+        (stats(), stats())
+            .prop_map(|(stable, canary)| Event::Evaluated(Box::new(interval(stable, canary)))),
         prop::sample::select(verdicts.to_vec()).prop_map(Event::Forced),
         weight.prop_map(|weight| Event::Changed(Change::SetWeight(weight))),
         prop::sample::select(vec![Change::Pause, Change::Resume, Change::Resume, Change::Promote])

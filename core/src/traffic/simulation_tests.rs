@@ -2,7 +2,9 @@
 //!
 //! `cargo test -p tollgate-core --lib simulation -- --nocapture` shows the rates.
 
+mod request_simulator;
 mod simulator;
+mod version_tests;
 
 use std::fmt;
 

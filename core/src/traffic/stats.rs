@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::canary_clients::ClientStats;
 use super::verdict::Share;
 use crate::time::saturating_nanos;
 
@@ -90,6 +91,17 @@ impl Histogram {
     pub(super) fn slower_than(&self, bucket: usize) -> u64 {
         self.counts.iter().skip(bucket + 1).fold(0, |sum, count| sum.saturating_add(*count))
     }
+
+    /// The share of responses beyond this bucket.
+    pub(super) fn slow_share(&self, bucket: usize) -> Share {
+        Share::new(self.slower_than(bucket), self.total())
+    }
+
+    fn subtract(&mut self, other: &Self) {
+        for (count, less) in self.counts.iter_mut().zip(&other.counts) {
+            *count = count.saturating_sub(*less);
+        }
+    }
 }
 
 impl Default for Histogram {
@@ -105,10 +117,19 @@ pub struct VersionStats {
     pub requests: u64,
     /// Those of them that failed through the version's fault.
     pub errors: u64,
-    /// Those that it refused with a 4xx: mostly, but not always, through the client's fault.
+    /// Those that it refused, as with a 4xx: mostly, but not always, through the client's fault.
     pub refusals: u64,
-    /// How long they took.
+    /// Those that succeeded only after a failed attempt.
+    pub retries: u64,
+    /// The requests in `duration` whose client gave up before the end of the response.
+    pub abandoned: u64,
+    /// The time to the response head.
     pub latency: Histogram,
+    /// The time to the end of the response, or so far for a request in flight.
+    ///
+    /// It has only requests that began in this interval. Older streams were divided by another
+    /// weight, and would count against the version that had more of them.
+    pub duration: Histogram,
 }
 
 impl VersionStats {
@@ -122,12 +143,36 @@ impl VersionStats {
         Share::new(self.refusals, self.requests)
     }
 
+    /// The share of requests that needed a retry.
+    pub(super) fn retry_share(&self) -> Share {
+        Share::new(self.retries, self.requests)
+    }
+
+    /// The share of requests whose client gave up.
+    pub(super) fn abandoned_share(&self) -> Share {
+        Share::new(self.abandoned, self.duration.total())
+    }
+
     /// Adds what another edge or interval counted.
     pub fn add(&mut self, other: &Self) {
-        self.requests = self.requests.saturating_add(other.requests);
-        self.errors = self.errors.saturating_add(other.errors);
-        self.refusals = self.refusals.saturating_add(other.refusals);
+        self.combine_counters(other, u64::saturating_add);
         self.latency.add(&other.latency);
+        self.duration.add(&other.duration);
+    }
+
+    /// Takes out a part of the requests.
+    pub(super) fn subtract(&mut self, part: &Self) {
+        self.combine_counters(part, u64::saturating_sub);
+        self.latency.subtract(&part.latency);
+        self.duration.subtract(&part.duration);
+    }
+
+    fn combine_counters(&mut self, other: &Self, combine: fn(u64, u64) -> u64) {
+        self.requests = combine(self.requests, other.requests);
+        self.errors = combine(self.errors, other.errors);
+        self.refusals = combine(self.refusals, other.refusals);
+        self.retries = combine(self.retries, other.retries);
+        self.abandoned = combine(self.abandoned, other.abandoned);
     }
 }
 
@@ -138,13 +183,23 @@ pub struct IntervalStats {
     pub stable: VersionStats,
     /// The new one.
     pub canary: VersionStats,
+    /// The part of the few clients that could decide a verdict alone.
+    pub clients: Vec<ClientStats>,
 }
 
 impl IntervalStats {
+    /// Creates stats that single out no client.
+    pub const fn new(stable: VersionStats, canary: VersionStats) -> Self {
+        Self { stable, canary, clients: Vec::new() }
+    }
+
     /// Adds what another edge or interval counted.
     pub fn add(&mut self, other: &Self) {
         self.stable.add(&other.stable);
         self.canary.add(&other.canary);
+        for client in &other.clients {
+            self.add_client(client);
+        }
     }
 }
 

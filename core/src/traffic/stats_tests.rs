@@ -68,11 +68,12 @@ fn full_counters_stay_full() {
         errors: u64::MAX,
         refusals: u64::MAX,
         latency: Histogram::from_counts(&[u64::MAX; Histogram::BUCKETS]),
+        ..VersionStats::default()
     };
-    let mut stats = IntervalStats { stable: full.clone(), canary: full.clone() };
+    let mut stats = IntervalStats::new(full.clone(), full.clone());
     stats.add(&stats.clone());
     stats.canary.latency.record(Duration::ZERO);
-    assert_eq!(stats, IntervalStats { stable: full.clone(), canary: full });
+    assert_eq!(stats, IntervalStats::new(full.clone(), full));
     assert_eq!(stats.stable.latency.total(), u64::MAX);
     assert!(stats.stable.latency.quantile(0.99).is_some());
 }

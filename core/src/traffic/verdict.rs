@@ -31,7 +31,33 @@ pub enum Concern {
         /// The canary's errors.
         canary: Share,
     },
-    /// Many more 4xx responses: a resource may be missing, or access broken.
+    /// Nearly no request succeeds, with no stable traffic to compare against.
+    Unserved {
+        /// The canary's refused and abandoned requests.
+        canary: Share,
+    },
+    /// More clients give up.
+    Abandoned {
+        /// The canary's abandoned requests.
+        canary: Share,
+        /// The stable version's abandoned requests.
+        stable: Share,
+    },
+    /// More failures that a retry hides.
+    Retries {
+        /// The canary's retried requests.
+        canary: Share,
+        /// The stable version's retried requests.
+        stable: Share,
+    },
+    /// A clear difference that disappears without one client.
+    OneClient {
+        /// The requests of which the canary has more, such as `errors`.
+        problem: &'static str,
+    },
+    /// The step has not advanced within the rollout's deadline.
+    Deadline,
+    /// More refusals: a resource may be missing, or access broken.
     Refusals {
         /// The canary's refusals.
         canary: Share,
@@ -49,6 +75,18 @@ pub enum Concern {
     },
 }
 
+impl Concern {
+    /// The concern to report if this one depends on one client.
+    pub(super) const fn of_one_client(self) -> Self {
+        let problem = match self {
+            Self::Latency { .. } => "slow responses",
+            Self::Abandoned { .. } => "abandoned requests",
+            _ => "errors",
+        };
+        Self::OneClient { problem }
+    }
+}
+
 impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -64,8 +102,24 @@ impl fmt::Display for Concern {
             ),
             Self::Refusals { canary, stable } => write!(
                 f,
-                "{canary} of the canary's answers are 4xx, {stable} of the stable version's"
+                "{canary} of the canary's answers are 4xx or other refusals, {stable} of the stable version's"
             ),
+            Self::Unserved { canary } => write!(
+                f,
+                "{canary} of the canary's requests were refused or abandoned, and the stable version has no requests"
+            ),
+            Self::Abandoned { canary, stable } => write!(
+                f,
+                "clients gave up on {canary} of the canary's requests, {stable} of the stable version's"
+            ),
+            Self::Retries { canary, stable } => write!(
+                f,
+                "{canary} of the canary's requests needed a retry, {stable} of the stable version's"
+            ),
+            Self::OneClient { problem } => {
+                write!(f, "the canary has more {problem}, but the difference depends on one client")
+            }
+            Self::Deadline => f.write_str("the step did not advance within the rollout's deadline"),
             Self::Latency { bound, canary, stable } => {
                 let bound =
                     Duration::from_millis(u64::try_from(bound.as_millis()).unwrap_or(u64::MAX));
@@ -99,6 +153,11 @@ impl Share {
         self.part.saturating_mul(100) >= self.requests.saturating_mul(percent)
     }
 
+    /// The share as a number from 0 to 1.
+    pub(super) fn ratio(self) -> f64 {
+        self.part as f64 / self.requests.max(1) as f64
+    }
+
     pub(super) fn plus(self, other: Self) -> Self {
         Self {
             part: self.part.saturating_add(other.part),
@@ -110,6 +169,6 @@ impl Share {
 impl fmt::Display for Share {
     /// In percent, with one decimal: `3.1%`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.1}%", 100.0 * self.part as f64 / self.requests.max(1) as f64)
+        write!(f, "{:.1}%", 100.0 * self.ratio())
     }
 }

@@ -24,7 +24,7 @@ use crate::headers::hop_by_hop;
 use crate::response::ResponseBody as Body;
 use crate::route_table::Leg;
 use crate::template::TemplateVars;
-use crate::traffic_split::VersionSample;
+use crate::traffic_split::{Ending, VersionSample};
 use crate::transform::{TransformError, has_body};
 use crate::upstream::{
     AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamError, is_much_shorter,
@@ -79,7 +79,16 @@ impl<D> Drop for LegGuard<'_, D> {
         let AttemptLog { endpoint, count, cause, is_probe, .. } =
             std::mem::take(&mut self.attempts);
         let duration = self.edge.clock.monotonic().since(self.started);
-        self.sample.iter().for_each(|sample| sample.count(self.time_to_headers, duration));
+        if let Some(sample) = &self.sample {
+            sample.count(&Ending {
+                time_to_headers: self.time_to_headers,
+                duration,
+                is_complete: self.reason != "cancelled",
+                is_broken: [UNEXPECTED_STATUS.reason, TIMEOUT.reason].contains(&self.reason),
+                grpc_status: None,
+                attempts: count,
+            });
+        }
         let rollout = self.sample.as_ref();
         let rollout = rollout.map(|sample| (Arc::clone(&sample.rollout.name), sample.is_canary));
         self.state.log.borrow_mut().push(LegRecord {
@@ -188,7 +197,7 @@ impl<D: Decide> Edge<D> {
             Err(error) => {
                 // An unusable response counts as an error of this version.
                 let sample = guard.sample.iter_mut().filter(|_| error.is_upstream_fault());
-                sample.for_each(|sample| sample.is_error = Some(true));
+                sample.for_each(|sample| sample.fail());
                 LegOutcome::Failed(error.to_response_error())
             }
         }

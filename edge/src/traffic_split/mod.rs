@@ -1,16 +1,18 @@
 //! Traffic splitting between service versions, by fixed weights or by a rollout.
 
 mod rollout;
+mod sample;
 mod sticky;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use tollgate_core::route::HeaderLookup;
+use tollgate_core::time::Clock;
 use tollgate_core::traffic::{Weight, choose};
 
-pub(crate) use self::rollout::VersionSample;
 pub use self::rollout::{Directive, EdgeRollout};
+pub(crate) use self::sample::{Ending, Expected, VersionSample};
 pub use self::sticky::Sticky;
 use crate::Service;
 
@@ -67,13 +69,6 @@ pub struct VersionChoice<'a> {
     pub rollout: Option<(&'a EdgeRollout, bool)>,
 }
 
-impl VersionChoice<'_> {
-    /// The sample to record for its rollout, if any.
-    pub(crate) fn sample(&self) -> Option<VersionSample> {
-        self.rollout.map(|(rollout, is_canary)| VersionSample::new(rollout, is_canary))
-    }
-}
-
 impl Versions {
     /// The version of a request; `random` is another number for each.
     pub fn choose<'a>(&'a self, sender: &Sender<'_>, random: u64) -> Option<VersionChoice<'a>> {
@@ -110,6 +105,22 @@ impl Versions {
         }
     }
 
+    /// Begins the sample of a request, if its version belongs to a rollout.
+    pub(crate) fn sample(
+        &self,
+        chosen: &VersionChoice<'_>,
+        sender: &Sender<'_>,
+        clock: &dyn Clock,
+    ) -> Option<VersionSample> {
+        let (rollout, is_canary) = chosen.rollout?;
+        Some(VersionSample::begin(
+            rollout,
+            is_canary,
+            self.sticky.client(sender),
+            clock.monotonic(),
+        ))
+    }
+
     /// All that it may choose.
     pub fn services(&self) -> Vec<&Arc<Service>> {
         match &self.mode {
@@ -119,5 +130,7 @@ impl Versions {
     }
 }
 
+#[cfg(test)]
+mod sample_tests;
 #[cfg(test)]
 mod tests;

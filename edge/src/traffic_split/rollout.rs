@@ -1,24 +1,21 @@
 //! The edge's side of a rollout: the cluster's directive and the local stats of both versions.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use http::{Response, StatusCode};
 use parking_lot::Mutex;
+use siphasher::sip::SipHasher13;
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{EmergencyBrake, IntervalStats, Outcome, Weight};
-
-use crate::upstream::{UpstreamError, outcome};
+use tollgate_core::traffic::{
+    ClientId, EmergencyBrake, IntervalStats, Observation, RequestResult, Tally, Weight,
+};
 
 /// The low bits of a packed directive: the weight and the early access flag.
 const EPOCH_SHIFT: u32 = 16;
 const FIRST: u64 = 1 << 15;
-
-/// A client that disconnects after waiting this long counts toward latency; earlier, it may have
-/// had other reasons.
-const ABANDONED_MIN: Duration = Duration::from_secs(1);
 
 /// The traffic split that the cluster's record prescribes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,17 +54,41 @@ pub struct EdgeRollout {
     pub from: Arc<str>,
     /// The canary service.
     pub to: Arc<str>,
+    /// Hashes of the canary's configured endpoints, sorted. They tell its versions apart.
+    pub endpoints: Arc<[u32]>,
     live: Arc<OnceLock<Arc<RolloutState>>>,
 }
 
-#[derive(Default)]
 struct RolloutState {
+    generation: u64,
     directive: AtomicU64,
     /// The epoch in which this edge applied the emergency brake.
     braked: AtomicU64,
-    /// Of this epoch.
-    stats: Mutex<IntervalStats>,
+    requests: Mutex<Requests>,
     brake: Mutex<EmergencyBrake>,
+}
+
+/// The requests of one epoch.
+#[derive(Default)]
+struct Requests {
+    ended: Tally,
+    /// By ticket. Each leaves when its request ends, or with the epoch.
+    in_flight: BTreeMap<u64, InFlight>,
+    last_ticket: u64,
+}
+
+#[derive(Clone, Copy)]
+struct InFlight {
+    started: Monotonic,
+    client: ClientId,
+    is_canary: bool,
+}
+
+impl Default for RolloutState {
+    fn default() -> Self {
+        let (directive, braked, requests, brake) = Default::default();
+        Self { generation: RandomState::new().hash_one(()), directive, braked, requests, brake }
+    }
 }
 
 impl fmt::Debug for RolloutState {
@@ -78,15 +99,36 @@ impl fmt::Debug for RolloutState {
 
 impl EdgeRollout {
     /// Creates a rollout without a directive: all requests go to the stable version.
-    pub fn new(name: &str, from: &str, to: &str) -> Self {
-        Self { name: name.into(), from: from.into(), to: to.into(), live: Arc::default() }
+    pub fn new(name: &str, from: &str, to: &str, canary_endpoints: &[Arc<str>]) -> Self {
+        // Records store the hashes, so the function is fixed.
+        let hash = |endpoint: &Arc<str>| {
+            let mut hasher = SipHasher13::new();
+            hasher.write(endpoint.to_ascii_lowercase().as_bytes());
+            (hasher.finish() >> 32) as u32
+        };
+        let mut endpoints: Vec<_> = canary_endpoints.iter().map(hash).collect();
+        endpoints.sort_unstable();
+        let (endpoints, live) = (endpoints.into(), Arc::default());
+        Self { name: name.into(), from: from.into(), to: to.into(), endpoints, live }
     }
 
-    /// Takes over the previous configuration's state, if the services are the same.
+    /// Takes over the previous configuration's state, if the versions are the same.
     pub fn inherit(&self, previous: &Self) {
-        if self.from == previous.from && self.to == previous.to {
+        if self.from == previous.from && self.to == previous.to && self.has_any(&previous.endpoints)
+        {
             self.live.get_or_init(|| Arc::clone(previous.live()));
         }
+    }
+
+    /// Whether the canary has one of these [`Self::endpoints`]. Scaling keeps some endpoints, and a
+    /// new version keeps none.
+    pub fn has_any(&self, endpoints: &[u32]) -> bool {
+        endpoints.iter().any(|endpoint| self.endpoints.binary_search(endpoint).is_ok())
+    }
+
+    /// A random number that changes when a reload adds the rollout or replaces one of its versions.
+    pub fn generation(&self) -> u64 {
+        self.live().generation
     }
 
     fn live(&self) -> &Arc<RolloutState> {
@@ -108,10 +150,10 @@ impl EdgeRollout {
     /// Applies the cluster's directive, if newer.
     pub fn apply(&self, directive: Directive) {
         let live = self.live();
-        let mut stats = live.stats.lock();
+        let mut requests = live.requests.lock();
         if directive.epoch > Directive::unpack(live.directive.load(Relaxed)).epoch {
             live.directive.store(directive.pack(), Relaxed);
-            *stats = IntervalStats::default();
+            *requests = Requests { last_ticket: requests.last_ticket, ..Requests::default() };
         }
     }
 
@@ -119,7 +161,7 @@ impl EdgeRollout {
     /// was a mistake, the same directive can be reapplied.
     pub fn reset(&self) {
         let live = self.live();
-        let _stats = live.stats.lock();
+        let _requests = live.requests.lock();
         let Directive { epoch, weight, admits_first } =
             Directive::unpack(live.directive.load(Relaxed));
         if weight > Weight::NONE || admits_first {
@@ -128,93 +170,64 @@ impl EdgeRollout {
         }
     }
 
-    /// What both versions did here, and since which epoch.
-    pub fn stats(&self) -> (u64, IntervalStats) {
-        let live = self.live();
-        let stats = live.stats.lock();
-        (Directive::unpack(live.directive.load(Relaxed)).epoch, stats.clone())
+    /// The epoch, and what both versions did here during it. A request in flight counts with its
+    /// duration so far, so a response that never ends is seen.
+    pub fn stats(&self, now: Monotonic) -> (u64, IntervalStats) {
+        let requests = self.live().requests.lock();
+        let (epoch, mut tally) = (self.directive().epoch, requests.ended.clone());
+        let in_flight: Vec<_> = requests.in_flight.values().copied().collect();
+        drop(requests);
+        for InFlight { started, client, is_canary } in in_flight {
+            let (result, duration) = (RequestResult::Success, Some(now.since(started)));
+            tally.record(&Observation { client, is_canary, result, latency: None, duration });
+        }
+        let mut stats = tally.stats();
+        stats.retain_influential_clients();
+        (epoch, stats)
     }
 
     /// Applies the local emergency brake if the canary is failing; true until a newer directive.
     /// Call once a second.
     pub fn is_braked(&self, now: Monotonic) -> bool {
-        let (live, (epoch, stats)) = (self.live(), self.stats());
+        let live = self.live();
+        let requests = live.requests.lock();
+        let (epoch, ended) = (self.directive().epoch, requests.ended.clone());
+        drop(requests);
+        let stats = ended.stats();
         let is_served = self.directive().weight > Weight::NONE || self.directive().admits_first;
         if is_served && live.brake.lock().observe(now, &stats) {
             live.braked.store(epoch, Relaxed);
-            // Event: Half of the new version's latest responses were errors, so this edge stopped
-            // sending it requests. Action: Check `tollgate canary status`, then fix the version or
-            // run `tollgate canary abort`.
+            // Event: Half of the new version's latest requests failed or were abandoned, so this edge
+            // stopped sending it requests. Action: Check `tollgate canary status`, then fix the
+            // version or run `tollgate canary abort`.
             tracing::warn!(
                 event = "rollout_brake",
                 rollout = &*self.name,
                 requests_of_step = stats.canary.requests,
                 errors_of_step = stats.canary.errors,
-                "half of the new version's latest responses are errors: this edge sends it nothing more"
+                abandoned_of_step = stats.canary.abandoned,
+                "half of the new version's latest requests failed: this edge sends it nothing more"
             );
         }
         epoch > 0 && live.braked.load(Relaxed) == epoch
     }
 
-    /// Counts a request that was served, and whether it failed.
-    fn count(&self, sample: &VersionSample, is_error: bool, elapsed: Duration) {
-        let mut stats = self.live().stats.lock();
-        let version = if sample.is_canary { &mut stats.canary } else { &mut stats.stable };
-        version.requests = version.requests.saturating_add(1);
-        version.errors = version.errors.saturating_add(u64::from(is_error));
-        version.refusals = version.refusals.saturating_add(u64::from(sample.is_refused));
-        version.latency.record(elapsed);
-    }
-}
-
-/// Missing a shorter client deadline does not count against a version.
-const DEADLINE_MIN: Duration = Duration::from_millis(100);
-
-/// One request served by a version of a rollout.
-#[derive(Clone, Debug)]
-pub(crate) struct VersionSample {
-    pub(crate) rollout: EdgeRollout,
-    pub(crate) is_canary: bool,
-    /// Nothing until that is known, and if the client or this edge was at fault.
-    pub(crate) is_error: Option<bool>,
-    /// Whether the version answered with a 4xx.
-    pub(crate) is_refused: bool,
-    /// What its client would have got if no fallback had answered.
-    pub(crate) status: Option<StatusCode>,
-}
-
-impl VersionSample {
-    pub(super) fn new(rollout: &EdgeRollout, is_canary: bool) -> Self {
-        let rollout = rollout.clone();
-        Self { rollout, is_canary, is_error: None, is_refused: false, status: None }
+    /// Registers a request in flight, and returns the ticket for [`Self::end_request`].
+    pub(super) fn begin_request(&self, client: ClientId, is_canary: bool, now: Monotonic) -> u64 {
+        let mut requests = self.live().requests.lock();
+        requests.last_ticket += 1;
+        let ticket = requests.last_ticket;
+        requests.in_flight.insert(ticket, InFlight { started: now, client, is_canary });
+        ticket
     }
 
-    /// Records the outcome attributable to the version.
-    pub(crate) fn classify<T>(
-        &mut self,
-        result: &Result<Response<T>, UpstreamError>,
-        deadline: Option<Duration>,
-    ) {
-        self.is_refused = result.as_ref().is_ok_and(|response| response.status().is_client_error());
-        self.is_error = match result {
-            Ok(response) => {
-                Some(outcome(response.status(), response.headers()) != Outcome::Success)
-            }
-            // Both versions see the same client deadlines, but one client with a tiny deadline must
-            // not end a rollout.
-            Err(UpstreamError::Deadline) => {
-                deadline.is_some_and(|max| max >= DEADLINE_MIN).then_some(true)
-            }
-            Err(failed) => failed.is_upstream_fault().then_some(true),
-        };
-    }
-
-    /// Counts the finished request, given the times to its response head and to its end.
-    pub(crate) fn count(&self, latency: Option<Duration>, elapsed: Duration) {
-        match (self.is_error, latency) {
-            (Some(is_error), Some(latency)) => self.rollout.count(self, is_error, latency),
-            (None, None) if elapsed >= ABANDONED_MIN => self.rollout.count(self, false, elapsed),
-            _ => {}
+    /// Ends a request, and counts it if it says something about its version.
+    pub(super) fn end_request(&self, ticket: u64, observation: Option<Observation>) {
+        let mut requests = self.live().requests.lock();
+        let is_of_epoch = requests.in_flight.remove(&ticket).is_some();
+        if let Some(observation) = observation {
+            let duration = observation.duration.filter(|_| is_of_epoch);
+            requests.ended.record(&Observation { duration, ..observation });
         }
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use tollgate_core::route;
+use tollgate_core::traffic::ClientId;
 
 use super::Sender;
 
@@ -28,8 +29,27 @@ pub enum Sticky {
 impl Sticky {
     /// What a request's version depends on.
     pub(super) fn key<'a>(&self, sender: &Sender<'a>, random: u64) -> Cow<'a, [u8]> {
+        if *self == Self::Nothing {
+            return Cow::Owned(random.to_be_bytes().to_vec());
+        }
+        self.named_key(sender).unwrap_or_else(|| Cow::Owned(address_key(sender.address)))
+    }
+
+    /// The client that a rollout's analysis attributes a request to: its affinity key, or else its
+    /// identity, or else its address.
+    pub(super) fn client(&self, sender: &Sender<'_>) -> ClientId {
+        // With `address`, all users of an address get one version, and so count as one.
+        let identity = || Self::User.named_key(sender).filter(|_| *self != Self::Address);
+        match self.named_key(sender).or_else(identity) {
+            Some(key) => ClientId::new(&key, *self != Self::Nothing),
+            None => ClientId::new(&address_key(sender.address), *self == Self::Address),
+        }
+    }
+
+    /// The key in the request's identity or headers, if it has one.
+    fn named_key<'a>(&self, sender: &Sender<'a>) -> Option<Cow<'a, [u8]>> {
         let text = |text: &'a str| Cow::Borrowed(text.as_bytes());
-        let Sender { user, client, address, headers, .. } = *sender;
+        let Sender { user, client, headers, .. } = *sender;
         let key = match self {
             Self::User => user.or(client).map(text),
             Self::Client => client.or(user).map(text),
@@ -37,10 +57,9 @@ impl Sticky {
             Self::Cookie(name) => headers.header_value("cookie").and_then(|line| {
                 route::cookie(&line, name).map(|value| Cow::Owned(value.as_bytes().to_vec()))
             }),
-            Self::Address => None,
-            Self::Nothing => return Cow::Owned(random.to_be_bytes().to_vec()),
+            Self::Address | Self::Nothing => None,
         };
-        key.filter(|key| !key.is_empty()).unwrap_or_else(|| Cow::Owned(address_key(address)))
+        key.filter(|key| !key.is_empty())
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tollgate_core::time::Monotonic;
+use tollgate_core::traffic::ClientId;
 
 use super::*;
 
@@ -12,7 +13,7 @@ fn service(name: &str) -> Arc<Service> {
 }
 
 fn rollout(sticky: Sticky) -> (Versions, EdgeRollout) {
-    let rollout = EdgeRollout::new("next", "shop", "shop-next");
+    let rollout = EdgeRollout::new("next", "shop", "shop-next", &["a:1".into()]);
     let (stable, canary) = (service("shop"), service("shop-next"));
     let mode = SplitMode::Rollout { rollout: rollout.clone(), stable, canary };
     (Versions { name: "next".into(), sticky, mode }, rollout)
@@ -65,17 +66,26 @@ fn early_access_users_get_canary() {
     assert_eq!(service(&employee), "shop", "it was rolled back");
 }
 
+/// Counts a request that fails if the canary gets it.
+fn serve(rollout: &EdgeRollout, client: u8, is_canary: bool) {
+    let client = ClientId::new(&[client], true);
+    let mut sample = VersionSample::begin(rollout, is_canary, client, Monotonic::from_nanos(0));
+    sample.classify(&Ok(http::Response::new(())), None);
+    let time_to_headers = Some(Duration::ZERO);
+    let (is_complete, is_broken) = (true, is_canary);
+    sample.count(&Ending { time_to_headers, is_complete, is_broken, ..Ending::default() });
+}
+
 #[test]
 fn failing_canary_triggers_local_brake() {
     let (versions, rollout) = rollout(Sticky::User);
     rollout.apply(directive(7, 50.0));
     let at = |seconds: u64| Monotonic::from_nanos(seconds * 1_000_000_000);
     assert!(!rollout.is_braked(at(1)));
-    for is_canary in [false, true] {
-        let sample =
-            VersionSample { is_error: Some(is_canary), ..VersionSample::new(&rollout, is_canary) };
-        (0..30).for_each(|_| sample.count(Some(Duration::ZERO), Duration::ZERO));
-    }
+    (0..30).for_each(|client| serve(&rollout, client, false));
+    (0..300).for_each(|_| serve(&rollout, 99, true));
+    assert!(!rollout.is_braked(at(2)), "all errors are one client's");
+    (30..60).for_each(|client| serve(&rollout, client, true));
     assert!(rollout.is_braked(at(2)));
     assert_eq!(canaries(&versions), [0; 0]);
     // Without new samples the brake stays on.
@@ -85,17 +95,40 @@ fn failing_canary_triggers_local_brake() {
 }
 
 #[test]
-fn refusals_count_beside_errors() {
-    let (_, rollout) = rollout(Sticky::User);
-    rollout.apply(directive(7, 50.0));
-    let sample = VersionSample {
-        is_error: Some(false),
-        is_refused: true,
-        ..VersionSample::new(&rollout, true)
+fn only_same_versions_inherit_state() {
+    let with = |to: &str, endpoints: &[&str]| {
+        let endpoints: Vec<_> = endpoints.iter().map(|one| Arc::from(*one)).collect();
+        EdgeRollout::new("next", "shop", to, &endpoints)
     };
-    sample.count(Some(Duration::ZERO), Duration::ZERO);
-    let canary = rollout.stats().1.canary;
-    assert_eq!((canary.requests, canary.errors, canary.refusals), (1, 0, 1));
+    let previous = with("v2", &["a:1", "b:1"]);
+    previous.apply(directive(7, 50.0));
+    for (next, is_same) in [
+        (with("v2", &["b:1", "c:1", "d:1"]), true),
+        (with("v2", &["A:1"]), true),
+        (with("v2", &["c:1"]), false),
+        (with("v3", &["a:1", "b:1"]), false),
+    ] {
+        next.inherit(&previous);
+        assert_eq!(next.directive().epoch == 7, is_same, "{next:?}");
+        assert_eq!(next.generation() == previous.generation(), is_same, "{next:?}");
+    }
+}
+
+#[test]
+fn client_is_key_identity_or_address() {
+    let address = Some([10, 0, 0, 1].into());
+    let anonymous = Sender { address, ..ANONYMOUS };
+    let ann = Sender { user: Some("ann"), client: Some("app"), ..anonymous };
+    for (sticky, sender, key, is_sticky) in [
+        (Sticky::User, ann, &b"ann"[..], true),
+        (Sticky::Client, ann, b"app", true),
+        (Sticky::Header("x-absent".into()), ann, b"ann", true),
+        (Sticky::Address, ann, &[10, 0, 0, 1], true),
+        (Sticky::Nothing, ann, b"ann", false),
+        (Sticky::User, anonymous, &[10, 0, 0, 1], false),
+    ] {
+        assert_eq!(sticky.client(&sender), ClientId::new(key, is_sticky), "{sticky:?}");
+    }
 }
 
 #[test]

@@ -142,6 +142,40 @@ pub struct Rollout {
     pub started: u64,
     #[prost(uint64, tag = "11")]
     pub changed: u64,
+    /// Older nodes drop the following fields when they write the record.
+    /// The time since the rollout last advanced, and the highest step that was held in that time.
+    #[prost(uint64, tag = "12")]
+    pub held_millis: u64,
+    #[prost(uint32, tag = "13")]
+    pub held_step: u32,
+    /// The nodes that have had this run in their configuration, starting with the one that began it.
+    #[prost(message, repeated, tag = "14")]
+    pub nodes: ::prost::alloc::vec::Vec<RolloutNode>,
+    /// Hashes of the canary's endpoints in the previous run, if this run has other ones.
+    #[prost(fixed32, repeated, tag = "15")]
+    pub replaced_endpoints: ::prost::alloc::vec::Vec<u32>,
+    /// The configuration has changed, so the rollout has not begun. The phase is ROLLED_BACK, for
+    /// older nodes and edges.
+    #[prost(bool, tag = "16")]
+    pub reset: bool,
+}
+/// A rollout in one node's configuration.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RolloutNode {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Random for each start of the node.
+    #[prost(fixed64, tag = "2")]
+    pub process: u64,
+    /// Random for each time that this process got the rollout, or a new version for it.
+    #[prost(fixed64, tag = "3")]
+    pub generation: u64,
+    /// Hashes of some of the canary's endpoints.
+    #[prost(fixed32, repeated, tag = "4")]
+    pub endpoints: ::prost::alloc::vec::Vec<u32>,
+    /// The node's configuration no longer has the rollout.
+    #[prost(bool, tag = "5")]
+    pub removed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RolloutPlan {
@@ -156,11 +190,24 @@ pub struct RolloutPlan {
     pub dry_run: bool,
 }
 /// Stats of both versions over the same interval.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IntervalStats {
     #[prost(message, optional, tag = "1")]
     pub stable: ::core::option::Option<VersionStats>,
     #[prost(message, optional, tag = "2")]
+    pub canary: ::core::option::Option<VersionStats>,
+    /// The part of the few clients that could decide a verdict alone.
+    #[prost(message, repeated, tag = "3")]
+    pub clients: ::prost::alloc::vec::Vec<ClientStats>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientStats {
+    /// A hash of the client's key. The lowest bit is set if the route keeps it on one version.
+    #[prost(fixed32, tag = "1")]
+    pub id: u32,
+    #[prost(message, optional, tag = "2")]
+    pub stable: ::core::option::Option<VersionStats>,
+    #[prost(message, optional, tag = "3")]
     pub canary: ::core::option::Option<VersionStats>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -173,13 +220,23 @@ pub struct VersionStats {
     /// in no earlier bucket; the last one has the rest.
     #[prost(uint64, repeated, tag = "3")]
     pub latency: ::prost::alloc::vec::Vec<u64>,
-    /// Responses with a status from 400 to 499.
+    /// Responses with a status from 400 to 499, or with a similar meaning.
     #[prost(uint64, tag = "4")]
     pub refusals: u64,
+    /// Requests that succeeded after a failed attempt.
+    #[prost(uint64, tag = "5")]
+    pub retries: u64,
+    /// The requests in `duration` whose client gave up.
+    #[prost(uint64, tag = "6")]
+    pub abandoned: u64,
+    /// As `latency`, but to the end of the response. It has the requests that began in this epoch,
+    /// including those in flight.
+    #[prost(uint64, repeated, tag = "7")]
+    pub duration: ::prost::alloc::vec::Vec<u64>,
 }
 /// An edge's rollout stats since this epoch. A node's own edge is keyed by the node's name, a
 /// standalone edge by its instance.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RolloutReport {
     #[prost(uint64, tag = "1")]
     pub epoch: u64,

@@ -358,10 +358,9 @@ fn active() -> ActiveConfig {
     let issuing = IssueSettings { peppers, ..IssueSettings::default() };
     let tiers = ["free", "gold"].map(Into::into).into();
     let rollouts = vec![tollgate_config::Rollout {
-        name: "orders-2".into(),
+        edge: tollgate_edge::EdgeRollout::new("orders-2", "shop", "shop-next", &["next:80".into()]),
         plan: Plan::default(),
-        from: "shop".into(),
-        to: "shop-next".into(),
+        deadline: Some(Duration::from_secs(600)),
     }];
     let rollouts = rollouts.into();
     let authorization = Authorization { issuing, tiers, rollouts, ..Authorization::default() };

@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tollgate_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
+use tollgate_edge::EdgeRollout;
 use tollgate_registry::access::Actor;
-use tollgate_registry::{RolloutRecord, audit};
+use tollgate_registry::{Ownership, RolloutRecord, audit};
 use tollgate_service::rollouts::{ChangeError, RolloutCommand, audit_change, phase};
 use tollgate_telemetry::time_format::{self, rfc3339};
 
@@ -112,9 +113,15 @@ impl Api {
         let active = self.decider.active();
         let configured = &active.authorization.rollouts;
         self.require_rollouts()?;
-        let started = self.registry.rollouts();
-        let is_idle =
-            |one: &&tollgate_config::Rollout| !started.iter().any(|other| other.name == one.name);
+        let mut started = self.registry.rollouts();
+        // A configured rollout has not begun if its name's record belongs to other versions.
+        started.retain(|record| match configured.iter().any(|one| one.edge.name == record.name) {
+            true => self.registry.ownership(record, configured) == Ownership::Current,
+            false => !record.owners.is_reset,
+        });
+        let is_idle = |one: &&tollgate_config::Rollout| {
+            !started.iter().any(|other| other.name == one.edge.name)
+        };
         let idle = configured.iter().filter(is_idle).map(idle);
         let mut rollouts: Vec<_> =
             started.iter().map(|one| self.rollout_row(one)).chain(idle).collect();
@@ -179,11 +186,15 @@ impl Api {
         let RolloutRecord { name, state, plan, from, to, reason, started, changed, .. } = rollout;
         let active = self.decider.active();
         let stats = self.registry.reported_stats(name, state.epoch);
+        let configured = rollout.find_in(&active.authorization.rollouts);
+        let is_held = !rollout.is_finished() && !state.held_for.is_zero();
         RolloutRow {
             phase: phase(state.phase).to_owned(),
             weight_percent: percent(state.weight),
             reason: Some(reason.clone()),
-            configured: rollout.is_in(&active.authorization.rollouts),
+            configured: configured.is_some(),
+            deadline_seconds: configured.and_then(|one| one.deadline).map(time_format::seconds),
+            held_seconds: is_held.then(|| time_format::seconds(state.held_for)),
             epoch: state.epoch,
             started_at: Some(rfc3339(*started)),
             changed_at: Some(rfc3339(*changed)),
@@ -193,8 +204,12 @@ impl Api {
 }
 
 fn idle(rollout: &tollgate_config::Rollout) -> RolloutRow {
-    let tollgate_config::Rollout { name, plan, from, to } = rollout;
-    planned(name, from, to, plan, &IntervalStats::default())
+    let EdgeRollout { name, from, to, .. } = &rollout.edge;
+    let deadline_seconds = rollout.deadline.map(time_format::seconds);
+    RolloutRow {
+        deadline_seconds,
+        ..planned(name, from, to, &rollout.plan, &IntervalStats::default())
+    }
 }
 
 fn planned(name: &str, from: &str, to: &str, plan: &Plan, stats: &IntervalStats) -> RolloutRow {
@@ -207,6 +222,8 @@ fn planned(name: &str, from: &str, to: &str, plan: &Plan, stats: &IntervalStats)
         steps: plan.steps.iter().copied().map(percent).collect(),
         interval_seconds: time_format::seconds(plan.interval),
         requests_min: plan.requests_min,
+        deadline_seconds: None,
+        held_seconds: None,
         dry_run: plan.is_dry_run,
         reason: None,
         configured: true,

@@ -235,12 +235,17 @@ fn remark(row: &RolloutRow) -> String {
         );
     }
     let missing = row.requests_min.saturating_sub(row.canary.requests);
+    let held = row.held_seconds.map(|held| format!("held for {}; ", human_time(held.round())));
+    let deadline = row.deadline_seconds.map(|max| format!("deadline {}; ", human_time(max)));
+    let timing: String = held.into_iter().chain(deadline).collect();
     match &*row.phase {
         "progressing" if missing > 0 => {
-            format!("{missing} more requests of the new version are needed; before: {reason}")
+            format!(
+                "{missing} more requests of the new version are needed; {timing}before: {reason}"
+            )
         }
         "progressing" => {
-            format!("judged every {}; before: {reason}", human_time(row.interval_seconds))
+            format!("judged every {}; {timing}before: {reason}", human_time(row.interval_seconds))
         }
         _ => reason.clone(),
     }
@@ -264,6 +269,8 @@ mod tests {
             steps: vec![5.0, 100.0],
             interval_seconds: 60.0,
             requests_min: 100,
+            deadline_seconds: Some(600.0),
+            held_seconds: Some(120.2),
             dry_run: false,
             reason: Some("started".to_owned()),
             configured: true,
@@ -280,7 +287,8 @@ mod tests {
         let changed = RolloutChanged { rollout: row(), dry_run: true };
         let expected = "dry_run rollout rollout.canary rollout.canary.errors rollout.canary.p50_ms \
                         rollout.canary.p99_ms rollout.canary.requests rollout.changed_at \
-                        rollout.configured rollout.dry_run rollout.epoch rollout.from rollout.interval_seconds \
+                        rollout.configured rollout.deadline_seconds rollout.dry_run rollout.epoch \
+                        rollout.from rollout.held_seconds rollout.interval_seconds \
                         rollout.name rollout.phase rollout.reason rollout.requests_min \
                         rollout.stable rollout.stable.errors rollout.stable.requests \
                         rollout.started_at rollout.steps rollout.to rollout.weight_percent";
@@ -318,6 +326,7 @@ mod tests {
     fn rollout_reports_what_it_awaits() {
         let list = list(&Rollouts { rollouts: vec![row()] }, &Style::default());
         assert!(list.contains("60 more requests of the new version are needed"), "{list}");
+        assert!(remark(&row()).contains("; held for 2m; deadline 10m; "), "{}", remark(&row()));
         assert!(list.contains("5%") && list.contains("5.0%"), "{list}");
         let idle = RolloutRow { reason: None, phase: "idle".to_owned(), ..row() };
         assert_eq!(remark(&idle), "start it: tollgate canary start orders-2");

@@ -1,18 +1,17 @@
 //! Configured rollouts. Their progress is stored in the cluster.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use tollgate_core::traffic::Plan;
+use tollgate_edge::EdgeRollout;
 
 /// The rollout of a new service version.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Rollout {
-    /// Its name.
-    pub name: Arc<str>,
-    /// Its plan.
+    /// The name and the versions, with this process's state.
+    pub edge: EdgeRollout,
+    /// The plan for the next start.
     pub plan: Plan,
-    /// The stable service.
-    pub from: Arc<str>,
-    /// The service of the new version.
-    pub to: Arc<str>,
+    /// The longest time without an advance. It also applies to a rollout that is running.
+    pub deadline: Option<Duration>,
 }

@@ -78,6 +78,7 @@ fn invalid_rollout_is_reported() {
             "routes: [], from: a, to: b",
             ".routes: expected one at least: nothing else is sent to the new version",
         ),
+        ("routes: [r], from: a, to: b, deadline: 31d", ".deadline: expected 1s to 30d, found 31d"),
         ("routes: [r, r], from: a, to: b", ".routes[1]: is listed twice"),
         ("routes: [x], from: a, to: b", ".routes[0]: there is no route `x`"),
         (

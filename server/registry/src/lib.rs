@@ -20,6 +20,9 @@ mod keys;
 mod record_cache;
 mod record_key;
 mod revocations;
+mod rollout_owners;
+mod rollout_ownership;
+mod rollout_reports;
 mod rollouts;
 mod single_node;
 #[cfg(test)]
@@ -28,6 +31,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -48,7 +52,10 @@ pub use self::keys::{ExternalKey, ImportSummary, IssuedKey, KeyError};
 pub use self::record_cache::RecordCache;
 use self::record_key::RecordKind;
 pub use self::revocations::{RevocationRecord, Subject};
-pub use self::rollouts::{EdgeReport, RolloutRecord, RolloutsVersion, decode_stats, encode_stats};
+pub use self::rollout_owners::Owners;
+pub use self::rollout_ownership::Ownership;
+pub use self::rollout_reports::{EdgeReport, decode_stats, encode_stats};
+pub use self::rollouts::{RolloutRecord, RolloutsVersion};
 pub use self::single_node::SingleNode;
 pub use self::store::MemoryStore;
 use self::store::RecordStore;
@@ -81,6 +88,9 @@ pub struct Registry {
     is_durable: bool,
     /// The latest rollouts version, once the registry has synced.
     rollouts: watch::Sender<Option<RolloutsVersion>>,
+    /// This node's name in the records of rollouts, and a random number for this start of it.
+    node: String,
+    process: u64,
 }
 
 impl Registry {
@@ -95,7 +105,15 @@ impl Registry {
             synced_at: AtomicU64::new(NEVER),
             is_durable,
             rollouts: watch::Sender::new(None),
+            node: String::new(),
+            process: RandomState::new().hash_one(()),
         }
+    }
+
+    /// Sets the name of the cluster member that this registry belongs to.
+    #[must_use]
+    pub fn of_member(self, name: &str) -> Self {
+        Self { node: name.to_owned(), ..self }
     }
 
     /// An agent's registry, which has only the records in `cache`.
@@ -183,11 +201,6 @@ impl Registry {
     pub fn set_synced(&self, at: Monotonic, age: Duration) {
         let complete = at.as_nanos().saturating_sub(saturating_nanos(age));
         self.synced_at.store(complete.saturating_add(1), Ordering::Relaxed);
-    }
-
-    /// Whether it has ever had every entry. Until then, a missing record may exist.
-    pub(crate) fn has_synced(&self) -> bool {
-        self.synced_at.load(Ordering::Relaxed) != NEVER
     }
 
     /// Whether it has been cut off from its cluster for longer than this, or was removed.

@@ -1,4 +1,4 @@
-//! Stores each rollout's state and the stats reported for it.
+//! Stores each rollout's state.
 
 use std::mem;
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;
 use tollgate_core::time::{Wall, saturating_nanos};
-use tollgate_core::traffic::{
-    Histogram, IntervalStats, Phase, Plan, Rollout, VersionStats, Weight,
-};
+use tollgate_core::traffic::{IntervalStats, Phase, Plan, Rollout, Weight};
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{Precondition, RecordWrite, WRITES_MAX};
+use tollgate_raft::meta::{Precondition, RecordWrite, VALUE_BYTES_MAX, WRITES_MAX};
 use tollgate_raft::node::WriteError;
 
 use super::Registry;
 use super::codec::{from_seconds, seconds};
 use super::record_key::{self, RecordKind};
+use super::rollout_owners::Owners;
+use super::rollout_reports::{STATS_BYTES_MAX, stats_from_wire, stats_to_wire};
 
 /// Maximum length of the reason for a rollout's state.
 const REASON_BYTES_MAX: usize = 512;
@@ -43,6 +43,8 @@ pub struct RolloutRecord {
     pub from: Arc<str>,
     /// That of the new version.
     pub to: Arc<str>,
+    /// The configurations that this state belongs to.
+    pub owners: Owners,
     /// The reason for the current state.
     pub reason: String,
     /// When it started.
@@ -63,8 +65,19 @@ impl RolloutRecord {
         to: Arc<str>,
         now: Wall,
     ) -> Self {
-        let reason = "started".to_owned();
-        Self { name, state, plan, from, to, reason, started: now, changed: now, revision: 0 }
+        let (reason, owners) = ("started".to_owned(), Owners::default());
+        Self {
+            name,
+            state,
+            plan,
+            from,
+            to,
+            owners,
+            reason,
+            started: now,
+            changed: now,
+            revision: 0,
+        }
     }
 
     /// The same after a change.
@@ -76,7 +89,7 @@ impl RolloutRecord {
     pub fn read(key: &[u8], value: &[u8], revision: u64) -> Option<Self> {
         let name = std::str::from_utf8(key.strip_prefix(RecordKind::Rollout.prefix())?).ok()?;
         let read = message::Rollout::decode(value).ok()?;
-        let plan = read.plan?;
+        let (plan, owners) = (read.plan.as_ref()?, Owners::from_wire(&read));
         let weight = |basis_points: u32| Weight::from_basis_points(u64::from(basis_points));
         let plan = Plan {
             steps: plan.steps.iter().copied().map(weight).collect::<Option<_>>()?,
@@ -95,6 +108,8 @@ impl RolloutRecord {
             step: usize::try_from(read.step).ok()?,
             weight: weight(read.weight)?,
             past: read.past.iter().map(stats_from_wire).collect(),
+            held_for: Duration::from_millis(read.held_millis),
+            held_step: usize::try_from(read.held_step).ok()?,
         };
         Some(Self {
             name: name.into(),
@@ -102,6 +117,7 @@ impl RolloutRecord {
             plan,
             from: read.from.into(),
             to: read.to.into(),
+            owners,
             reason: read.reason,
             started: from_seconds(read.started),
             changed: from_seconds(read.changed),
@@ -118,12 +134,13 @@ impl RolloutRecord {
             Phase::Promoted => message::RolloutPhase::Promoted,
             Phase::RolledBack => message::RolloutPhase::RolledBack,
         };
-        let value = message::Rollout {
+        let past = |stats: &IntervalStats| stats_to_wire(stats, STATS_BYTES_MAX);
+        let mut value = message::Rollout {
             epoch: state.epoch,
             phase: phase.into(),
             step: u32::try_from(state.step).unwrap_or(u32::MAX),
             weight: points(&state.weight),
-            past: state.past.iter().map(stats_to_wire).collect(),
+            past: state.past.iter().map(past).collect(),
             plan: Some(message::RolloutPlan {
                 steps: plan.steps.iter().map(points).collect(),
                 interval_nanos: saturating_nanos(plan.interval),
@@ -132,10 +149,18 @@ impl RolloutRecord {
             }),
             from: self.from.to_string(),
             to: self.to.to_string(),
-            reason: self.reason.chars().take(REASON_BYTES_MAX / 4).collect(),
+            reason: self.reason[..self.reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned(),
             started: seconds(self.started),
             changed: seconds(self.changed),
+            held_millis: u64::try_from(state.held_for.as_millis()).unwrap_or(u64::MAX),
+            held_step: u32::try_from(state.held_step).unwrap_or(u32::MAX),
+            nodes: self.owners.nodes.clone(),
+            replaced_endpoints: self.owners.replaced_endpoints.clone(),
+            reset: self.owners.is_reset,
         };
+        while value.encoded_len() > VALUE_BYTES_MAX && !value.past.is_empty() {
+            value.past.remove(0);
+        }
         RecordWrite {
             key: record_key::rollout(&self.name),
             value: Some(value.encode_to_vec().into()),
@@ -144,13 +169,6 @@ impl RolloutRecord {
                 revision => Precondition::Revision(revision),
             },
         }
-    }
-
-    /// Whether a configuration has it, between the same services.
-    pub fn is_in(&self, configured: &[tollgate_config::Rollout]) -> bool {
-        configured
-            .iter()
-            .any(|one| (&self.name, &self.from, &self.to) == (&one.name, &one.from, &one.to))
     }
 
     /// Whether it was promoted or rolled back.
@@ -170,6 +188,12 @@ impl Registry {
         all.filter_map(|one| RolloutRecord::read(one.key(), one.value(), one.revision())).collect()
     }
 
+    /// The time since this node's copy of the records was known to be complete. It is `None` while
+    /// the node rejoins its cluster, when a missing record may exist.
+    pub fn records_age(&self) -> Option<Duration> {
+        self.store.get()?.age()
+    }
+
     /// How many there are.
     pub fn rollouts_count(&self) -> usize {
         self.index.count(RecordKind::Rollout)
@@ -181,7 +205,7 @@ impl Registry {
     }
 
     pub(super) fn publish_rollouts(&self) {
-        let version = self.has_synced().then(|| self.rollouts_version());
+        let version = self.records_age().map(|_| self.rollouts_version());
         self.rollouts.send_if_modified(|existing| mem::replace(existing, version) != version);
     }
 
@@ -219,6 +243,11 @@ impl Registry {
         self.try_write(writes.collect()).await
     }
 
+    /// Writes a rollout within its epoch, by compare-and-swap, and keeps its reports.
+    pub async fn amend_rollout(&self, next: &RolloutRecord) -> Result<bool, WriteError> {
+        self.try_write(vec![next.write()]).await
+    }
+
     /// Forgets rollouts that are over and that no configuration has, by their names.
     pub async fn delete_rollouts(&self, names: &[Arc<str>]) -> Result<(), WriteError> {
         let records = self.records();
@@ -232,164 +261,12 @@ impl Registry {
         writes.truncate(WRITES_MAX);
         self.write(writes).await.map(drop)
     }
-
-    /// Stores the edges' reports.
-    pub async fn report(&self, reports: &[EdgeReport]) -> Result<(), WriteError> {
-        let write = |report: &EdgeReport| {
-            let stats = Some(stats_to_wire(&report.stats));
-            let value = message::RolloutReport { epoch: report.epoch, stats };
-            let key =
-                [&record_key::reports(&report.rollout), report.edge.as_bytes()].concat().into();
-            let value = Some(value.encode_to_vec().into());
-            RecordWrite { key, value, precondition: Precondition::Any }
-        };
-        self.write(reports.iter().map(write).collect()).await.map(drop)
-    }
-
-    /// The sum of all edges' stats for a rollout in this epoch.
-    pub fn reported_stats(&self, name: &str, epoch: u64) -> IntervalStats {
-        let (records, prefix) = (self.records(), record_key::reports(name));
-        let mut sum = IntervalStats::default();
-        for record in records.with_prefix(&prefix) {
-            let report = message::RolloutReport::decode(record.value()).unwrap_or_default();
-            if let Some(stats) = report.stats.filter(|_| report.epoch == epoch) {
-                sum.add(&stats_from_wire(&stats));
-            }
-        }
-        sum
-    }
 }
 
 fn removal(key: &[u8]) -> RecordWrite {
     RecordWrite { key: Bytes::copy_from_slice(key), value: None, precondition: Precondition::Any }
 }
 
-/// Decodes stats that an edge or a node sent.
-pub fn decode_stats(bytes: &[u8]) -> Option<IntervalStats> {
-    message::IntervalStats::decode(bytes).ok().map(|stats| stats_from_wire(&stats))
-}
-
-/// Encodes stats for a node.
-pub fn encode_stats(stats: &IntervalStats) -> Vec<u8> {
-    stats_to_wire(stats).encode_to_vec()
-}
-
-fn stats_from_wire(read: &message::IntervalStats) -> IntervalStats {
-    let version = |read: &Option<message::VersionStats>| {
-        let read = read.clone().unwrap_or_default();
-        VersionStats {
-            requests: read.requests,
-            errors: read.errors.min(read.requests),
-            refusals: read.refusals.min(read.requests),
-            latency: Histogram::from_counts(&read.latency),
-        }
-    };
-    IntervalStats { stable: version(&read.stable), canary: version(&read.canary) }
-}
-
-fn stats_to_wire(stats: &IntervalStats) -> message::IntervalStats {
-    let version = |stats: &VersionStats| {
-        let counts = stats.latency.counts();
-        let used = counts.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1);
-        Some(message::VersionStats {
-            requests: stats.requests,
-            errors: stats.errors,
-            refusals: stats.refusals,
-            latency: counts.iter().take(used).copied().collect(),
-        })
-    };
-    message::IntervalStats { stable: version(&stats.stable), canary: version(&stats.canary) }
-}
-
-/// An edge's stats for a running rollout.
-#[derive(Clone, Debug, PartialEq)]
-pub struct EdgeReport {
-    /// A node's name, or the instance id of a standalone edge.
-    pub edge: Arc<str>,
-    /// The rollout's name.
-    pub rollout: Arc<str>,
-    /// The epoch that the stats cover.
-    pub epoch: u64,
-    /// The requests observed for both versions.
-    pub stats: IntervalStats,
-    /// Whether the emergency brake has cut off the canary.
-    pub is_braked: bool,
-}
-
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tollgate_core::time::ManualClock;
-
-    use super::*;
-
-    fn recorded() -> RolloutRecord {
-        let plan = Plan::default();
-        let mut stats = IntervalStats::default();
-        stats.canary.requests = 300;
-        stats.canary.errors = 7;
-        (0..300).for_each(|millis| stats.canary.latency.record(Duration::from_millis(millis)));
-        let state = Rollout { past: vec![stats; 3], ..Rollout::start(&plan, 77) };
-        RolloutRecord::new(
-            "orders-2".into(),
-            state,
-            plan,
-            "shop".into(),
-            "shop-next".into(),
-            Wall::from_nanos(5_000_000_000),
-        )
-    }
-
-    #[tokio::test]
-    async fn a_rollout_is_read_as_written() {
-        let registry = Registry::in_memory(Arc::new(ManualClock::default()));
-        assert!(registry.rollouts().is_empty() && registry.rollout("orders-2").is_none());
-        let first = recorded();
-        assert!(registry.write_rollout(&first).await.unwrap());
-        let read = registry.rollout("orders-2").unwrap();
-        assert_eq!(RolloutRecord { revision: 0, ..read.clone() }, first);
-        assert_eq!(registry.rollouts(), std::slice::from_ref(&read));
-        let (key, value) = registry.rollout_records().remove(0);
-        assert_eq!(RolloutRecord::read(&key, &value, read.revision), Some(read.clone()));
-        // A write based on an older revision changes nothing.
-        assert!(!registry.write_rollout(&first).await.unwrap());
-        assert!(registry.write_rollout(&read).await.unwrap());
-        assert!(!registry.write_rollout(&read).await.unwrap());
-    }
-
-    #[tokio::test]
-    async fn stats_of_one_epoch_are_summed() {
-        let registry = Registry::in_memory(Arc::new(ManualClock::default()));
-        let mut rollout = recorded();
-        registry.write_rollout(&rollout).await.unwrap();
-        let stats = rollout.state.past[0].clone();
-        let report = |(edge, epoch): (&str, u64)| EdgeReport {
-            edge: edge.into(),
-            rollout: "orders-2".into(),
-            epoch,
-            stats: stats.clone(),
-            is_braked: false,
-        };
-        // One edge reattaches from another node and resends everything.
-        for seen in [("a", 77), ("b", 77), ("c", 76), ("a", 77)] {
-            registry.report(&[report(seen)]).await.unwrap();
-        }
-        let sum = registry.reported_stats("orders-2", 77);
-        assert_eq!((sum.canary.requests, sum.canary.errors), (600, 14));
-        assert_eq!(registry.reported_stats("orders", 77), IntervalStats::default());
-        rollout = registry.rollout("orders-2").unwrap();
-        rollout.state.phase = Phase::RolledBack;
-        registry.write_rollout(&rollout).await.unwrap();
-        assert_eq!(registry.reported_stats("orders-2", 77), IntervalStats::default());
-    }
-
-    #[test]
-    fn malformed_record_is_not_a_rollout() {
-        let (key, value) = (record_key::rollout("x"), recorded().write().value.unwrap());
-        assert!(RolloutRecord::read(&key, &value, 1).is_some());
-        assert!(RolloutRecord::read(b"k123", &value, 1).is_none());
-        assert!(RolloutRecord::read(&key, b"\xff\xff", 1).is_none());
-        assert!(RolloutRecord::read(&key, b"", 1).is_none(), "without a plan");
-    }
-}
+#[path = "rollouts_tests.rs"]
+mod tests;

@@ -114,6 +114,10 @@ impl Drop for EdgeSlot {
         let mut inner = self.attached.0.lock();
         let Some((KnownEdge { info, .. }, _)) = inner.edges.remove(&self.id) else { return };
         inner.closed.retain(|edge| edge.info.instance != info.instance);
+        // An edge that tries all nodes at once can reach this one twice.
+        if inner.edges.values().any(|(edge, _)| edge.info.instance == info.instance) {
+            return;
+        }
         if inner.closed.len() >= EDGES_MAX {
             inner.closed.remove(0);
         }

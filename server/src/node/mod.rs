@@ -82,7 +82,7 @@ pub(crate) fn run(
     let mut inherited = inherit_sockets(&config, role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
     let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
-    let registry = Arc::new(registry(&config, role, Arc::clone(&any_clock)));
+    let registry = Arc::new(registry(&config, member, role, Arc::clone(&any_clock)));
     let admin_socket = (!role.is_edge()).then(sockets::bind_admin_socket).flatten();
     let early = StartupAdmin {
         admin: &admin,
@@ -199,10 +199,12 @@ fn shares(config: &Config, role: Role) -> FdShares {
 }
 
 /// The API keys and revocations: an agent caches those of its nodes.
-fn registry(config: &Config, role: Role, clock: Arc<dyn Clock>) -> Registry {
+fn registry(config: &Config, member: Option<&str>, role: Role, clock: Arc<dyn Clock>) -> Registry {
     match role {
         Role::Agent => Registry::cached(clock, RecordCache::new(config.agent.staleness_max)),
-        Role::Node | Role::Edge { .. } => Registry::new(clock, persists_records(config)),
+        Role::Node | Role::Edge { .. } => {
+            Registry::new(clock, persists_records(config)).of_member(member.unwrap_or_default())
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use http::HeaderValue;
 use tollgate_config::cluster::PeerSecret;
 use tollgate_config::{BearerToken, Config};
@@ -33,23 +34,29 @@ impl RolloutRole {
         }
     }
 
-    /// Never ends.
-    pub(super) async fn run(
+    /// Waits for the state of the rollouts, which the process needs before it takes requests.
+    /// Returns the task that keeps it current, which never ends.
+    pub(super) async fn load(
         self,
         decider: &Arc<Decider>,
         registry: &Arc<Registry>,
         attached: &Arc<AttachedEdges>,
-    ) {
+    ) -> LocalBoxFuture<'static, ()> {
         let decider = Arc::clone(decider);
         match self {
             Self::Node(name) => {
                 let (registry, attached) = (Arc::clone(registry), Arc::clone(attached));
-                RolloutController::new(registry, decider, attached, &name).run().await;
+                let mut controller = RolloutController::new(registry, decider, attached, &name);
+                controller.load().await;
+                Box::pin(controller.run())
             }
             Self::Edge(secret, token) => {
-                ControlClient::new(decider, tollgate_proxy::host_name(), secret, token).run().await;
+                let name = tollgate_proxy::host_name();
+                let mut client = ControlClient::new(decider, name, secret, token);
+                client.load().await;
+                Box::pin(client.run())
             }
-            Self::None => std::future::pending().await,
+            Self::None => Box::pin(std::future::pending()),
         }
     }
 }

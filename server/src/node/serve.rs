@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use futures_util::future::LocalBoxFuture;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_admin::Api;
 use tollgate_cluster::ReplicatedLedger;
@@ -103,7 +104,8 @@ pub(super) async fn serve(
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
     let mut records = RecordFollower::new(Arc::clone(&decider), Arc::clone(&start.registry));
-    tokio::join!(start.sources.first_fetch(), records.poll());
+    let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
+    let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.poll());
     announce(&state, &addresses);
     let demo = print_banner(start.greeting, &addresses, &start.registry, &decider, &api).await?;
     // The sockets already listen, so new connections just wait briefly.
@@ -123,7 +125,7 @@ pub(super) async fn serve(
         () = ticker.run() => {}
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
-        () = start.rollouts.run(&decider, &start.registry, &attached) => {}
+        () = rollouts => {}
         () = maintain_upstreams(&decider) => {}
         () = decider.renew_leases() => {}
         () = records.run() => {}
@@ -177,6 +179,21 @@ async fn maintain_upstreams(decider: &Decider) {
     let table =
         || nodes.clone().unwrap_or_else(|| Arc::clone(&decider.active().authorization.table));
     tollgate_edge::maintain(table, Arc::clone(decider.clock())).await;
+}
+
+/// Loads the state of the rollouts, while the names of an edge's nodes are resolved.
+async fn load_rollouts(
+    role: RolloutRole,
+    decider: &Arc<Decider>,
+    registry: &Arc<Registry>,
+    attached: &Arc<AttachedEdges>,
+) -> LocalBoxFuture<'static, ()> {
+    let mut loading = std::pin::pin!(role.load(decider, registry, attached));
+    tokio::select! {
+        biased;
+        task = &mut loading => task,
+        () = maintain_upstreams(decider) => loading.await,
+    }
 }
 
 /// Accepts admin connections until a hot restart. Returns only on error.

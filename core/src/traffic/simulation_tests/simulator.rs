@@ -98,17 +98,19 @@ impl Simulator {
         let canary = self.rng.binomial(requests, f64::from(weight.basis_points()) / 10_000.0);
         let (errors, slowdown) =
             if self.is_bad { (self.errors_bad, self.slowdown_bad) } else { (0.0, 1.0) };
-        IntervalStats {
-            stable: self.version(requests - canary, self.errors, 1.0),
-            canary: self.version(canary, errors.max(self.errors), slowdown),
-        }
+        IntervalStats::new(
+            self.version(requests - canary, self.errors, 1.0),
+            self.version(canary, errors.max(self.errors), slowdown),
+        )
     }
 
     fn version(&mut self, requests: u64, errors: f64, slowdown: f64) -> VersionStats {
         let errors = 1.0 - (1.0 - errors) * (1.0 - self.outage);
         let groups = self.rng.binomial(requests, errors / self.error_burst as f64);
         let errors = (groups * self.error_burst).min(requests);
-        VersionStats { requests, errors, refusals: 0, latency: self.latency(requests, slowdown) }
+        let latency = self.latency(requests, slowdown);
+        let duration = latency.clone();
+        VersionStats { requests, errors, latency, duration, ..VersionStats::default() }
     }
 
     fn latency(&mut self, requests: u64, slowdown: f64) -> Histogram {
@@ -142,10 +144,10 @@ fn normal_tail(deviations: f64) -> f64 {
 }
 
 /// SplitMix64 (Steele, Lea and Flood 2014).
-struct Rng(u64);
+pub(super) struct Rng(pub(super) u64);
 
 impl Rng {
-    fn next(&mut self) -> u64 {
+    pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -153,7 +155,7 @@ impl Rng {
     }
 
     /// Between zero and one, neither of them included.
-    fn unit(&mut self) -> f64 {
+    pub(super) fn unit(&mut self) -> f64 {
         ((self.next() >> 11) as f64 + 0.5) / (1_u64 << 53) as f64
     }
 

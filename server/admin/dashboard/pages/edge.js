@@ -80,6 +80,8 @@ function rollout(row, mayChange) {
         `${row.steps.map(number).join(", ")} %, ${duration(row.interval_seconds)} each${row.dry_run ? " (dry run)" : ""}`,
       ],
       ["Next verdict", next && time(next)],
+      ["Held for", row.held_seconds && duration(row.held_seconds)],
+      ["Deadline of a step", row.deadline_seconds && duration(row.deadline_seconds)],
       ["Reason", row.reason],
     ]),
     facts([

@@ -22,6 +22,12 @@ pub struct RolloutRow {
     pub interval_seconds: f64,
     /// The minimum number of requests to the new version before it is evaluated.
     pub requests_min: u64,
+    /// The longest time that a step can be held before it rolls back. Absent without a `deadline`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_seconds: Option<f64>,
+    /// The time for which the step had been held at `changed_at`. Absent if it has not been held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_seconds: Option<f64>,
     /// Whether the results of the analysis are only logged, not applied.
     pub dry_run: bool,
     /// The reason for the current state.

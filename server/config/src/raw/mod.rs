@@ -72,8 +72,8 @@ pub(super) use self::telemetry::{
 pub use self::telemetry::{LogFormat, LogLevel};
 pub(super) use self::tier::{RawTierBucket, RawTiers};
 pub(super) use self::traffic::{
-    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN, ROLLOUTS_MAX, RawBreaker,
-    RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
+    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX,
+    RawBreaker, RawFallback, RawOutliers, RawRollout, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
 };
 pub(super) use self::upstream::{
     ENDPOINTS_MAX, IDLE_MAX, RETRIES, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol,

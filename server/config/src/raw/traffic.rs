@@ -19,6 +19,8 @@ pub(crate) const WINDOW: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(10 * 60);
 pub(crate) const INTERVAL: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);
+pub(crate) const ROLLOUT_DEADLINE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 60 * 60);
 pub(crate) const VERSIONS_MAX: usize = 16;
 pub(crate) const ROLLOUTS_MAX: usize = 100;
 pub(crate) const STEPS_MAX: usize = 50;
@@ -140,6 +142,8 @@ pub(crate) struct RawRollout {
     /// Upstream of the old version. Required.
     pub(crate) from: String,
     /// Upstream of the new version. Required.
+    ///
+    /// Replacing all of its `endpoints` in one edit resets the rollout.
     pub(crate) to: String,
     /// Percentage of requests for the new version at each step. Steps must increase and end at 100.
     /// Default: `[5, 25, 50, 100]`. Range: 1 to 50 entries.
@@ -157,6 +161,15 @@ pub(crate) struct RawRollout {
     #[serde(default = "requests_min")]
     #[cfg_attr(test, schemars(range(min = REQUESTS_MIN.min, max = REQUESTS_MIN.max)))]
     pub(crate) requests_min: u64,
+    /// Longest time that a step can be held, or wait for requests, before it rolls back. Default:
+    /// none. Range: 1s to 30d.
+    ///
+    /// The rollback replaces the first such verdict after this time. The time restarts with each
+    /// new step and each `tollgate canary` change, and stops during a pause or a cluster outage. A
+    /// reload applies a new value to a running rollout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) deadline: Option<HumanDuration>,
     /// CEL policy that selects requests for the new version at any weight, even 0%, until a
     /// rollback. Default: none.
     #[serde(default)]

@@ -12,8 +12,9 @@ use super::{Validator, is_header_name};
 use crate::Rollout;
 use crate::document::KeyPath;
 use crate::raw::{
-    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MIN, ROLLOUTS_MAX, RawBreaker, RawConfig, RawFallback,
-    RawForward, RawOutliers, RawRollout, RawRoute, STEPS_MAX, VERSIONS_MAX, WEIGHTS, WINDOW,
+    FAILURES, INTERVAL, OPEN_MAX, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawBreaker,
+    RawConfig, RawFallback, RawForward, RawOutliers, RawRollout, RawRoute, STEPS_MAX, VERSIONS_MAX,
+    WEIGHTS, WINDOW,
 };
 use crate::report::excerpt;
 
@@ -223,10 +224,11 @@ impl Validator<'_> {
                 self.issues.push(self.document.issue(&key_path.key("to"), message));
             }
             let plan = self.plan(&key_path, rollout);
-            let edge = EdgeRollout::new(name, &rollout.from, &rollout.to);
+            let deadline = self.rollout_deadline(&key_path.key("deadline"), rollout);
+            let endpoints = canary.as_ref().map_or(&[][..], |canary| &canary.endpoints);
+            let edge = EdgeRollout::new(name, &rollout.from, &rollout.to, endpoints);
             all.edge.push(edge.clone());
-            let (from, to) = (rollout.from.as_str().into(), rollout.to.as_str().into());
-            all.plans.push(Rollout { name: name.as_str().into(), plan, from, to });
+            all.plans.push(Rollout { edge: edge.clone(), plan, deadline });
             self.add_rollout_routes(&key_path, rollout, &forwards, |route| {
                 let Some((stable, canary)) = stable.as_ref().zip(canary.as_ref()) else {
                     return true;
@@ -277,6 +279,22 @@ impl Validator<'_> {
             };
             self.issues.push(self.document.issue(&key_path, message));
         }
+    }
+
+    fn rollout_deadline(&mut self, key_path: &KeyPath<'_>, raw: &RawRollout) -> Option<Duration> {
+        let deadline = self.duration_in(key_path, raw.deadline?, ROLLOUT_DEADLINE);
+        if deadline <= raw.interval.0 {
+            let message = format!(
+                "is not longer than `interval` ({}), so a step rolls back the first time it is held",
+                raw.interval
+            );
+            self.warn(
+                key_path,
+                message,
+                "allow several intervals: a good version can be held once",
+            );
+        }
+        Some(deadline)
     }
 
     fn plan(&mut self, key_path: &KeyPath<'_>, raw: &RawRollout) -> Plan {

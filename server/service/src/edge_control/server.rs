@@ -33,10 +33,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a stream's validity is rechecked.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node cut off from its cluster this long may have missed an abort that other nodes know of.
-const STALENESS_MAX: Duration = Duration::from_secs(5);
+pub(super) const STALENESS_MAX: Duration = Duration::from_secs(5);
 
 /// Rollouts that one edge reports: as many as a configuration has.
 const REPORTS_MAX: usize = 100;
@@ -235,6 +235,9 @@ impl Session {
             let latest = *rollouts.borrow_and_update();
             if latest.is_some() && *sent != latest {
                 let records = self.state.registry.rollout_records();
+                if self.state.registry.records_age().is_none() {
+                    return Err(Status::unavailable("this node is rejoining its cluster"));
+                }
                 let record = |(key, value): &(Bytes, Bytes)| Record {
                     key: key.to_vec(),
                     value: value.to_vec(),

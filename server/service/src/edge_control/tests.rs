@@ -74,25 +74,30 @@ impl Node {
 
     /// An edge whose file names this node.
     fn edge(&self, secret: Option<&str>, token: Option<&str>) -> (Arc<Decider>, JoinSet<()>) {
-        let decider = testing::decider(Arc::new(SystemClock::start()));
-        let file = format!(
-            "listeners: {{edge: {{address: '127.0.0.1:0', decided_by: nodes}}}}
-upstreams:
-  nodes: {{endpoints: ['{}'], protocol: http2}}
-  shop: {{endpoints: ['10.0.0.1:80']}}
-  next: {{endpoints: ['10.0.0.2:80']}}
-routes: [{{id: orders, require: none, upstream: {{service: shop}}}}]
-rollouts: {{orders-2: {{routes: [orders], from: shop, to: next}}}}",
-            self.address
-        );
-        let sources = SharedAuthState::new(Registry::none(), Handle::current());
-        testing::load(&decider, &sources, &file);
+        let decider = Self::edge_config(&[self.address]);
         let secret = secret.map(|secret| PeerSecret::new(secret.as_bytes()));
         let token = token.map(|token| HeaderValue::from_str(&format!("Bearer {token}")).unwrap());
         let attach = ControlClient::new(Arc::clone(&decider), "pod-1".into(), secret, token);
         let mut tasks = JoinSet::new();
         tasks.spawn(attach.run());
         (decider, tasks)
+    }
+
+    fn edge_config(nodes: &[SocketAddr]) -> Arc<Decider> {
+        let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+        let decider = testing::decider(Arc::new(SystemClock::start()));
+        let file = format!(
+            "listeners: {{edge: {{address: '127.0.0.1:0', decided_by: nodes}}}}
+upstreams:
+  nodes: {{endpoints: {nodes:?}, protocol: http2}}
+  shop: {{endpoints: ['10.0.0.1:80']}}
+  next: {{endpoints: ['10.0.0.2:80']}}
+routes: [{{id: orders, require: none, upstream: {{service: shop}}}}]
+rollouts: {{orders-2: {{routes: [orders], from: shop, to: next}}}}"
+        );
+        let sources = SharedAuthState::new(Registry::none(), Handle::current());
+        testing::load(&decider, &sources, &file);
+        decider
     }
 
     async fn change(&self, decider: &Decider, action: RolloutCommand) {
@@ -175,4 +180,24 @@ async fn an_edge_outlasts_its_node() {
     wait_until("the end of the stream", || node.attached.list().is_empty()).await;
     node.tasks.abort_all();
     assert_eq!(weight(&edge), "5%");
+}
+
+/// The weight of an edge that has just become ready.
+async fn weight_at_start(nodes: &[SocketAddr]) -> String {
+    let edge = Node::edge_config(nodes);
+    ControlClient::new(Arc::clone(&edge), "pod-1".into(), None, None).load().await;
+    weight(&edge)
+}
+
+#[tokio::test]
+async fn starting_edge_skips_bad_first_node() {
+    let node = Node::start(PermissionSet::ALL, None).await;
+    node.change(&Node::edge_config(&[node.address]), RolloutCommand::Start).await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let refusing = Node::start(PermissionSet::NONE, None).await;
+    let stale = Node::start(PermissionSet::ALL, None).await;
+    for first in [silent.local_addr().unwrap(), refusing.address, stale.address] {
+        assert_eq!(weight_at_start(&[first, node.address]).await, "5%", "{first}");
+    }
+    assert_eq!(weight_at_start(&[refusing.address]).await, "0%", "it has tried every node");
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_core::traffic::{Change, Phase, PhaseError, Rollout};
+use tollgate_edge::EdgeRollout;
 use tollgate_raft::node::WriteError;
-use tollgate_registry::{Registry, RolloutRecord};
+use tollgate_registry::{Ownership, Registry, RolloutRecord};
 
-/// Attempts at a change that loses to a concurrent write.
-const ATTEMPTS_MAX: usize = 5;
+/// Attempts at a change that loses to a concurrent write. After a start, each node writes once.
+const ATTEMPTS_MAX: usize = 12;
 
 /// Most rollouts stored: twice as many as a configuration may have.
 const ROLLOUTS_MAX: usize = 200;
@@ -102,18 +103,21 @@ impl RolloutCommand {
         reason: &str,
         now: Wall,
     ) -> Result<Transition, ChangeError> {
-        let spec = configured.iter().find(|rollout| *rollout.name == *name);
+        let spec = configured.iter().find(|rollout| *rollout.edge.name == *name);
         let current = registry.rollout(name);
         let Self::Change(change) = self else {
             let spec = spec.ok_or_else(|| ChangeError::Unknown(name.to_owned()))?;
-            return start(current, registry.rollouts_count(), spec, reason, now);
+            return start(current, registry, spec, reason, now);
         };
+        let ownership = |record: &RolloutRecord| registry.ownership(record, configured);
+        let current = current
+            .filter(|record| !record.owners.is_reset && ownership(record) != Ownership::Outdated);
         let current = current.ok_or_else(|| match spec {
             Some(_) if change == Change::Abort => ChangeError::NothingToAbort(name.to_owned()),
             Some(_) => ChangeError::NotStarted(name.to_owned()),
             None => ChangeError::Unknown(name.to_owned()),
         })?;
-        if !current.is_in(configured) && change != Change::Abort {
+        if ownership(&current) == Ownership::NotConfigured && change != Change::Abort {
             let (from, to) = (current.from.to_string(), current.to.to_string());
             return Err(ChangeError::NotConfigured { name: name.to_owned(), from, to });
         }
@@ -158,7 +162,7 @@ impl RolloutCommand {
 /// Prunes rollouts of earlier configurations, so the list sent to edges does not keep growing.
 async fn prune(registry: &Registry, configured: &[tollgate_config::Rollout]) {
     let is_gone = |one: &RolloutRecord| {
-        one.is_finished() && !configured.iter().any(|rollout| rollout.name == one.name)
+        one.is_finished() && !configured.iter().any(|rollout| rollout.edge.name == one.name)
     };
     let all = registry.rollouts();
     let excess = all.len().saturating_sub(PRUNE_THRESHOLD);
@@ -175,16 +179,18 @@ async fn prune(registry: &Registry, configured: &[tollgate_config::Rollout]) {
 
 fn start(
     current: Option<RolloutRecord>,
-    count: usize,
+    registry: &Registry,
     spec: &tollgate_config::Rollout,
     reason: &str,
     now: Wall,
 ) -> Result<Transition, ChangeError> {
-    if current.is_none() && count >= ROLLOUTS_MAX {
+    if current.is_none() && registry.rollouts_count() >= ROLLOUTS_MAX {
         return Err(ChangeError::TooMany);
     }
-    let tollgate_config::Rollout { name, plan, from, to } = spec;
-    let is_same = |current: &&RolloutRecord| current.is_in(std::slice::from_ref(spec));
+    let tollgate_config::Rollout { edge: EdgeRollout { name, from, to, .. }, plan, .. } = spec;
+    let is_same = |current: &&RolloutRecord| {
+        registry.ownership(current, std::slice::from_ref(spec)) == Ownership::Current
+    };
     if let Some(current) = current.as_ref().filter(is_same) {
         let (name, to) = (name.to_string(), to.to_string());
         match current.state.phase {
@@ -199,33 +205,19 @@ fn start(
     let epoch =
         current.as_ref().map_or(0, |current| current.state.epoch.saturating_add(1)).max(clock);
     let state = Rollout::start(plan, epoch);
-    let next = match &current {
-        // Replaces the existing record.
-        Some(current) => RolloutRecord {
-            plan: plan.clone(),
-            from: Arc::clone(from),
-            to: Arc::clone(to),
-            started: now,
-            ..current.with_state(state, reason.to_owned(), now)
-        },
-        None => RolloutRecord {
-            reason: reason.to_owned(),
-            ..RolloutRecord::new(
-                Arc::clone(name),
-                state,
-                plan.clone(),
-                Arc::clone(from),
-                Arc::clone(to),
-                now,
-            )
-        },
+    let [name, from, to] = [name, from, to].map(Arc::clone);
+    let next = RolloutRecord {
+        owners: registry.first_owner(spec, current.as_ref()),
+        reason: reason.to_owned(),
+        revision: current.as_ref().map_or(0, |current| current.revision),
+        ..RolloutRecord::new(name, state, plan.clone(), from, to, now)
     };
     Ok((current, next))
 }
 
 /// Describes the state: `25%, progressing`.
-pub(crate) fn describe(state: &Rollout) -> String {
-    format!("{}, {}", state.weight, phase(state.phase))
+pub(crate) fn describe(RolloutRecord { state, owners, .. }: &RolloutRecord) -> String {
+    format!("{}, {}", state.weight, if owners.is_reset { "idle" } else { phase(state.phase) })
 }
 
 /// The name of a phase in the API and the log.

@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
-use tokio::time::sleep;
+use futures_util::future::join3;
+use tokio::time::{sleep, timeout};
 use tollgate_core::time::Monotonic;
-use tollgate_core::traffic::{Change, IntervalStats, Phase, Rollout, Verdict};
+use tollgate_core::traffic::{Concern, IntervalStats, Phase, Rollout, Verdict};
 use tollgate_edge::RouteTable;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
-use tollgate_registry::{EdgeReport, Registry, RolloutRecord};
+use tollgate_registry::{EdgeReport, Ownership, Registry, RolloutRecord};
 use tollgate_telemetry::metrics::{self, RolloutGauges};
 
 use super::command::describe;
 use super::follow::{RolloutFollower, collect_reports};
+use super::reconcile::reconcile;
 use crate::attached_edges::AttachedEdges;
 use crate::decide::Decider;
 
@@ -26,11 +27,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Bounds of the report period, which is a quarter of the shortest interval.
 const REPORT_PERIOD: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(1));
 
-/// Reports per write: a tenth of a group 0 entry's capacity, leaving space for other writes.
+/// Reports per write: at most about half of a group 0 entry's capacity, leaving space for other writes.
 const REPORTS_MAX: usize = 256;
 
 /// Per-node evaluation jitter, in percent of an interval, so that usually only one node evaluates.
 const JITTER_PERCENT: u32 = 10;
+
+/// A node whose records are older has lost its cluster. That time does not count toward a deadline,
+/// and neither does a longer gap between two rounds.
+const STALENESS_MAX: Duration = Duration::from_secs(2);
+
+/// The time after which every edge with traffic has reported on an epoch.
+const REPORTS_DELAY: Duration = Duration::from_secs(2);
+
+/// How long startup waits for its changes to the records, and the delay after a failed change.
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Verdict name for a rollback, by evaluation or by an edge's brake.
 const ROLL_BACK: &str = "roll_back";
@@ -43,13 +54,25 @@ pub struct RolloutController {
     attached: Arc<AttachedEdges>,
     /// This node's name.
     node: Arc<str>,
-    /// Each rollout's epoch and when this node first saw it.
-    since: BTreeMap<Arc<str>, (u64, Monotonic)>,
+    /// The current interval of each running rollout.
+    intervals: BTreeMap<Arc<str>, Interval>,
     /// The reports last written.
     reported: Vec<EdgeReport>,
     /// Round-robin offset, so no report starves.
     cursor: usize,
     gauges: RolloutGauges,
+    follower: RolloutFollower,
+}
+
+/// This node's timing of one epoch.
+#[derive(Clone, Copy)]
+struct Interval {
+    epoch: u64,
+    /// When this node first saw the epoch, and when it last looked.
+    since: Monotonic,
+    seen: Monotonic,
+    /// The part of that time in which the cluster worked.
+    observed: Duration,
 }
 
 impl RolloutController {
@@ -60,19 +83,43 @@ impl RolloutController {
         attached: Arc<AttachedEdges>,
         node: &str,
     ) -> Self {
-        let (since, reported, cursor, gauges) = Default::default();
-        Self { registry, decider, attached, node: node.into(), since, reported, cursor, gauges }
+        let (intervals, reported, cursor, gauges, follower) = Default::default();
+        Self {
+            registry,
+            decider,
+            attached,
+            node: node.into(),
+            intervals,
+            reported,
+            cursor,
+            gauges,
+            follower,
+        }
+    }
+
+    /// Applies the stored rollouts, before the node takes requests.
+    pub async fn load(&mut self) {
+        // `run` tries again.
+        let _ =
+            timeout(RECONCILE_TIMEOUT, reconcile(&self.registry, &self.decider, &self.node)).await;
+        self.follower.follow_registry(&self.registry, &self.decider);
     }
 
     /// Never ends.
     pub async fn run(mut self) {
         let (registry, decider) = (Arc::clone(&self.registry), Arc::clone(&self.decider));
-        // A separate loop, so a write waiting for a majority does not delay following.
+        let (node, mut follower) = (Arc::clone(&self.node), std::mem::take(&mut self.follower));
+        // Separate loops, so a write waiting for a majority does not delay following.
         let following = async {
-            let mut follower = RolloutFollower::default();
             loop {
-                follower.follow(&table(&decider), &registry.rollouts());
+                follower.follow_registry(&registry, &decider);
                 sleep(POLL_INTERVAL).await;
+            }
+        };
+        let reconciling = async {
+            loop {
+                let result = reconcile(&registry, &decider, &node).await;
+                sleep(if result.is_ok() { POLL_INTERVAL } else { RECONCILE_TIMEOUT }).await;
             }
         };
         let evaluating = async {
@@ -81,16 +128,17 @@ impl RolloutController {
                 sleep(wait).await;
             }
         };
-        join(following, evaluating).await;
+        join3(following, reconciling, evaluating).await;
     }
 
     /// One round; gives the time to the next.
     pub(super) async fn step(&mut self) -> Duration {
         let mut running = self.registry.rollouts();
-        let active = self.decider.active();
+        let active = self.decider.snapshot();
+        let configured = &active.authorization.rollouts;
         // A rollout that this node's file lacks gets no requests here.
         let weights = running.iter().map(|rollout| {
-            let is_configured = rollout.is_in(&active.authorization.rollouts);
+            let is_configured = self.registry.ownership(rollout, configured) == Ownership::Current;
             (
                 &*rollout.name,
                 if is_configured { rollout.state.weight.basis_points().into() } else { 0 },
@@ -98,6 +146,7 @@ impl RolloutController {
         });
         self.gauges.set(&weights.collect::<Vec<_>>());
         running.retain(|rollout| !rollout.is_finished());
+        self.intervals.retain(|name, _| running.iter().any(|rollout| rollout.name == *name));
         let Some(shortest) = running.iter().map(|rollout| rollout.plan.interval).min() else {
             self.reported.clear();
             return REPORT_PERIOD.1;
@@ -137,51 +186,76 @@ impl RolloutController {
 
     async fn evaluate(&mut self, rollout: &RolloutRecord, observed: &[EdgeReport], now: Monotonic) {
         let RolloutRecord { name, state, plan, .. } = rollout;
-        let since = self.since.entry(Arc::clone(name)).or_insert((state.epoch, now));
-        if since.0 != state.epoch {
-            *since = (state.epoch, now);
-        }
-        let waited = now.since(since.1);
-        let is_current = |one: &&EdgeReport| one.rollout == *name && one.epoch == state.epoch;
-        let braked = observed.iter().filter(is_current).find(|one| one.is_braked);
-        if let Some(EdgeReport { stats, .. }) = braked {
-            let (requests, errors) = (stats.canary.requests, stats.canary.errors);
-            let reason = format!(
-                "an edge rolled it back, because half of its latest answers there were errors: \
-                 {errors} of {requests} since the step began"
-            );
-            if let Ok(next) = state.change(plan, Change::Abort)
-                && self.write(rollout, next, reason).await
-            {
-                metrics::count_verdict(name, ROLL_BACK);
-            }
-            return;
+        let interval = self.time_interval(rollout, now);
+        let waited = now.since(interval.since);
+        let is_braked =
+            |one: &&EdgeReport| one.rollout == *name && one.epoch == state.epoch && one.is_braked;
+        // An edge that sees only one client cannot know that other edges have more.
+        let is_confirmed = |one: &&EdgeReport| {
+            !one.stats.has_one_canary_client()
+                || waited >= REPORTS_DELAY
+                    && self.registry.reported_stats(name, state.epoch).only_source().is_some()
+        };
+        let mut braked = observed.iter().filter(is_braked).peekable();
+        let is_any_braked = braked.peek().is_some();
+        if let Some(report) = braked.find(is_confirmed) {
+            return self.confirm_brake(rollout, report).await;
         }
         // A rollout no longer configured here is evaluated by nodes that still have it.
-        if !rollout.is_in(&self.decider.active().authorization.rollouts) {
+        let configured = Arc::clone(&self.decider.active().authorization.rollouts);
+        if self.registry.ownership(rollout, &configured) != Ownership::Current {
             return;
         }
-        if state.phase != Phase::Progressing || waited < plan.interval + self.jitter(plan.interval)
-        {
+        let least = if is_any_braked { REPORTS_DELAY.max(plan.interval) } else { plan.interval };
+        if state.phase != Phase::Progressing || waited < least + self.jitter(plan.interval) {
             return;
         }
-        let stats = self.registry.reported_stats(name, state.epoch);
-        let verdict = state.evaluate(plan, &stats);
-        let Some(next) = state.apply_verdict(plan, &verdict, stats.clone()) else { return };
-        let reason = reason(&verdict, &stats);
-        if self.write(rollout, next, reason.clone()).await {
-            if !plan.is_dry_run {
-                metrics::count_verdict(name, verdict_name(&verdict));
+        let (state, stats) =
+            (state.aged(interval.observed), self.registry.reported_stats(name, state.epoch));
+        let analysis = match state.evaluate(plan, &stats) {
+            // Only a new epoch releases the brake, and lets that edge's requests count again.
+            Verdict::Wait | Verdict::Promote if is_any_braked => {
+                Verdict::Hold(Concern::OneClient { problem: "errors" })
             }
-            // Event: The controller evaluated a rollout's step. With `dry_run`, the weight does not
-            // change.
-            tracing::info!(
-                event = "rollout_verdict",
-                rollout = &**name,
-                verdict = verdict_name(&verdict),
-                dry_run = plan.is_dry_run,
-                "{reason}"
-            );
+            verdict => verdict,
+        };
+        let deadline = rollout.find_in(&configured).and_then(|rollout| rollout.deadline);
+        let verdict = state.enforce_deadline(analysis, deadline);
+        let Some(next) = state.apply_verdict(plan, &verdict, stats.clone()) else { return };
+        let mut reason = reason(&analysis, &stats, plan.requests_min);
+        if verdict != analysis {
+            reason = format!("{}: {reason}", Concern::Deadline);
+        }
+        if self.write(rollout, next, reason.clone()).await {
+            log_verdict(rollout, &verdict, &reason, state.held_for);
+        }
+    }
+
+    /// Updates the timing of a rollout's epoch, and returns it.
+    fn time_interval(&mut self, rollout: &RolloutRecord, now: Monotonic) -> Interval {
+        let epoch = rollout.state.epoch;
+        let new = Interval { epoch, since: now, seen: now, observed: Duration::ZERO };
+        let interval = self.intervals.entry(Arc::clone(&rollout.name)).or_insert(new);
+        if interval.epoch != epoch {
+            *interval = new;
+        }
+        let gap = now.since(std::mem::replace(&mut interval.seen, now));
+        if self.registry.records_age().is_some_and(|age| age.max(gap) <= STALENESS_MAX) {
+            interval.observed += gap;
+        }
+        *interval
+    }
+
+    /// Rolls back after an edge's emergency brake.
+    async fn confirm_brake(&self, rollout: &RolloutRecord, report: &EdgeReport) {
+        let canary = &report.stats.canary;
+        let reason = format!(
+            "an edge rolled it back, because half of its latest requests there failed: \
+             {} errors and {} abandoned requests of {} since the step began",
+            canary.errors, canary.abandoned, canary.requests
+        );
+        if self.write(rollout, rollout.state.rolled_back(), reason).await {
+            metrics::count_verdict(&rollout.name, ROLL_BACK);
         }
     }
 
@@ -213,8 +287,8 @@ pub fn audit_change(
     after: &RolloutRecord,
 ) {
     let label = format!("{} to {}", after.from, after.to);
-    let before = before.map_or_else(|| audit::NOTHING.to_owned(), |before| describe(&before.state));
-    let after_text = format!("{}: {}", describe(&after.state), after.reason);
+    let before = before.map_or_else(|| audit::NOTHING.to_owned(), describe);
+    let after_text = format!("{}: {}", describe(after), after.reason);
     write(&AuditEvent {
         who: actor,
         action: Action::RolloutChanged,
@@ -223,6 +297,31 @@ pub fn audit_change(
         before: &before,
         after: &after_text,
     });
+}
+
+fn log_verdict(rollout: &RolloutRecord, verdict: &Verdict, reason: &str, held_for: Duration) {
+    let (name, dry_run) = (&*rollout.name, rollout.plan.is_dry_run);
+    if !dry_run {
+        metrics::count_verdict(name, verdict_name(verdict));
+    }
+    // Event: The controller evaluated a rollout's step. With `dry_run`, the weight does not change.
+    tracing::info!(
+        event = "rollout_verdict",
+        rollout = name,
+        verdict = verdict_name(verdict),
+        dry_run,
+        "{reason}"
+    );
+    if *verdict == Verdict::RollBack(Concern::Deadline) && !dry_run {
+        // Event: A rollout's step did not advance within its `deadline`, so the rollout was rolled
+        // back. Action: Fix the cause that `tollgate canary status` prints, then start it again.
+        tracing::warn!(
+            event = "rollout_deadline_exceeded",
+            rollout = name,
+            held_seconds = held_for.as_secs(),
+            "{reason}"
+        );
+    }
 }
 
 fn table(decider: &Decider) -> Arc<RouteTable> {
@@ -238,11 +337,15 @@ const fn verdict_name(verdict: &Verdict) -> &'static str {
     }
 }
 
-fn reason(verdict: &Verdict, stats: &IntervalStats) -> String {
-    let IntervalStats { stable, canary } = stats;
+fn reason(verdict: &Verdict, stats: &IntervalStats, requests_min: u64) -> String {
+    let IntervalStats { stable, canary, .. } = stats;
     match verdict {
         Verdict::Hold(concern) | Verdict::RollBack(concern) => concern.to_string(),
-        Verdict::Wait | Verdict::Promote => format!(
+        Verdict::Wait => format!(
+            "{} requests of the new version are too few for a verdict (requests_min: {requests_min})",
+            canary.requests
+        ),
+        Verdict::Promote => format!(
             "{} requests of the new version with {} errors, {} of the stable one with {}",
             canary.requests,
             canary.error_share(),

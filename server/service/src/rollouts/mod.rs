@@ -13,6 +13,9 @@
 mod command;
 mod controller;
 mod follow;
+mod reconcile;
+#[cfg(test)]
+mod reconcile_tests;
 #[cfg(test)]
 mod tests;
 

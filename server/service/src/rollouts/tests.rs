@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::time::{Clock as _, ManualClock, NANOS_PER_SECOND, Wall};
-use tollgate_core::traffic::{Change, IntervalStats, Phase, Weight};
+use tollgate_core::traffic::{Change, ClientId, ClientStats, IntervalStats, Phase, Weight};
 use tollgate_registry::{EdgeReport, Registry, RolloutRecord};
 use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
@@ -14,12 +14,12 @@ use crate::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 use crate::authorize::{SharedAuthState, testing};
 use crate::decide::Decider;
 
-const FILE: &str = "\
+pub(super) const FILE: &str = "\
 upstreams: {shop: {endpoints: ['10.0.0.1:80']}, next: {endpoints: ['10.0.0.2:80']}}
 routes: [{id: orders, match: {path: /orders}, require: none, upstream: {service: shop}}]
 rollouts: {orders-2: {routes: [orders], from: shop, to: next, steps: [5, 50, 100]}}";
 
-const NAME: &str = "orders-2";
+pub(super) const NAME: &str = "orders-2";
 
 /// A node with one standalone edge.
 struct Fixture {
@@ -32,10 +32,14 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
+        Self::with_file(FILE)
+    }
+
+    fn with_file(file: &str) -> Self {
         let clock = Arc::new(ManualClock::starting_at(Wall::from_nanos(1_000 * NANOS_PER_SECOND)));
         let registry = Registry::in_memory(Arc::clone(&clock) as _);
         let decider = testing::decider(Arc::clone(&clock) as _);
-        testing::load(&decider, &SharedAuthState::none(), FILE);
+        testing::load(&decider, &SharedAuthState::none(), file);
         let attached = Arc::<AttachedEdges>::default();
         let info =
             EdgeInfo { instance: 7, name: "e".into(), version: "1".into(), since: clock.wall() };
@@ -53,6 +57,14 @@ impl Fixture {
 
     fn record(&self) -> RolloutRecord {
         self.registry.rollout(NAME).unwrap()
+    }
+
+    /// Runs a round each second.
+    fn run_for(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.controller.step().block_on();
+            self.clock.advance(Duration::from_secs(1));
+        }
     }
 
     /// Runs an interval with the given errors per 1,000 requests of each version.
@@ -145,6 +157,62 @@ fn few_requests_prolong_an_interval() {
         fixture.controller.step().block_on();
     }
     assert_eq!(fixture.record().state, started.state);
+}
+
+#[test]
+fn deadline_rolls_back_held_step() {
+    let mut fixture = Fixture::with_file(&FILE.replace("steps:", "deadline: 3m, steps:"));
+    fixture.apply(RolloutCommand::Start).unwrap();
+    let mut stats = IntervalStats::default();
+    (stats.stable.requests, stats.canary.requests, stats.canary.refusals) = (1_000, 100, 100);
+    let (phases, lines) = capture_logs(|| {
+        [(); 3].map(|()| {
+            let (epoch, stats) = (fixture.record().state.epoch, stats.clone());
+            let (edge, rollout) = ("7".into(), NAME.into());
+            fixture.edge.report(vec![EdgeReport { edge, rollout, epoch, stats, is_braked: false }]);
+            fixture.run_for(63);
+            fixture.record().state.phase
+        })
+    });
+    assert_eq!(phases, [Phase::Progressing, Phase::Progressing, Phase::RolledBack]);
+    let reason = fixture.record().reason;
+    assert!(reason.contains("deadline: 100.0% of the canary's answers are 4xx"), "{reason}");
+    assert!(lines.iter().any(|line| line["event"] == "rollout_deadline_exceeded"), "{lines:?}");
+}
+
+#[test]
+fn deadline_skips_time_without_cluster() {
+    let mut fixture = Fixture::with_file(&FILE.replace("steps:", "deadline: 3m, steps:"));
+    fixture.apply(RolloutCommand::Start).unwrap();
+    fixture.run_for(100);
+    fixture.clock.advance(Duration::from_secs(3_600));
+    fixture.run_for(70);
+    assert_eq!(fixture.record().state.phase, Phase::Progressing);
+    fixture.run_for(20);
+    assert!(fixture.record().reason.contains("deadline: 0 requests"), "{:?}", fixture.record());
+}
+
+#[test]
+fn brake_for_one_source_needs_confirmation() {
+    for (others, phase) in [(0, Phase::RolledBack), (500, Phase::Progressing)] {
+        let mut fixture = Fixture::new();
+        let epoch = fixture.apply(RolloutCommand::Start).unwrap().state.epoch;
+        let (mut alone, mut rest) = (IntervalStats::default(), IntervalStats::default());
+        (alone.canary.requests, alone.canary.errors, rest.stable.requests) = (30, 30, others);
+        let (stable, canary) = (alone.stable.clone(), alone.canary.clone());
+        alone.clients.push(ClientStats { id: ClientId::new(b"address", false), stable, canary });
+        let report = |edge: &str, stats, is_braked| EdgeReport {
+            edge: edge.into(),
+            rollout: NAME.into(),
+            epoch,
+            stats,
+            is_braked,
+        };
+        fixture.edge.report(vec![report("7", alone, true), report("8", rest, false)]);
+        fixture.run_for(65);
+        let state = fixture.record().state;
+        assert_eq!((state.phase, state.epoch), (phase, epoch + 1), "{others}");
+    }
 }
 
 #[test]

@@ -1,0 +1,181 @@
+//! Opens an edge's control stream, to the node that has the newest records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, FuturesUnordered};
+use http::{HeaderValue, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tollgate_config::cluster::PeerSecret;
+use tollgate_edge::Service;
+use tollgate_proto::edge::edge_message::Kind as FromEdge;
+use tollgate_proto::edge::edges_client::EdgesClient;
+use tollgate_proto::edge::node_message::Kind as FromNode;
+use tollgate_proto::edge::{EdgeMessage, Hello, NodeMessage, Record};
+use tollgate_registry::RolloutRecord;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Status, Streaming};
+
+use super::challenge::prove;
+
+/// Timeout for connecting, authenticating and the first records.
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long other nodes may take after the first has answered. That one may be behind its cluster.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Keep-alive interval and timeout.
+const KEEPALIVE: Duration = Duration::from_secs(2);
+
+/// Messages that wait to be sent: a node that reads none gets no further ones.
+const MESSAGES_MAX: usize = 4;
+
+/// Bytes of a message of a node: as many records as it may have.
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// An edge's identity and credentials.
+#[derive(Clone)]
+pub(super) struct EdgeIdentity {
+    pub(super) name: Arc<str>,
+    pub(super) instance: u64,
+    /// The secret of the configured cluster.
+    pub(super) secret: Option<PeerSecret>,
+    /// The token presented instead.
+    pub(super) token: Option<HeaderValue>,
+}
+
+/// An authenticated stream to a node.
+pub(super) struct NodeStream {
+    outgoing: mpsc::Sender<EdgeMessage>,
+    incoming: Streaming<NodeMessage>,
+}
+
+/// A new stream, and the first records on it.
+pub(super) type Opened = (NodeStream, Vec<RolloutRecord>);
+
+impl NodeStream {
+    /// Tries the nodes of these numbers at once.
+    ///
+    /// # Errors
+    /// The last node's error, if none has sent its records.
+    pub(super) async fn open_newest(
+        edge: &EdgeIdentity,
+        nodes: &Arc<Service>,
+        numbers: impl Iterator<Item = usize>,
+    ) -> Result<Opened, Status> {
+        let attempt = async |number| {
+            let opened = timeout(ATTACH_TIMEOUT, Self::open(edge, nodes, number)).await;
+            opened.map_err(|_| Status::deadline_exceeded("no node has answered in time"))?
+        };
+        let mut attempts = FuturesUnordered::new();
+        for number in numbers {
+            attempts.push(attempt(number));
+        }
+        let mut failure = Status::unavailable("no node has an address");
+        let mut newest = loop {
+            match attempts.next().await {
+                Some(Ok(opened)) => break opened,
+                Some(Err(status)) => failure = status,
+                None => return Err(failure),
+            }
+        };
+        let stragglers = async {
+            while let Some(result) = attempts.next().await {
+                match result {
+                    Ok(opened) if progress(&opened.1) > progress(&newest.1) => newest = opened,
+                    Ok(_) | Err(_) => {}
+                }
+            }
+        };
+        let _ = timeout(STRAGGLER_TIMEOUT, stragglers).await;
+        Ok(newest)
+    }
+
+    async fn open(
+        edge: &EdgeIdentity,
+        nodes: &Arc<Service>,
+        number: usize,
+    ) -> Result<Opened, Status> {
+        let (outgoing, mut queue) = mpsc::channel::<EdgeMessage>(MESSAGES_MAX);
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let hello = Hello { name: edge.name.to_string(), version, instance: edge.instance };
+        send(&outgoing, FromEdge::Hello(hello))?;
+        let mut call =
+            tonic::Request::new(stream::poll_fn(move |context| queue.poll_recv(context)));
+        if let Some(token) = &edge.token {
+            call.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, token.clone());
+        }
+        let client = EdgesClient::new(connect(nodes, number).await?);
+        let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let mut stream = Self { outgoing, incoming: client.attach(call).await?.into_inner() };
+        let records = stream.next_records(edge).await?;
+        Ok((stream, records))
+    }
+
+    /// Waits for the node's next records, and answers its challenge. Safe to cancel.
+    pub(super) async fn next_records(
+        &mut self,
+        edge: &EdgeIdentity,
+    ) -> Result<Vec<RolloutRecord>, Status> {
+        loop {
+            let message = self.incoming.message().await?;
+            match message.ok_or_else(|| Status::unavailable("the node ended the stream"))?.kind {
+                Some(FromNode::Records(records)) => {
+                    let read = |one: &Record| RolloutRecord::read(&one.key, &one.value, 0);
+                    return Ok(records.records.iter().filter_map(read).collect());
+                }
+                Some(FromNode::Challenge(challenge)) => {
+                    let secret = edge.secret.as_ref().ok_or_else(|| edge.auth_error())?;
+                    self.send(FromEdge::Proof(prove(secret.as_bytes(), &challenge)))?;
+                }
+                // A message from a newer version.
+                None => {}
+            }
+        }
+    }
+
+    pub(super) fn send(&self, kind: FromEdge) -> Result<(), Status> {
+        send(&self.outgoing, kind)
+    }
+}
+
+impl EdgeIdentity {
+    /// The error when a node challenges an edge that has no secret.
+    fn auth_error(&self) -> Status {
+        Status::unauthenticated(match self.token {
+            Some(_) => "the token in listeners.edge.decided_by_token lacks the permission `edge`",
+            None => "nodes require a token: set listeners.edge.decided_by_token",
+        })
+    }
+}
+
+/// A number that grows with each change to a rollout.
+fn progress(records: &[RolloutRecord]) -> u128 {
+    records.iter().map(|record| u128::from(record.state.epoch)).sum()
+}
+
+fn send(outgoing: &mpsc::Sender<EdgeMessage>, kind: FromEdge) -> Result<(), Status> {
+    let sent = outgoing.try_send(EdgeMessage { kind: Some(kind) });
+    sent.map_err(|_| Status::unavailable("the node does not read what it is sent"))
+}
+
+/// Connects to the node of this number, or else to a later one that takes connections.
+async fn connect(nodes: &Arc<Service>, number: usize) -> Result<Channel, Status> {
+    let unavailable = |error: &dyn std::error::Error| Status::unavailable(error.to_string());
+    let nodes = Arc::clone(nodes);
+    let dial = tower::service_fn(move |_: Uri| {
+        let nodes = Arc::clone(&nodes);
+        async move { nodes.dial_from(number).await.map(TokioIo::new) }
+    });
+    // The name means nothing: `dial_from` knows where to go.
+    let endpoint = Endpoint::from_static("http://nodes");
+    // Abandon a hung node: another one has the rollout state.
+    let endpoint = endpoint
+        .http2_keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
+        .keep_alive_while_idle(true);
+    endpoint.connect_with_connector(dial).await.map_err(|error| unavailable(&error))
+}
