@@ -47,7 +47,10 @@ pub(super) struct ResponseWait<'a> {
 pub(super) fn set_user_timeout(transport: &super::Transport) -> std::io::Result<()> {
     let tcp = match transport {
         super::Transport::Left(tcp) => tcp,
+        #[cfg(not(test))]
         super::Transport::Right(tls) => tls.get_ref().0,
+        #[cfg(test)]
+        super::Transport::Right(_) => return Ok(()),
     };
     socket2::SockRef::from(tcp).set_tcp_user_timeout(Some(Duration::from_secs(50)))
 }

@@ -191,7 +191,7 @@ fn restart_ends_streams_as_one_failure() {
         };
         assert_nothing_opens(&[1, 3], async |sim| {
             let restart = async {
-                sleep(Duration::from_secs(3)).await;
+                sleep(Duration::from_secs(3)).await; // tidy: virtual time
                 sim.servers.iter().for_each(|server| server.restart());
             };
             tokio::join!(sim.run(lasting), restart);

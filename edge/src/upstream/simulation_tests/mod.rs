@@ -69,7 +69,7 @@ impl Cell {
             sim.servers[0].fail(self.fault);
             let at_start = sim.attempts();
             let later = async {
-                sleep(Duration::from_secs(10)).await;
+                sleep(Duration::from_secs(10)).await; // tidy: virtual time
                 (sim.attempts(), sim.run(Traffic { seconds: 30, ..traffic }).await)
             };
             let (_, (before, errors)) = tokio::join!(sim.run(traffic), later);

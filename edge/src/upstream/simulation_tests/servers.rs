@@ -124,7 +124,7 @@ impl Server {
                 (_, "/stream") => CHUNK,
                 (_, path) => {
                     let usual = Duration::from_millis(150 + random % 100);
-                    sleep(if path == "/slow" { SLOW } else { usual }).await;
+                    sleep(if path == "/slow" { SLOW } else { usual }).await; // tidy: virtual time
                     OK
                 }
             };

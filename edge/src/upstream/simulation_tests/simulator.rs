@@ -104,7 +104,7 @@ impl Simulator {
     pub(super) async fn run(&self, traffic: Traffic<'_>) -> f64 {
         let count = traffic.per_second * traffic.seconds;
         let requests = (0..count).map(|_| async {
-            sleep(Duration::from_millis(self.draw(traffic.seconds * 1_000))).await;
+            sleep(Duration::from_millis(self.draw(traffic.seconds * 1_000))).await; // tidy: virtual time
             timeout(traffic.patience, Box::pin(self.request(&traffic))).await == Ok(true)
         });
         let results: Vec<_> = requests.collect::<FuturesUnordered<_>>().collect().await;
