@@ -111,7 +111,7 @@ impl<D: Decide> Edge<D> {
         let permit = self.upstreams.admit(breaker);
         let permit = permit.map_err(|open| UpstreamError::Open(open.retry_after))?;
         let mut admitted = Admitted { permit: None, call, upload };
-        let result = admitted.permit.insert(permit).wait(future, upload).await;
+        let result = admitted.permit.insert(permit).wait(future, upload, call.may_last()).await;
         let has_waited_out = matches!(result, Err(UpstreamError::Deadline));
         let Some(mut permit) = admitted.permit.take_if(|_| !has_waited_out) else { return result };
         let has_more = result.as_ref().is_ok_and(|response| !response.body().is_end_stream());

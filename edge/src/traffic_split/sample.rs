@@ -115,6 +115,9 @@ impl VersionSample {
             }
             status if status.is_server_error() => RequestResult::Error,
             status if status.is_client_error() => RequestResult::Refused,
+            StatusCode::NOT_MODIFIED => RequestResult::Success,
+            // A version that sends everyone to a login page serves nobody.
+            status if status.is_redirection() => RequestResult::Refused,
             StatusCode::SWITCHING_PROTOCOLS => RequestResult::Success,
             _ if self.expected == Expected::Upgrade => RequestResult::Refused,
             _ => grpc_status(response.headers()).map_or(RequestResult::Success, grpc_result),

@@ -49,8 +49,8 @@ fn counted(sample: &VersionSample, ending: Ending) -> &'static str {
 #[test]
 fn every_http_status_is_judged() {
     for (statuses, expected) in [
-        (&[200, 204, 302, 304][..], "success"),
-        (&[400, 401, 404, 429, 501, 505], "refused"),
+        (&[200, 204, 304][..], "success"),
+        (&[302, 307, 400, 401, 404, 429, 501, 505], "refused"),
         (&[500, 502, 503, 504, 599], "error"),
     ] {
         for status in statuses {

@@ -11,7 +11,7 @@ use tollgate_core::traffic::Outcome;
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::call::{Call, TimeoutSource};
-use super::classify::{NotCounted, outcome};
+use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE, NotCounted, outcome};
 use super::in_flight::{DeferredFailure, InFlightGuard};
 use super::request_kind::RequestKind;
 use super::timeouts::Deadlines;
@@ -70,19 +70,25 @@ impl Finished<'_> {
                     || excused_from.is_some()
                     || !deadlines.is_unbounded() && !is_stream(response.headers());
             }
-            // Over HTTP/1.1 plain requests are expected, and need no lookup.
+            self.guard.is_refusal = status.as_u16() >= 400;
+            // Over HTTP/1.1 there is no gRPC, and plain requests are expected.
             if self.call.service.protocol == Protocol::Http2 && status.is_success() {
-                self.mark_served(response.headers());
+                self.guard.is_refusal =
+                    grpc_status(response.headers()).is_some_and(|code| code != 0);
+                if !self.guard.is_refusal {
+                    self.guard
+                        .permit
+                        .target
+                        .served
+                        .add(RequestKind::of(self.head, self.call.trailers));
+                }
             }
             self.guard.report(outcome, elapsed, has_more, now);
             return None;
         }
-        let is_rejection = status.as_u16() < 500
-            && grpc_status(response.headers()).is_some_and(|code| GRPC_REJECTIONS.contains(&code))
-            && self.is_foreign();
         if excused_from.is_some_and(|from| from <= now) {
             self.abandon(deadlines);
-        } else if is_rejection || status == StatusCode::GATEWAY_TIMEOUT && excused_from.is_some() {
+        } else if self.is_excused(status, grpc_status(response.headers()), deadlines) {
             self.guard.excuse(now);
         } else if outcome == Outcome::Error {
             self.guard.report(outcome, elapsed, false, now);
@@ -113,21 +119,34 @@ impl Finished<'_> {
                 error.failed = UpstreamError::Rejected;
                 self.guard.excuse(now);
             }
-            UpstreamError::Broken => {
-                let permit = &self.guard.permit;
-                let is_lasting = deadlines.is_unbounded() || now.since(permit.started) > LASTING;
-                return !is_lasting || !permit.target.repeats_break(permit.started, now);
-            }
+            UpstreamError::Broken => return !self.repeats_break(deadlines),
             _ => return true,
         }
         false
     }
 
-    /// Records that the endpoint serves this kind of request.
-    fn mark_served(&self, response: &HeaderMap) {
-        if grpc_status(response).is_none_or(|code| code == 0) {
-            self.guard.permit.target.served.add(RequestKind::of(self.head, self.call.trailers));
+    /// Whether an error response comes from the client's deadline, its protocol, or a restart that
+    /// has counted already.
+    fn is_excused(&self, status: StatusCode, code: Option<u16>, deadlines: &Deadlines) -> bool {
+        match (status, code) {
+            (StatusCode::GATEWAY_TIMEOUT, _) | (_, Some(GRPC_DEADLINE_EXCEEDED)) => {
+                deadlines.excused_from().is_some()
+            }
+            (StatusCode::SERVICE_UNAVAILABLE, _) | (_, Some(GRPC_UNAVAILABLE)) => {
+                self.repeats_break(deadlines)
+            }
+            (_, Some(code)) => {
+                status.as_u16() < 500 && GRPC_REJECTIONS.contains(&code) && self.is_foreign()
+            }
+            (_, None) => false,
         }
+    }
+
+    /// Whether a lasting request ended together with another one that has counted.
+    fn repeats_break(&self, deadlines: &Deadlines) -> bool {
+        let (permit, now) = (&self.guard.permit, self.now);
+        let is_lasting = deadlines.is_unbounded() || now.since(permit.started) > LASTING;
+        is_lasting && permit.target.repeats_break(permit.started, now)
     }
 
     /// Whether the endpoint turned the request away because of its protocol. Over HTTP/2, that

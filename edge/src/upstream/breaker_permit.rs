@@ -94,8 +94,14 @@ impl<T: HasBreaker> BreakerPermit<T> {
         }
     }
 
-    /// Awaits the response. A probe with a slow upload yields its role to another request.
-    pub(crate) async fn wait<A>(&self, response: impl Future<Output = A>, upload: &Upload) -> A {
+    /// Awaits the response. A probe with a slow upload yields its role to another request, and so
+    /// does one that `may_last` by design.
+    pub(crate) async fn wait<A>(
+        &self,
+        response: impl Future<Output = A>,
+        upload: &Upload,
+        may_last: bool,
+    ) -> A {
         if !self.pass.is_probe {
             return response.await;
         }
@@ -103,7 +109,7 @@ impl<T: HasBreaker> BreakerPermit<T> {
         if let Ok(result) = timeout(UPLOAD_MAX, response.as_mut()).await {
             return result;
         }
-        if !upload.has_ended() {
+        if may_last || !upload.has_ended() {
             self.target.breaker().release_probe(self.pass, self.clock.now());
         }
         response.await

@@ -78,6 +78,11 @@ impl<'a> Call<'a> {
         matches!(self.timeout_source, TimeoutSource::ShortRoute | TimeoutSource::ShortLeg)
     }
 
+    /// Whether the route expects responses to take longer than the service's, as long polls do.
+    pub(crate) fn may_last(&self) -> bool {
+        self.response_timeout.is_none_or(|timeout| timeout > self.service.response_timeout)
+    }
+
     /// The client whose giving up may count towards a breaker. A long poll has none, because its
     /// client is expected to leave without a response.
     pub(crate) fn witness(&self) -> Option<u64> {

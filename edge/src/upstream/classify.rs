@@ -12,6 +12,12 @@ use crate::grpc::grpc_status;
 /// DATA_LOSS. The others concern the request or the caller.
 const GRPC_ERRORS: [u16; 5] = [2, 4, 13, 14, 15];
 
+/// gRPC's DEADLINE_EXCEEDED.
+pub(super) const GRPC_DEADLINE_EXCEEDED: u16 = 4;
+
+/// gRPC's UNAVAILABLE, with which a server ends its calls when it shuts down.
+pub(super) const GRPC_UNAVAILABLE: u16 = 14;
+
 /// Statuses that mean unsupported rather than broken.
 const UNSUPPORTED: [StatusCode; 2] =
     [StatusCode::NOT_IMPLEMENTED, StatusCode::HTTP_VERSION_NOT_SUPPORTED];
@@ -47,13 +53,8 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     until.duration_since(httpdate::parse_http_date(text(DATE)?).ok()?).ok()
 }
 
-/// Whether these trailers end a stream as a server does when it shuts down.
-pub(super) fn is_grpc_unavailable(trailers: &HeaderMap) -> bool {
-    grpc_status(trailers) == Some(14)
-}
-
 /// Whether gRPC says in these headers or trailers that a server failed.
-pub(super) fn is_grpc_error(headers: &HeaderMap) -> bool {
+fn is_grpc_error(headers: &HeaderMap) -> bool {
     grpc_status(headers).is_some_and(is_grpc_server_error)
 }
 

@@ -20,6 +20,8 @@ const FAILURE_PENALTY: Duration = Duration::from_secs(5);
 /// A client that leaves sooner than this shows nothing about the endpoint.
 const WAIT_MIN: Duration = Duration::from_millis(100);
 
+const NEVER: Monotonic = Monotonic::from_nanos(u64::MAX);
+
 /// Tracks a request in flight at an endpoint.
 #[derive(Debug)]
 pub(super) struct InFlightGuard {
@@ -32,6 +34,8 @@ pub(super) struct InFlightGuard {
     pub(super) is_sent: bool,
     /// Whether the response is expected to end, unlike an event stream.
     pub(super) is_finite: bool,
+    /// Whether the response is a refusal such as 404 or 429: no failure, but no work done either.
+    pub(super) is_refusal: bool,
     /// Whether the client is waiting for more of the response's body.
     pub(super) is_awaited: bool,
     /// Whether other callers would wait much longer for the response.
@@ -59,9 +63,10 @@ impl InFlightGuard {
         Self {
             permit: BreakerPermit::new(&pick.endpoint, pick.pass, clock, now),
             key: pick.key,
-            excused_from: Monotonic::from_nanos(u64::MAX),
+            excused_from: NEVER,
             is_sent: false,
             is_finite: false,
+            is_refusal: false,
             is_awaited: false,
             has_short_timeout: false,
             slot,
@@ -83,8 +88,12 @@ impl InFlightGuard {
         if outcome != Outcome::Success {
             return self.record_bad(outcome, elapsed, now);
         }
-        elapsed.into_iter().for_each(|elapsed| endpoint.latency.observe(elapsed, now));
         endpoint.sample_result(false, elapsed);
+        if self.is_refusal {
+            elapsed.into_iter().for_each(|elapsed| endpoint.latency.raise(elapsed, now));
+            return endpoint.track_record.refuse(self.permit.started);
+        }
+        elapsed.into_iter().for_each(|elapsed| endpoint.latency.observe(elapsed, now));
         if !has_more {
             endpoint.track_record.succeed(self.permit.started);
         }
@@ -137,6 +146,13 @@ impl InFlightGuard {
         counts
     }
 
+    /// Lets the client's deadline, if it has one, explain an error from now on.
+    pub(super) fn reach_deadline(&mut self) {
+        if self.excused_from != NEVER {
+            self.excused_from = self.permit.started;
+        }
+    }
+
     /// The time since the attempt began.
     pub(super) fn age(&self) -> Duration {
         self.permit.clock.now().since(self.permit.started)
@@ -174,7 +190,7 @@ impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let BreakerPermit { target: endpoint, started, clock, .. } = &self.permit;
         endpoint.in_flight.fetch_sub(1, Relaxed);
-        if !self.permit.is_streaming() {
+        if !self.permit.is_streaming() || self.is_refusal {
             return;
         }
         let is_stalled = self.is_awaited && self.is_finite && self.is_sent;

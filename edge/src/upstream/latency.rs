@@ -1,6 +1,6 @@
 //! An endpoint's peak-EWMA latency, shared by all cores. A lost update only delays the estimate.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tollgate_core::time::Monotonic;
@@ -15,6 +15,8 @@ pub(super) struct Latency {
     nanos: AtomicU64,
     /// The time of the last sample.
     updated_at: AtomicU64,
+    /// Whether the estimate comes from a bad result. The next success then replaces it.
+    is_penalty: AtomicBool,
 }
 
 impl Latency {
@@ -25,6 +27,12 @@ impl Latency {
     /// Whether there is a sample.
     pub(super) fn is_known(&self) -> bool {
         self.nanos.load(Relaxed) != 0
+    }
+
+    /// Whether the estimate comes from a bad result that is older than `length`.
+    pub(super) fn has_served_penalty(&self, length: Duration, now: Monotonic) -> bool {
+        self.is_penalty.load(Relaxed)
+            && now.since(Monotonic::from_nanos(self.updated_at.load(Relaxed))) > length
     }
 
     /// The estimate in nanoseconds, beside that of another endpoint. An old estimate fades into the
@@ -47,7 +55,8 @@ impl Latency {
     /// Adds the latency of a successful response.
     pub(super) fn observe(&self, elapsed: Duration, now: Monotonic) {
         let (elapsed, before) = (elapsed.as_nanos() as f64, self.nanos());
-        if elapsed > before {
+        if elapsed > before || self.is_penalty.load(Relaxed) {
+            self.is_penalty.store(false, Relaxed);
             return self.set(elapsed, now);
         }
         let weight = self.weight(now.as_nanos());
@@ -58,6 +67,7 @@ impl Latency {
     pub(super) fn raise(&self, elapsed: Duration, now: Monotonic) {
         let elapsed = elapsed.as_nanos() as f64;
         if elapsed > self.nanos() * self.weight(now.as_nanos()) {
+            self.is_penalty.store(true, Relaxed);
             self.set(elapsed, now);
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use http::HeaderName;
 use tollgate_core::time::Monotonic;
@@ -21,6 +22,10 @@ const MARGIN: f64 = 1.25;
 
 /// The highest chance that errors cost an endpoint a request. The rest shows when it has recovered.
 const SKIP_MAX: f64 = 15.0 / 16.0;
+
+/// After a bad result, an idle endpoint gets another chance this much later. The time doubles with
+/// each bad result in a row, up to four times.
+const PENALTY: Duration = Duration::from_secs(2);
 
 /// A load balancing policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,6 +90,11 @@ impl Service {
         !self.fails_fast() && healthy() * 2 < members.endpoints.len()
     }
 
+    /// Whether any endpoint is healthy.
+    pub(super) fn has_healthy(&self, now: Monotonic) -> bool {
+        self.members().endpoints.iter().any(|one| one.is_healthy(now))
+    }
+
     /// Whether an untried endpoint is available.
     pub(super) fn has_untried(&self, ctx: &PickContext<'_>) -> bool {
         self.members().endpoints.iter().any(|one| self.is_last_resort(one, ctx))
@@ -124,7 +134,7 @@ impl Service {
     }
 
     /// Ejects an endpoint whose requests all end badly while the same mix succeeds elsewhere, in
-    /// whichever way they end. At least half of the endpoints remain.
+    /// any way.
     fn ejects(&self, endpoint: &Arc<Endpoint>, members: &EndpointSet, now: Monotonic) -> bool {
         let record = &endpoint.track_record;
         if !(1..=record.streak_length()).contains(&self.ejection.failures)
@@ -137,8 +147,8 @@ impl Service {
                 |one: &&Arc<Endpoint>| !Arc::ptr_eq(one, endpoint) && one.is_healthy(now);
             members.endpoints.iter().filter(is_other).map(|one| &one.track_record)
         };
-        let is_outlier =
-            others().count() * 2 >= members.endpoints.len() && record.stands_out(others(), now);
+        let would_panic = !self.fails_fast() && others().count() * 2 < members.endpoints.len();
+        let is_outlier = !would_panic && record.stands_out(others(), now);
         if is_outlier {
             endpoint.eject(now);
         }
@@ -184,7 +194,7 @@ impl Service {
                 let is_other = |one: &Arc<Endpoint>| !Arc::ptr_eq(one, first) && eligible(one);
                 let second = draw(endpoints, (ctx.random >> 32) as u32, is_other);
                 let by_latency = *balance == Balance::Fastest;
-                second.filter(|second| is_better(second, first, by_latency, ctx.random))
+                second.filter(|second| is_better(second, first, by_latency, ctx))
             }
         };
         chosen.or(Some(first))
@@ -215,12 +225,19 @@ fn draw(
 }
 
 /// Whether the second of two random endpoints should get the request.
-fn is_better(second: &Endpoint, first: &Endpoint, by_latency: bool, random: u64) -> bool {
+fn is_better(second: &Endpoint, first: &Endpoint, by_latency: bool, ctx: &PickContext<'_>) -> bool {
     let [first_errors, second_errors] = [first, second].map(|one| one.track_record.error_rate());
     // Errors cost requests by chance and never for certain, so that successes can make up for them.
     let chance = (first_errors - second_errors).min(SKIP_MAX);
-    if chance > 0.0 && (maglev::hash(&random.to_ne_bytes()) as f64) < chance * u64::MAX as f64 {
+    if chance > 0.0 && (maglev::hash(&ctx.random.to_ne_bytes()) as f64) < chance * u64::MAX as f64 {
         return true;
+    }
+    let is_due = |one: &Endpoint| {
+        let length = PENALTY * (1 << one.track_record.streak_length().min(4));
+        one.in_flight() == 0 && one.latency.has_served_penalty(length, ctx.now)
+    };
+    if by_latency && is_due(first) {
+        return false;
     }
     let load = |one: &Endpoint, other: &Endpoint| {
         let requests = f64::from(one.in_flight()) + 1.0;

@@ -11,12 +11,13 @@ use tollgate_core::traffic::Outcome;
 
 use super::blame::LASTING;
 use super::breaker_permit::BreakerPermit;
-use super::classify::{is_grpc_error, is_grpc_unavailable};
+use super::classify::{GRPC_DEADLINE_EXCEEDED, GRPC_UNAVAILABLE, is_grpc_server_error};
 use super::http1::Http1Connection;
 use super::in_flight::InFlightGuard;
 use super::pool::Pool;
 use super::retry::FAILURE;
 use super::route_breaker::RouteCircuit;
+use crate::grpc::grpc_status;
 
 /// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -129,8 +130,12 @@ impl Body for UpstreamBody {
         match &read {
             Poll::Ready(Some(Err(_))) => this.fail(FAILURE, true),
             Poll::Ready(Some(Ok(frame))) => {
-                if let Some(trailers) = frame.trailers_ref().filter(|all| is_grpc_error(all)) {
-                    this.fail(Outcome::Error, is_grpc_unavailable(trailers));
+                let code = frame.trailers_ref().and_then(grpc_status);
+                if code == Some(GRPC_DEADLINE_EXCEEDED) {
+                    this.in_flight.iter_mut().for_each(InFlightGuard::reach_deadline);
+                }
+                if code.is_some_and(is_grpc_server_error) {
+                    this.fail(Outcome::Error, code == Some(GRPC_UNAVAILABLE));
                 }
             }
             Poll::Ready(None) | Poll::Pending => {}

@@ -179,7 +179,9 @@ impl Upstreams {
                 let mut waiting = Waiting { call, guard: &mut guard, deadlines, is_over: false };
                 let waited = if pick.pass.is_probe {
                     let waited = waiting.deadlines.wait(sent, upload, &*self.clock, started);
-                    Box::pin(waiting.guard.permit.wait(waited, upload)).await
+                    // Beside a healthy endpoint, a slow probe blocks nobody.
+                    let may_last = call.may_last() && !service.has_healthy(started);
+                    Box::pin(waiting.guard.permit.wait(waited, upload, may_last)).await
                 } else {
                     waiting.deadlines.wait(sent, upload, &*self.clock, started).await
                 };

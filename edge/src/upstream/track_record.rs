@@ -74,11 +74,22 @@ impl TrackRecord {
         }
     }
 
+    /// Records a refusal such as 429. It raises the error rate, but shows that the endpoint works.
+    pub(super) fn refuse(&self, sent: Monotonic) {
+        self.succeeded_at.fetch_max(sent.as_nanos(), Relaxed);
+        self.streak_length.store(0, Relaxed);
+        self.raise_error_rate();
+    }
+
+    fn raise_error_rate(&self) {
+        let rate = self.error_rate.load(Relaxed);
+        self.error_rate.store(rate + (ONE - rate) / STEP, Relaxed);
+    }
+
     /// Records a bad result of a request with this balancing key.
     pub(super) fn fail(&self, sent: Monotonic, key: u64) {
         let mut streak = self.streak.lock();
-        let rate = self.error_rate.load(Relaxed);
-        self.error_rate.store(rate + (ONE - rate) / STEP, Relaxed);
+        self.raise_error_rate();
         if self.has_succeeded_since(sent) {
             return;
         }

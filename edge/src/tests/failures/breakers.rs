@@ -145,6 +145,24 @@ fn plain_requests_never_open_grpc_breaker() {
     });
 }
 
+/// A server may give up well before the deadline that it was sent.
+#[test]
+fn exceeded_client_deadlines_open_nothing() {
+    run(async {
+        let tune = |service: &mut Service| service.ejection.rate = Some(ERROR_RATE);
+        let fixture = Fixture::new(Protocol::Http2, Protocol::Http2, tune, |forward| forward).await;
+        for (deadline, openings) in [(Some("50S"), 0), (None, 1)] {
+            for _ in 0..5 {
+                let mut call = request("/grpc-deadline", BodyEnd::End, &[5]);
+                let timeout = deadline.map(|deadline| deadline.parse().unwrap());
+                timeout.map(|timeout| call.headers_mut().insert("grpc-timeout", timeout));
+                fetch(fixture.edge, fixture.client, call).await.unwrap();
+            }
+            assert_eq!(fixture.openings(), openings, "{deadline:?}");
+        }
+    });
+}
+
 /// The response heads look healthy. Covers endpoint and route breakers.
 #[test]
 fn aborted_responses_open_the_breaker() {

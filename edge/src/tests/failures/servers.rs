@@ -262,6 +262,7 @@ async fn respond(
         "/never" => std::future::pending::<()>().await,
         "/error" => *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR,
         "/grpc-unknown" => drop(response.headers_mut().insert("grpc-status", 2.into())),
+        "/grpc-deadline" => drop(response.headers_mut().insert("grpc-status", 4.into())),
         "/busy" => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
         _ => {}
     }

@@ -87,6 +87,23 @@ fn abandoned_long_polls_eject_nothing() {
 }
 
 #[test]
+fn long_poll_as_probe_blocks_nobody() {
+    let tune = |call: &mut Call<'_>, _: &mut RequestHead| call.response_timeout = None;
+    let patience = Duration::from_secs(60);
+    let poll = Traffic { path: "/never", patience, tune: &tune, ..Traffic::default() };
+    simulate(
+        1,
+        |service| service.ejection = breaker(),
+        async |sim| {
+            sim.run(Traffic { path: "/unavailable", seconds: 1, ..Traffic::default() }).await;
+            sleep(Duration::from_secs(40)).await; // tidy: virtual time
+            let (_, errors) = tokio::join!(sim.request_within(&poll), sim.run(Traffic::default()));
+            assert!(sim.openings() == 1 && errors < 0.25, "{errors}");
+        },
+    );
+}
+
+#[test]
 fn short_timeouts_eject_nothing() {
     for (source, millis) in [(TimeoutSource::ShortLeg, 1_500), (TimeoutSource::ShortRoute, 300)] {
         let tune = |call: &mut Call<'_>, _: &mut RequestHead| {
@@ -178,7 +195,7 @@ fn wrong_protocol_ejects_nothing() {
 
 #[test]
 fn restart_ends_streams_as_one_failure() {
-    for path in ["/stream", "/never"] {
+    for path in ["/stream", "/never", "/drained"] {
         let post = |_: &mut Call<'_>, head: &mut RequestHead| head.method = http::Method::POST;
         let patience = Duration::from_secs(10);
         let lasting = Traffic {

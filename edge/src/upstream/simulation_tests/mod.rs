@@ -14,13 +14,14 @@ use self::servers::Fault;
 use self::simulator::{POLICIES, Traffic, breaker, simulate};
 use super::{Balance, Service};
 
-const FAULTS: [Fault; 9] = [
+const FAULTS: [Fault; 10] = [
     Fault::Hangs,
     Fault::Refuses,
     Fault::Vanishes,
     Fault::Unavailable,
     Fault::Errors,
     Fault::Flaky,
+    Fault::Throttles,
     Fault::Closes,
     Fault::Truncates,
     Fault::Stalls,
@@ -85,7 +86,7 @@ impl Cell {
             Fault::Hangs | Fault::Vanishes | Fault::Stalls if self.patience == PATIENT => {
                 FAIR_SHARE
             }
-            Fault::Flaky => FAIR_SHARE,
+            Fault::Flaky | Fault::Throttles => FAIR_SHARE,
             _ if self.has_breaker => 0.05,
             // After each ejection, it gets its full share until it is ejected again.
             _ => 0.15,
@@ -199,6 +200,37 @@ fn recovered_endpoint_regains_its_share() {
         });
         assert!(share > 0.25, "{balance:?}, {fault:?}: {share}");
     }
+}
+
+#[test]
+fn one_bad_result_starves_no_endpoint() {
+    for path in ["/never", "/closes"] {
+        let shares = simulate(
+            3,
+            |service| service.retries_max = 0,
+            async |sim| {
+                sim.run(Traffic::default()).await;
+                assert!(!sim.request_within(&Traffic { path, ..Traffic::default() }).await);
+                sim.run(Traffic { seconds: 5, ..Traffic::default() }).await;
+                let before = sim.attempts();
+                sim.run(Traffic::default()).await;
+                sim.shares(&before, 100)
+            },
+        );
+        assert!(shares.iter().all(|share| *share > 0.2), "{path}: {shares:?}");
+    }
+}
+
+#[test]
+fn two_hung_endpoints_are_both_ejected() {
+    let tune = |service: &mut Service| {
+        (service.balance, service.ejection) = (Balance::RoundRobin, breaker());
+    };
+    simulate(3, tune, async |sim| {
+        sim.servers[..2].iter().for_each(|server| server.fail(Fault::Hangs));
+        sim.run(Traffic::default()).await;
+        assert!(sim.run(Traffic::default()).await == 0.0);
+    });
 }
 
 #[test]

@@ -28,6 +28,7 @@ const SLOW: Duration = Duration::from_secs(3);
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 const ERROR: &str = "HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n";
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
+const THROTTLED: &str = "HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\n\r\n";
 const HALF: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\no";
 const CHUNK: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\no\r\n";
 
@@ -46,6 +47,8 @@ pub(super) enum Fault {
     Errors,
     /// Returns 500 at once to half of the requests.
     Flaky,
+    /// Returns 429 at once.
+    Throttles,
     /// Closes the connection instead of responding.
     Closes,
     /// Closes the connection within the body.
@@ -121,6 +124,11 @@ impl Server {
                 (Some(Fault::Unavailable), _) | (_, "/unavailable") => UNAVAILABLE,
                 (Some(Fault::Errors), _) | (_, "/error") => ERROR,
                 (Some(Fault::Flaky), _) if random >> 63 == 0 => ERROR,
+                (Some(Fault::Throttles), _) => THROTTLED,
+                (_, "/drained") => {
+                    sleep(SLOW).await; // tidy: virtual time
+                    UNAVAILABLE
+                }
                 (_, "/stream") => CHUNK,
                 (_, path) => {
                     let usual = Duration::from_millis(150 + random % 100);

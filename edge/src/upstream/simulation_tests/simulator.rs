@@ -105,10 +105,15 @@ impl Simulator {
         let count = traffic.per_second * traffic.seconds;
         let requests = (0..count).map(|_| async {
             sleep(Duration::from_millis(self.draw(traffic.seconds * 1_000))).await; // tidy: virtual time
-            timeout(traffic.patience, Box::pin(self.request(&traffic))).await == Ok(true)
+            self.request_within(&traffic).await
         });
         let results: Vec<_> = requests.collect::<FuturesUnordered<_>>().collect().await;
         results.iter().filter(|is_ok| !**is_ok).count() as f64 / count as f64
+    }
+
+    /// Sends one request, and gives up after the traffic's patience.
+    pub(super) async fn request_within(&self, traffic: &Traffic<'_>) -> bool {
+        timeout(traffic.patience, Box::pin(self.request(traffic))).await == Ok(true)
     }
 
     /// Sends one request; true if all of a successful response arrives.
