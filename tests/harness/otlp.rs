@@ -37,15 +37,15 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// A span, with ids as hexadecimal digits and attributes as text.
 #[derive(Clone, Debug)]
 pub struct Span {
-    /// Its trace.
+    /// The span's trace.
     pub trace_id: String,
     /// Its own id.
     pub id: String,
     /// Its parent's; empty for a root.
     pub parent_id: String,
-    /// Its trace flags, and whether its parent is remote.
+    /// The span's trace flags, and whether its parent is remote.
     pub flags: u32,
-    /// Its trace state.
+    /// The span's trace state.
     pub state: String,
     /// Its name.
     pub name: String,

@@ -21,7 +21,7 @@ const DOMINANT_PERCENT: u64 = 10;
 /// A client is influential only with more bad requests than this: one is an independent sample.
 const EXCESS_MIN: f64 = 1.0;
 
-/// The same as a share of its version's requests: a quarter of what the analysis tolerates.
+/// The least excess as a share of its version's requests: a quarter of what the analysis tolerates.
 const EXCESS_SHARE_MIN: f64 = 0.001_25;
 
 /// A hash that stands for a client, equal on all edges.
@@ -48,9 +48,9 @@ impl ClientId {
 pub struct ClientStats {
     /// The client.
     pub id: ClientId,
-    /// Its requests to the stable version.
+    /// The client's requests to the stable version.
     pub stable: VersionStats,
-    /// Its requests to the canary.
+    /// The client's requests to the canary.
     pub canary: VersionStats,
 }
 

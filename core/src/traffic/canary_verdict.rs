@@ -30,7 +30,7 @@ const OUTAGE_PERCENT: u64 = 20;
 /// missing resources can cause many, all on one version.
 const TOLERATED_DOUBTS: f64 = 0.05;
 
-/// The same for an excess that does not depend on one client.
+/// The tolerance for an excess that does not depend on one client.
 const TOLERATED_SHARED_DOUBTS: f64 = 0.01;
 
 /// The verdict on an interval, given the intervals before it.

@@ -21,7 +21,7 @@ const SEGMENT: &AsciiSet = &ENCODED
     .remove(b':')
     .remove(b'@');
 
-/// The same for text that is percent-encoded already.
+/// The bytes to escape in a segment that is percent-encoded already.
 const ENCODED_SEGMENT: &AsciiSet = &SEGMENT.remove(b'%');
 
 impl Piece {

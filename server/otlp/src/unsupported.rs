@@ -29,7 +29,7 @@ const SUPPORTED: [&str; 23] = [
     "INSTRUMENTATION_HTTP_KNOWN_METHODS",
 ];
 
-/// The same after `OTEL_EXPORTER_OTLP_` and an optional signal.
+/// The known keys after `OTEL_EXPORTER_OTLP_` and an optional signal.
 const EXPORTER_KEYS: [&str; 9] = [
     "ENDPOINT",
     "PROTOCOL",

@@ -199,7 +199,7 @@ struct Declared {
     names_fields: bool,
 }
 
-/// What all transfer codings of a body amount to.
+/// The combined effect of a body's transfer codings.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Coding {
     /// No coding, which RFC 2616 called `identity`.

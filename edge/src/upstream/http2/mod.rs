@@ -121,7 +121,7 @@ impl Http2Connection {
         self.streams() < self.peer.streams_max.get()
     }
 
-    /// Whether it takes no more requests. A GOAWAY is noticed only with the next request.
+    /// Whether the connection takes no more requests. A GOAWAY is noticed only with the next request.
     fn is_closed(&self) -> bool {
         self.peer.is_closed.get() || self.peer.keepalive.is_retired()
     }

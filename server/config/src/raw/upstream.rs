@@ -27,9 +27,9 @@ pub(crate) struct RawUpstream {
     ///
     /// An entry can contain `${env:NAME}` and `${file:PATH}`.
     ///
-    /// Names are resolved every 10s, whatever their TTL, and every second while they have no
-    /// address. If DNS fails, the known addresses stay in use. If it says that the name does not
-    /// exist, they are removed. The edge logs `upstream_unknown` in both cases.
+    /// Names are resolved every 10s, regardless of their TTL, and every second while they have no
+    /// address. If DNS fails, the known addresses stay in use. If the name no longer exists, they
+    /// are removed. The edge logs `upstream_unknown` in both cases.
     ///
     /// Without `breaker`, an endpoint is ejected for 30s after 5 consecutive failures (no
     /// connection, timeout, 502, 503 or 504). The time doubles with each repeat, up to 5m. If fewer

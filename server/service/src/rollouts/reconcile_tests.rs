@@ -75,7 +75,7 @@ impl Process {
         self.weight()
     }
 
-    /// The same for a standalone edge.
+    /// Runs one round of a standalone edge.
     fn edge_round(&mut self) -> Option<Weight> {
         let table = Arc::clone(&self.decider.active().authorization.table);
         self.follower.follow(&table, self.shared.borrow().as_slice());

@@ -88,7 +88,7 @@ pub struct Span {
     pub end: Wall,
     /// Whether its status is an error. A denial is none.
     pub is_error: bool,
-    /// Its attributes. None holds a credential, an identity, or a value of a query or descriptor.
+    /// The span's attributes. None holds a credential, an identity, or a query or descriptor value.
     pub attributes: Vec<KeyValue>,
 }
 
