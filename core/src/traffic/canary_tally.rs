@@ -22,9 +22,9 @@ const THRESHOLD_PERIOD: u64 = 256;
 /// How a request ended, as its client would judge it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestResult {
-    /// It succeeded, or is still in flight.
+    /// The request succeeded, or is still in flight.
     Success,
-    /// It succeeded after a failed attempt.
+    /// The request succeeded after a failed attempt.
     Retried,
     /// The version refused it, as with a 4xx.
     Refused,

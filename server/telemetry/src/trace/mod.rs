@@ -131,7 +131,7 @@ impl Tracer {
         self.parent_from(|name| fields(headers, name), source)
     }
 
-    /// The same from a function that lists a header's values, which is called only if tracing is
+    /// The caller's span, from a function that lists a header's values and runs only if tracing is
     /// on.
     #[inline]
     pub fn parent_from<'a, I: Iterator<Item = &'a [u8]>>(
