@@ -43,7 +43,8 @@ impl Decision {
     }
 
     /// The fewest hits left in any of the check's limits, also in a denial. `None` if no limit was
-    /// counted. A decision from a lease reports the hits left in that lease.
+    /// counted. A decision from a lease reports what the limit had left at the last renewal, less
+    /// the hits that its holder has allowed since.
     pub fn remaining(&self) -> Option<u32> {
         let counted = self.statuses.iter().filter(|status| status.limit.is_some());
         counted.map(|status| status.remaining).min()

@@ -101,9 +101,16 @@ pub enum Command {
         /// The buckets, each once.
         keys: Vec<Key>,
     },
-    /// Sets a group's capacity. The first command of every group; a later one changes the bounds
-    /// and nothing else. Returns [`Reply::Done`].
+    /// Sets a group's capacity. The first command of every group; a repeated one has no effect,
+    /// so that it cannot undo a [`Command::Resize`]. Returns [`Reply::Done`].
     SetBounds(Bounds),
+    /// Changes a group's capacity, and trims the next few shards to it. Returns [`Reply::Done`].
+    Resize {
+        /// The new capacity.
+        bounds: Bounds,
+        /// Whether exhausted counters are evicted too, after all others of their limit.
+        evicts_exhausted: bool,
+    },
     /// Advances time, expiring buckets, holds, leases and replies. Returns [`Reply::Done`].
     Tick,
 }

@@ -311,6 +311,7 @@ impl MemoryCluster {
             forward: Arc::new(MemoryTransport { from: me, cluster: Arc::downgrade(self) }),
             clock: Arc::clone(clock),
             bounds: BOUNDS,
+            level: Arc::new(|| crate::meta::LEVEL_MAX),
             secret: KeySecret::new([7; 16]),
             denials,
         };

@@ -1,5 +1,6 @@
 //! Leases of nodes and clients: who gets one, what becomes of it, and how changes reach it.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -36,9 +37,11 @@ fn is_denied(result: &Result<Decision, Error>) -> bool {
     result.as_ref().is_ok_and(|decision| !decision.allowed())
 }
 
-/// Whether the decision reports a slice of `large`, not the whole limit.
-fn is_from_lease(result: &Result<Decision, Error>) -> bool {
-    is_allowed(result) && result.as_ref().is_ok_and(|it| it.remaining() < Some(500_000))
+/// Requests that the node or agent with this admin listener has decided from its leases.
+async fn local_decisions(admin: SocketAddr) -> u64 {
+    let metrics = tollgate_tests::http::get(admin, "/metrics", &[]).await;
+    let series = "tollgate_lease_decisions_total{result=\"local\"}";
+    metrics.ok().and_then(|it| it.metric(series)).unwrap_or(0)
 }
 
 /// Runs `step`, and prints how long it took.
@@ -76,25 +79,51 @@ async fn all_until(
     tokio::try_join!(a, b, c, d).map(drop)
 }
 
-/// Checks until every holder has a slice of its own with hits to spare. A client without one would
-/// report that of the node or agent that it calls.
-async fn lease_everywhere(callers: &[(&str, Client); 4], check: &Check) -> anyhow::Result<()> {
+/// Checks until every holder has a slice of its own with hits to spare. Returns the spent hits.
+async fn lease_everywhere(
+    cluster: &Cluster,
+    callers: &[(&str, Client); 4],
+    check: &Check,
+) -> anyhow::Result<u32> {
     // Slices follow demand, which single hits would keep low on a busy machine.
-    let check = &check.clone().hits(10);
+    let (check, mut spent) = (&check.clone().hits(10), 0);
     wait::until("a slice at each holder", TIMEOUT, async || {
-        let mut left = Vec::new();
+        // The agent has a slice if its client has one.
+        let mut has_all = local_decisions(cluster.nodes()[0].addresses().admin).await > 0;
         for [(_, plain), (_, leasing)] in callers.as_chunks().0 {
-            let result = plain.check(check).await;
-            left.push(result.ok().and_then(|it| it.remaining()).filter(|left| *left < 500_000));
-            left.push(match leasing.try_check(check) {
-                TryCheck::Allowed { remaining } => Some(remaining),
-                _ => None,
-            });
+            spent += 10 * u32::from(is_allowed(&plain.check(check).await));
+            let result = leasing.try_check(check);
+            spent += 10 * u32::from(matches!(result, TryCheck::Allowed { .. }));
+            has_all &= matches!(result, TryCheck::Allowed { remaining: 21..500_000 });
         }
-        if left.iter().all(|left| *left > Some(20)) {
-            Probe::Ready(())
-        } else {
-            Probe::NotYet(format!("{left:?}"))
+        if has_all { Probe::Ready(spent) } else { Probe::NotYet(format!("{spent} spent")) }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn every_holder_reports_the_whole_limit() -> anyhow::Result<()> {
+    let (cluster, _agent, callers) = holders().await?;
+    let large = check("large");
+    let _reserved =
+        callers[0].1.reserve(&large.clone().hits(300_000).hold_for(TIMEOUT * 6)).await?;
+    let mut left = 700_000 - lease_everywhere(&cluster, &callers, &large).await?;
+    wait::until("the limit's remaining hits", TIMEOUT, async || {
+        let mut results = Vec::new();
+        for (_, client) in &callers {
+            // A peek and a check with a key are decided exactly, while the slices are out.
+            results.push(client.check(&large).await);
+            results.push(client.check(&large.clone().idempotency_key(left.to_string())).await);
+            results.push(client.peek(&large).await);
+            left -= 2;
+        }
+        // On a busy machine, a lease may expire and count as spent.
+        let expired = lease_hits(&cluster.nodes()[0], "large", "expired").await.unwrap_or(0);
+        let expected = u64::from(left).saturating_sub(expired + 1)..700_000;
+        let reported: Vec<_> = results.into_iter().map(|it| it.ok()?.remaining()).collect();
+        match reported.iter().all(|one| one.is_some_and(|one| expected.contains(&one.into()))) {
+            true => Probe::Ready(()),
+            false => Probe::NotYet(format!("{reported:?} of {left}")),
         }
     })
     .await
@@ -110,7 +139,7 @@ async fn auto_mode_admits_exactly_the_limit() -> anyhow::Result<()> {
                 return Probe::Never(format!("{name} fails"));
             };
             allowed += u32::from(decision.allowed());
-            if allowed > 600 || decision.remaining() > Some(600 - allowed) {
+            if allowed > 600 {
                 return Probe::Never(format!("{name} has {decision:?} after {allowed}"));
             }
         }
@@ -135,7 +164,7 @@ async fn auto_mode_admits_exactly_the_limit() -> anyhow::Result<()> {
 async fn changes_reach_every_holder() -> anyhow::Result<()> {
     let (cluster, _agent, callers) = holders().await?;
     let large = check("large");
-    lease_everywhere(&callers, &large).await?;
+    lease_everywhere(&cluster, &callers, &large).await?;
     // The agent's file keeps the old number.
     edit_all(&cluster, "limit: 1000000, window: 365d, mode", "limit: 2, window: 365d, mode")?;
     let reloaded = async {
@@ -174,14 +203,14 @@ async fn changes_reach_every_holder() -> anyhow::Result<()> {
 async fn leases_outlast_a_lost_majority() -> anyhow::Result<()> {
     let (mut cluster, _agent, callers) = holders().await?;
     let large = check("large");
-    lease_everywhere(&callers, &large).await?;
+    lease_everywhere(&cluster, &callers, &large).await?;
     let first = cluster.nodes()[0].name();
     for name in NAMES.into_iter().filter(|name| *name != first) {
         cluster.node(name)?.pause()?;
     }
     for (name, client) in &callers {
         let result = client.check(&large).await;
-        ensure!(is_from_lease(&result), "{name} needs the leader: {result:?}");
+        ensure!(is_allowed(&result), "{name} needs the leader: {result:?}");
     }
     let hurried = large.timeout(Duration::from_millis(200));
     all_until(&callers, "the end of the lease", &hurried, Result::is_err).await
@@ -205,7 +234,7 @@ async fn operators_see_holders_and_stranded_hits() -> anyhow::Result<()> {
         })
         .await
     };
-    lease_everywhere(&callers, &large).await?;
+    lease_everywhere(&cluster, &callers, &large).await?;
     let has_all = |row: &serde_json::Value| {
         ["\"node ", "\"one\"", "\"agent "]
             .iter()
@@ -236,14 +265,15 @@ async fn shutdown_returns_unspent_hits() -> anyhow::Result<()> {
     ensure!(left().await? == Some(999_999) && client.try_check(&large) == TryCheck::Undecided);
     let mut agent = Agent::start(node.dir(), "x", &nodes, "", LIMITS).await?;
     let (caller, mut spent) = (builder(&[agent.address("decide")?]).build()?, 1);
-    while !is_from_lease(&caller.check(&large).await) {
+    while local_decisions(agent.address("admin")?).await == 0 {
+        ensure!(caller.check(&large).await?.allowed());
         spent += 1;
         ensure!(spent < 100_000, "the agent gets no lease");
     }
     drop(caller);
     agent.process.signal(tollgate_tests::process::Signal::Terminate)?;
     ensure!(agent.process.wait_exit(TIMEOUT).await?.success());
-    ensure!(left().await? == Some(1_000_000 - spent - 1), "{spent} and {:?}", left().await?);
+    ensure!(left().await? == Some(1_000_000 - spent), "{spent} and {:?}", left().await?);
     Ok(())
 }
 
@@ -261,7 +291,7 @@ async fn only_permitted_callers_get_leases() -> anyhow::Result<()> {
         matches!(error, Some(Error::Refused { reason: Reason::Unauthenticated, .. })),
         "{error:?}"
     );
-    ensure!(anonymous.check(&large).await?.remaining() > Some(900_000), "it is decided exactly");
+    ensure!(anonymous.try_check(&large) == TryCheck::Undecided, "it is decided exactly");
     let create =
         ["admin", "token", "create", "--name", "t", "--role", "caller", "--permission", "lease"];
     let token = node.run_json(&create)?["token"].as_str().context("no token")?.to_owned();
@@ -283,9 +313,10 @@ async fn older_members_keep_limits_exact() -> anyhow::Result<()> {
     wait::until("renewals", TIMEOUT, async || {
         let result = client.check(&check("large")).await;
         let metrics = tollgate_tests::http::get(node.addresses().admin, "/metrics", &[]).await;
+        let local = local_decisions(node.addresses().admin).await;
         match metrics.ok().and_then(|it| it.metric("tollgate_lease_renewals_total{result=\"ok\"}"))
         {
-            _ if is_from_lease(&result) || result.is_err() => Probe::Never(format!("{result:?}")),
+            _ if local > 0 || result.is_err() => Probe::Never(format!("{result:?}")),
             Some(2..) => Probe::Ready(()),
             other => Probe::NotYet(format!("{other:?}")),
         }

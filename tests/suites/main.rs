@@ -97,6 +97,7 @@ mod lease_budgets;
 mod lease_fixture;
 mod leases;
 mod ledger_shares;
+mod ledger_skew;
 mod manual;
 mod metrics_reference;
 mod native;

@@ -19,6 +19,7 @@ mod book;
 mod clock;
 #[cfg(test)]
 pub(crate) mod defects;
+mod round_trip;
 mod slice;
 mod table;
 
@@ -26,17 +27,18 @@ use std::time::Duration;
 
 pub use book::{HOLDERS_MAX, Lease, LeaseBook, Offer, Settlement};
 pub use clock::HolderClock;
+pub use round_trip::{RoundTrip, RoundTripEstimator, TERM};
 pub use slice::{Slice, Spend};
 pub use table::{SliceEntry, SliceTable};
 
 use crate::limit::{Algorithm, Quota};
 
-/// How long a lease lasts without a renewal: several elections.
-pub const TERM: Duration = Duration::from_secs(2);
-/// The longest time between renewals. A change at the ledger reaches a holder within it.
+/// The longest time between renewals, unless a renewal itself takes longer.
 pub const INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// The shortest regular time between renewals.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// How long a holder delays its shutdown to return its leases.
+pub const RETURN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Slices of one holder, of about 700 bytes each. Further keys are decided exactly.
 pub const SLICES_MAX: usize = 8_192;
 /// Bytes of a holder's name.
@@ -64,6 +66,8 @@ pub struct Renewal {
     pub returned: u64,
     /// How many unspent hits it wants to have.
     pub want: u64,
+    /// How long the holder's renewals take. Absent from older holders and below feature level 7.
+    pub round_trip: Option<RoundTrip>,
 }
 
 /// The grantor's reply to a [`Renewal`].
@@ -81,7 +85,8 @@ pub struct Grant {
     pub reset_after: Duration,
     /// Set if the bucket is exhausted: every hit is over the limit for this long.
     pub retry_after: Option<Duration>,
-    /// Hits that count in the bucket, as far as they are reported. For statistics only.
+    /// Hits that count in the bucket, as far as they are reported, and those that reservations
+    /// hold. No decision depends on it.
     pub counted: u64,
 }
 
@@ -134,11 +139,6 @@ pub fn renewal_interval(quota: &Quota) -> Duration {
             window.clamp(INTERVAL_MIN, INTERVAL_MAX)
         }
     }
-}
-
-/// The least time between a holder's rounds of renewals. Each round scans all of its slices.
-pub fn round_gap(slices: usize) -> Duration {
-    Duration::from_micros(1_000 + 2 * slices as u64)
 }
 
 #[cfg(test)]

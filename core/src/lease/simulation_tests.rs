@@ -55,6 +55,21 @@ fn healthy_holders_use_the_budget() {
 }
 
 #[test]
+fn distant_holders_rarely_wait() {
+    for algorithm in [Algorithm::TokenBucket { burst: 100_000 }, FIXED, SLIDING] {
+        for millis in [150, 300] {
+            let run = |seed| World::distant(seed, algorithm, millis * rng::MILLI).run().unwrap();
+            let leased =
+                [1, 2, 3, 4, 5, 6].map(run).map(|run| run.leased as f64 / run.ideal as f64);
+            let mean = leased.iter().sum::<f64>() / leased.len() as f64;
+            println!("{algorithm:?}, {millis} ms: {:.2} % from leases", mean * 100.0);
+            // A first renewal that loses a packet takes over 1 % of the minute.
+            assert!(mean >= 0.99 && leased.iter().all(|&one| one >= 0.98), "{leased:?}");
+        }
+    }
+}
+
+#[test]
 fn every_planted_defect_is_found() {
     let planted: [(Defect, &[Algorithm]); 8] = [
         (Defect::ChargeAtGrant, &[BUCKET, SLIDING]),

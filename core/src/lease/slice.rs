@@ -4,7 +4,9 @@ use std::time::Duration;
 
 #[cfg(test)]
 use super::defects::{self, Defect};
-use super::{Grant, INTERVAL_MAX, INTERVAL_MIN, LeaseBook, LeaseId, Offer, Renewal, TERM};
+use super::{
+    Grant, INTERVAL_MAX, INTERVAL_MIN, LeaseBook, LeaseId, Offer, Renewal, RoundTrip, TERM,
+};
 use crate::time::{LogTime, Monotonic, NANOS_PER_SECOND, saturating_nanos};
 
 /// A holder gives up this part of each term, so its clock may be almost 1 % slow.
@@ -12,6 +14,7 @@ const DRIFT_DIVISOR: u32 = 100;
 /// It also gives up this much: epoch time may be corrected by a millisecond, twice in a term.
 const TERM_MARGIN: Duration = Duration::from_millis(2);
 /// A slice covers the demand of this many intervals: a second, which outlasts an election.
+/// It also covers that of a few round trips.
 const INTERVALS_COVERED: u32 = 4;
 /// Demand is averaged over at least this long, so that two quick hits do not look like a flood.
 const SAMPLE_MIN: Duration = Duration::from_millis(50);
@@ -56,8 +59,10 @@ pub struct Slice {
     /// The end of the local denial, and when a hit would pass.
     denial: Option<(Monotonic, Monotonic)>,
     reset_at: Monotonic,
-    /// Hits in the bucket at the latest grant, and those spent here since.
+    /// Hits in the bucket at the latest grant, and those admitted here since.
     counted: u64,
+    /// Hits that went to an exact decision after the latest renewal, whose grant will lack them.
+    exact: u64,
     interval: Duration,
     renew_at: Monotonic,
     /// With fewer hits to keep, it is renewed at once.
@@ -95,6 +100,7 @@ impl Slice {
             denial: None,
             reset_at: now,
             counted: 0,
+            exact: 0,
             interval: INTERVAL_MAX,
             renew_at: now,
             low_water: 0,
@@ -150,6 +156,22 @@ impl Slice {
         self.counted
     }
 
+    /// What a bucket of `burst` hits had left at the latest grant, less the hits here since.
+    /// Other holders may have spent some of it.
+    #[inline]
+    pub fn remaining(&self, burst: u32) -> u32 {
+        burst.saturating_sub(u32::try_from(self.counted).unwrap_or(u32::MAX))
+    }
+
+    /// Takes hits that go to an exact decision out of [`Self::remaining`], if they are likely to
+    /// pass. The next grant corrects a wrong guess.
+    pub fn record_exact(&mut self, hits: u64, burst: u32) {
+        if hits <= u64::from(self.remaining(burst)) {
+            self.counted += hits;
+            self.exact = self.exact.saturating_add(hits);
+        }
+    }
+
     /// Brings the renewal forward if the slice runs low. True once for each grant.
     #[inline]
     pub fn expedite_if_low(&mut self, now: Monotonic) -> bool {
@@ -180,12 +202,14 @@ impl Slice {
     /// Whether it can be dropped: it is idle, and returned or beyond its term.
     pub fn is_closed(&self, now: Monotonic) -> bool {
         let is_returned = self.is_confirmed && self.held == 0;
-        now >= self.demand.idle_at && is_returned || now >= self.demand.idle_at.plus(TERM * 2)
+        now >= self.demand.idle_at && is_returned
+            || now >= self.demand.idle_at.plus(self.term_max() * 2)
     }
 
     /// Starts a renewal, and gives up what is recalled or not needed. [`Self::finish`] ends it.
-    pub fn renew(&mut self, now: Monotonic) -> Renewal {
-        let want = self.demand.estimate(self.interval.min(INTERVAL_MAX) * INTERVALS_COVERED, now);
+    pub fn renew(&mut self, round_trip: RoundTrip, now: Monotonic) -> Renewal {
+        let horizon = self.interval.min(INTERVAL_MAX) * INTERVALS_COVERED + round_trip.margin();
+        let want = self.demand.estimate(horizon, now);
         if self.keep > want.saturating_mul(2) {
             self.keep = want;
         }
@@ -197,10 +221,17 @@ impl Slice {
         }
         let returned = self.sent.returned.saturating_add(surplus);
         let seq = self.sent.seq + 1;
-        self.sent = Renewal { id: self.sent.id, seq, spent: self.spent, returned, want };
-        (self.sent_at, self.is_confirmed) = (Some(now), false);
-        // If no reply ever comes.
-        self.renew_at = now.plus(INTERVAL_MAX * 2);
+        self.sent = Renewal {
+            id: self.sent.id,
+            seq,
+            spent: self.spent,
+            returned,
+            want,
+            round_trip: Some(round_trip),
+        };
+        (self.sent_at, self.is_confirmed, self.exact) = (Some(now), false, 0);
+        // Another renewal would void this one's grant, so it is due only if no reply ever comes.
+        (self.low_water, self.renew_at) = (0, now.plus(round_trip.timeout() + INTERVAL_MAX));
         self.sent
     }
 
@@ -226,11 +257,11 @@ impl Slice {
         let unreported = self.spent - self.sent.spent;
         self.held = grant.held.saturating_sub(unreported);
         self.keep = grant.keep.min(grant.held).saturating_sub(unreported);
-        let term = grant.term.min(TERM);
+        let term = grant.term.min(self.term_max());
         self.deadline = sent_at.plus((term - term / DRIFT_DIVISOR).saturating_sub(TERM_MARGIN));
         self.denial = grant.retry_after.map(|wait| (sent_at.plus(wait.min(term)), now.plus(wait)));
         self.reset_at = now.plus(grant.reset_after);
-        self.counted = grant.counted.saturating_add(unreported);
+        self.counted = grant.counted.saturating_add(unreported).saturating_add(self.exact);
         self.interval = grant.interval.clamp(INTERVAL_MIN, TERM * 4);
         self.low_water = grant.keep.div_ceil(2);
         self.is_confirmed = true;
@@ -238,12 +269,12 @@ impl Slice {
         let wait = if term.is_zero() { self.interval } else { self.interval.min(term) };
         let is_idle = now >= self.demand.idle_at;
         let has_surplus = self.held > self.subleased.max(if is_idle { 0 } else { self.keep });
-        self.renew_at = if has_surplus { now } else { now.plus(wait) };
+        self.renew_at = if has_surplus { now } else { sent_at.plus(wait) };
         self.expedite_if_low(now);
     }
 
     /// Grants a part of this slice to a further holder, by the same rules as the ledger. Its term
-    /// ends with this slice's. `None` if the renewal was overtaken. For `log`, see
+    /// ends no later than this slice's. `None` if the renewal was overtaken. For `log`, see
     /// [`Self::expire_subleases`].
     pub fn split(
         &mut self,
@@ -255,7 +286,7 @@ impl Slice {
         self.expire_subleases(log);
         let settled = self.subleases.settle(renewal)?;
         self.record_spent(settled.spent);
-        let term = self.deadline.since(now);
+        let term = self.deadline.since(now).min(renewal.round_trip.unwrap_or_default().term());
         let left = if term.is_zero() { 0 } else { self.keep };
         let keep = self.subleases.grant(renewal, holder, Offer { left, tail: 0, term }, log);
         self.subleased = self.subleases.held();
@@ -285,6 +316,10 @@ impl Slice {
         let expired = self.subleases.expire(now);
         self.record_spent(expired);
         self.subleased = self.subleases.held();
+    }
+
+    fn term_max(&self) -> Duration {
+        self.sent.round_trip.unwrap_or_default().term()
     }
 
     #[inline]

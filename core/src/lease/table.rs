@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hashbrown::HashTable;
 
-use super::{LeaseId, Renewal, Slice};
+use super::{LeaseId, Renewal, RoundTrip, Slice};
 use crate::time::{LogTime, Monotonic};
 
 /// A key is hot from this many requests in [`HEAT_PERIOD`]. Fewer cost less than their renewals.
@@ -101,13 +101,18 @@ impl<T> SliceTable<T> {
     }
 
     /// Drops closed slices, and starts the renewals that are due.
-    pub fn renew_due(&mut self, now: Monotonic, mut send: impl FnMut(u64, &T, Renewal)) {
+    pub fn renew_due(
+        &mut self,
+        round_trip: RoundTrip,
+        now: Monotonic,
+        mut send: impl FnMut(u64, &T, Renewal),
+    ) {
         self.entries.retain(|SliceEntry { hash, subject, slice }| {
             if slice.is_closed(now) {
                 return false;
             }
             if slice.is_due(now) {
-                send(*hash, subject, slice.renew(now));
+                send(*hash, subject, slice.renew(round_trip, now));
             }
             true
         });

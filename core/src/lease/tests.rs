@@ -63,7 +63,7 @@ impl Ledger {
 }
 
 fn wanting(want: u64) -> Renewal {
-    Renewal { id: LeaseId { holder: 1, number: 1 }, seq: 1, spent: 0, returned: 0, want }
+    Renewal { id: LeaseId { holder: 1, number: 1 }, seq: 1, want, ..Renewal::default() }
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn full_store_keeps_spent_hits() {
 /// A slice that was granted 100 hits, for a renewal sent at zero and answered after a second.
 fn granted_slice() -> Slice {
     let mut slice = Slice::new(LeaseId::default(), local(0));
-    let seq = slice.renew(local(0)).seq;
+    let seq = slice.renew(RoundTrip::default(), local(0)).seq;
     let grant = Grant { held: 100, keep: 100, term: TERM, interval: INTERVAL_MAX, ..Grant::NONE };
     slice.finish(seq, Some(&grant), local(1_000));
     slice
@@ -181,7 +181,7 @@ fn sublease_ends_with_its_slice() {
     assert_eq!((grant.held, grant.term), (50, Duration::from_millis(478)));
     assert_eq!(slice.spend(51, local(1_500)), Spend::Miss);
     slice.expire_subleases(at(1_978).log);
-    assert_eq!(slice.renew(local(1_978)).spent, 50);
+    assert_eq!(slice.renew(RoundTrip::default(), local(1_978)).spent, 50);
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn clock_step_ends_no_sublease() {
     slice.split(&wanting(80), "child", local(100), at(100).log).unwrap();
     // The child may go on spending, so its hits are neither reported nor returned.
     slice.expire_subleases(at(200).log);
-    let renewal = slice.renew(local(60_200));
+    let renewal = slice.renew(RoundTrip::default(), local(60_200));
     assert_eq!((renewal.spent, renewal.returned), (0, 50));
 }
 
@@ -210,4 +210,77 @@ fn only_frequent_keys_are_hot() {
     assert!((0..100_000).all(|key| !table.is_hot(key << 32, local(20_000))));
     let heat: Vec<_> = (0..6).map(|_| table.is_hot(1, local(30_000))).collect();
     assert_eq!(heat, [false, false, false, false, true, true]);
+}
+
+#[test]
+fn remaining_follows_the_whole_limit() {
+    for algorithm in ALGORITHMS {
+        let mut ledger = Ledger::new(algorithm);
+        ledger.charge(100, 0);
+        let mut slice = Slice::new(LeaseId::default(), local(0));
+        assert_eq!(slice.spend(1, local(0)), Spend::Miss);
+        for spent in 0..5 {
+            let renewal = slice.renew(RoundTrip::default(), local(0));
+            // All but the first hit are admitted while a renewal is in flight.
+            slice.spend(1, local(0));
+            slice.finish(renewal.seq, ledger.renew(renewal, 0).as_ref(), local(0));
+            assert_eq!(slice.remaining(1_000), 900 - spent);
+        }
+        let mut child = Slice::new(LeaseId { holder: 2, number: 1 }, local(0));
+        let renewal = child.renew(RoundTrip::default(), local(0));
+        child.finish(
+            renewal.seq,
+            slice.split(&renewal, "", local(0), at(0).log).as_ref(),
+            local(0),
+        );
+        assert_eq!(child.remaining(1_000), 896);
+    }
+}
+
+#[test]
+fn term_follows_the_round_trip() {
+    for (millis, term) in [(None, 2_000), (Some(300), 3_200), (Some(u64::MAX), 6_000)] {
+        let round_trip = millis.map(Duration::from_millis).map(RoundTrip::new);
+        let renewal = Renewal { round_trip, ..wanting(1) };
+        let grant = Ledger::new(Algorithm::SlidingWindow).renew(renewal, 0).unwrap();
+        assert_eq!(grant.term, Duration::from_millis(term));
+    }
+}
+
+#[test]
+fn timeout_grows_until_it_fits() {
+    let mut estimator = RoundTripEstimator::default();
+    estimator.record(Duration::from_millis(1), true);
+    assert_eq!(estimator.estimate().timeout(), Duration::from_millis(254));
+    for _ in 0..4 {
+        estimator.record(estimator.estimate().timeout(), false);
+        // A refused connection says nothing about the distance.
+        estimator.record(Duration::ZERO, false);
+    }
+    assert!(estimator.estimate().timeout() > Duration::from_secs(1));
+    (0..50).for_each(|_| estimator.record(Duration::from_millis(1), true));
+    assert!(estimator.estimate().timeout() < Duration::from_millis(260));
+}
+
+#[test]
+fn low_slice_awaits_its_grant() {
+    let mut slice = granted_slice();
+    slice.spend(40, local(1_000));
+    slice.renew(RoundTrip::new(Duration::from_millis(300)), local(1_000));
+    slice.spend(40, local(1_100));
+    assert!(!slice.expedite_if_low(local(1_100)) && !slice.is_due(local(2_400)));
+}
+
+#[test]
+fn exact_hits_leave_remaining_once() {
+    let (mut ledger, mut slice) = (Ledger::new(Algorithm::FixedWindow), granted_slice());
+    for left in [600, 200, 200] {
+        let renewal = slice.renew(RoundTrip::default(), local(0));
+        let grant = ledger.renew(renewal, 0);
+        slice.record_exact(400, 1_000);
+        ledger.charge(400, 0);
+        assert_eq!(slice.remaining(1_000), left);
+        slice.finish(renewal.seq, grant.as_ref(), local(0));
+        assert_eq!(slice.remaining(1_000), left);
+    }
 }

@@ -143,14 +143,15 @@ fn commands_fail_before_bounds_are_set() {
 }
 
 #[test]
-fn lowered_bounds_keep_existing_keys() {
+fn lowered_bounds_evict_and_refuse() {
     let mut replica = bounded();
     replica.apply(&batch(0, vec![hit(3, 7)]));
     let shards = replica.view().head().shards;
     let fewer = Bounds { keys_max: 64, bytes_max: 1, reservations_max: 0 };
-    replica.apply(&batch(0, vec![call(Command::SetBounds(fewer))]));
+    let resize = Command::Resize { bounds: fewer, evicts_exhausted: false };
+    replica.apply(&batch(0, vec![call(resize)]));
     assert_eq!((replica.bounds(), replica.view().head().shards), (Some(fewer), shards));
-    assert_eq!(replica.totals().keys, 1);
+    assert_eq!(replica.totals().keys, 0);
     // No room for another, and none for a reservation.
     let replies = replica.apply(&batch(0, vec![hit(1, 1), hold(1, 3, 1, Duration::ZERO)]));
     assert_eq!(replies[0].reply, Reply::Failed(CommandError::Full));

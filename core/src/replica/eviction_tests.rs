@@ -42,3 +42,22 @@ fn replicas_evict_the_same_counters() {
     let paying = one.slots().filter(|slot| slot.domain == DomainTag(2));
     assert_eq!(paying.count(), 30);
 }
+
+#[test]
+fn replicas_trim_the_same_counters() {
+    let (mut one, mut other) = (bounded(), bounded());
+    for (round, keys_max) in (0..).zip([20_000, 640, 6_400]) {
+        let bounds = Bounds { keys_max, ..BOUNDS };
+        let resize = call(Command::Resize { bounds, evicts_exhausted: true });
+        let charges = (0..9_000).map(|number| charge(round + 1, number, true));
+        for (at, call) in std::iter::once(resize).chain(charges).enumerate() {
+            let batch = batch(0, vec![call]);
+            assert_eq!(one.apply(&batch), other.apply(&batch));
+            if at == 0 {
+                assert!(one.usage().keys <= keys_max && one.usage().trims_due == 0);
+                other = restore(&other);
+            }
+        }
+        assert_eq!(dump(&one), dump(&other));
+    }
+}

@@ -55,12 +55,9 @@ impl State {
     /// Executes a command at the latest time.
     pub(super) fn execute(&mut self, command: &Command) -> Result<Reply, CommandError> {
         let now = self.latest;
-        if let Command::SetBounds(bounds) = command {
-            self.set_bounds(*bounds, now);
-            return Ok(Reply::Done);
-        }
         if self.bounds.is_none() {
-            return Err(CommandError::NotReady);
+            let Command::SetBounds(bounds) = command else { return Err(CommandError::NotReady) };
+            self.set_bounds(*bounds, now);
         }
         match command {
             Command::Charge { charges, atomicity } => self.charge(charges, atomicity, now),
@@ -93,6 +90,11 @@ impl State {
             }
             Command::Reset { keys } => Ok(self.reset(keys)),
             Command::SetBounds(_) => Ok(Reply::Done),
+            Command::Resize { bounds, evicts_exhausted } => {
+                self.set_bounds(*bounds, now);
+                self.shards.trim(*evicts_exhausted, now);
+                Ok(Reply::Done)
+            }
             Command::Tick => {
                 self.shards.sweep(now);
                 self.sweep_reservations(SWEEP_PER_TICK, now);

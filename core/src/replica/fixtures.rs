@@ -211,7 +211,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         Command::Settle { id: id(number), hits, quotas: quotas.into_iter().map(changed).collect() }
     });
     let bound = (1..400_usize, 0..8_usize).prop_map(|(keys_max, reservations_max)| {
-        Command::SetBounds(Bounds { keys_max, reservations_max, ..BOUNDS })
+        let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
+        Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0 }
     });
     prop_oneof![
         8 => with_atomicity().prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),

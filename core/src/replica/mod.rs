@@ -79,6 +79,19 @@ pub struct Totals {
     pub calls: u64,
 }
 
+/// How much of its [`Bounds`] a replica uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Keys.
+    pub keys: usize,
+    /// Bytes that the keys account for.
+    pub bytes: usize,
+    /// Reservations; those of many limits count several times.
+    pub reservations: usize,
+    /// How many [`Command::Resize`] it takes to evict the excess and to free unused memory.
+    pub trims_due: usize,
+}
+
 /// The state of one group of counters.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
@@ -223,6 +236,11 @@ impl Replica {
         let State { open, shards, .. } = &self.state;
         let is_used = |shard: &Shard| shard.keys() + shard.leases().by_key.len() > 0;
         open.len() + self.idempotency.len() > 0 || shards.iter().any(is_used)
+    }
+
+    /// How much of its bounds the replica uses.
+    pub fn usage(&self) -> Usage {
+        Usage { reservations: self.state.open.used(), ..self.state.shards.usage() }
     }
 
     /// Current gauges and counters.

@@ -98,6 +98,11 @@ impl OpenReservations {
         self.count
     }
 
+    /// The part of the capacity that is used, by number or by weight.
+    pub(super) fn used(&self) -> usize {
+        self.count.max(self.parts.div_ceil(PARTS_MEAN_MAX))
+    }
+
     /// How many expired without commit or cancellation.
     pub(super) fn expired(&self) -> u64 {
         self.expired

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::RestoreError;
+use super::{RestoreError, Usage};
 use crate::command::Bounds;
 use crate::key::Key;
 use crate::store::{self, Shard};
@@ -21,10 +21,16 @@ const SHARDS_MAX: usize = 16_384;
 /// Ticks per full sweep. Each tick sweeps whole shards, so an open view causes few copies.
 const SWEEP_TICKS: usize = 30;
 
+/// Cells that one trim scans, so that it delays the group's calls by milliseconds only.
+const TRIM_CELLS_MAX: usize = 65_536;
+
 /// The shards; none before the group knows its bounds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shards {
     all: Vec<Arc<Shard>>,
+    /// The bounds of each shard. A shard takes them with its next change, so that new bounds copy
+    /// neither empty shards nor those that a view holds.
+    each: store::Bounds,
     /// The next one that is swept.
     hand: usize,
 }
@@ -37,12 +43,54 @@ impl Shards {
             let count = required.next_power_of_two();
             let empty = Arc::new(Shard::starting_at(now, shard_bounds(bounds, count)));
             self.all = vec![empty; count];
-            return;
         }
-        let shard_bounds = shard_bounds(bounds, self.all.len());
-        for shard in &mut self.all {
-            Arc::make_mut(shard).set_bounds(shard_bounds);
+        self.each = shard_bounds(bounds, self.all.len());
+    }
+
+    /// Sweeps the next few shards, evicts what the group holds beyond its bounds, and frees unused
+    /// memory.
+    pub(super) fn trim(&mut self, evicts_exhausted: bool, now: Now) {
+        let (count, mut usage, mut scanned) = (self.all.len(), self.usage(), 0);
+        for _ in 0..count {
+            let is_over = self.is_over(usage);
+            let Some(shard) = self.all.get_mut(self.hand) else { return };
+            self.hand = (self.hand + 1) % count;
+            scanned += usize::from(shard.cell_count());
+            if is_over || shard.is_sparse() || shard.has_expired(now) {
+                let shard = make_mut(shard, self.each);
+                let (keys, bytes) = (shard.keys(), shard.bytes());
+                shard.sweep(shard.cell_count(), now);
+                if is_over {
+                    shard.trim(self.each, evicts_exhausted, now);
+                }
+                shard.compact();
+                usage.keys -= keys - shard.keys();
+                usage.bytes -= bytes - shard.bytes();
+            }
+            if scanned >= TRIM_CELLS_MAX {
+                return;
+            }
         }
+    }
+
+    /// What the shards hold.
+    pub(super) fn usage(&self) -> Usage {
+        let (mut usage, mut cells, mut sparse) = (Usage::default(), 0, 0);
+        for shard in self.iter() {
+            usage.keys += shard.keys();
+            usage.bytes += shard.bytes();
+            cells += usize::from(shard.cell_count());
+            sparse += usize::from(shard.is_sparse());
+        }
+        if self.is_over(usage) || sparse > self.all.len() / 4 {
+            usage.trims_due = cells.div_ceil(TRIM_CELLS_MAX);
+        }
+        usage
+    }
+
+    fn is_over(&self, usage: Usage) -> bool {
+        usage.keys > self.each.keys_max.saturating_mul(self.all.len())
+            || usage.bytes > self.each.bytes_max.saturating_mul(self.all.len())
     }
 
     /// The shard of `key`. The low half of a key hashes inside its shard, so the high half chooses.
@@ -73,7 +121,7 @@ impl Shards {
     /// Settles all expired leases, and frees expired buckets in the next few shards.
     pub(super) fn sweep(&mut self, now: Now) {
         for shard in self.all.iter_mut().filter(|shard| shard.has_expired_leases(now)) {
-            Arc::make_mut(shard).expire_leases(now);
+            make_mut(shard, self.each).expire_leases(now);
         }
         let count = self.all.len();
         for _ in 0..count.div_ceil(SWEEP_TICKS) {
@@ -88,14 +136,19 @@ impl Shards {
     }
 
     /// Assembles a complete set of restored shards.
-    pub(super) fn from_parts(all: Vec<Arc<Shard>>, hand: usize) -> Result<Self, RestoreError> {
+    pub(super) fn from_parts(
+        all: Vec<Arc<Shard>>,
+        bounds: Option<Bounds>,
+        hand: usize,
+    ) -> Result<Self, RestoreError> {
         let count = all.len();
         let is_in_range = count.is_power_of_two() && (SHARDS_MIN..=SHARDS_MAX).contains(&count);
         let is_valid = count == 0 || is_in_range;
         if !is_valid || hand >= count.max(1) {
             return Err(RestoreError::Shards { found: count });
         }
-        Ok(Self { all, hand })
+        let each = bounds.map(|bounds| shard_bounds(bounds, count)).unwrap_or_default();
+        Ok(Self { all, each, hand })
     }
 
     fn index(&self, key: Key) -> Option<usize> {
@@ -106,8 +159,15 @@ impl Shards {
 impl store::Shards for Shards {
     fn shard(&mut self, key: Key) -> Option<&mut Shard> {
         let at = self.index(key)?;
-        self.all.get_mut(at).map(Arc::make_mut)
+        self.all.get_mut(at).map(|shard| make_mut(shard, self.each))
     }
+}
+
+#[inline]
+fn make_mut(shard: &mut Arc<Shard>, bounds: store::Bounds) -> &mut Shard {
+    let shard = Arc::make_mut(shard);
+    shard.approach_bounds(bounds);
+    shard
 }
 
 fn shard_bounds(bounds: Bounds, count: usize) -> store::Bounds {

@@ -164,7 +164,8 @@ impl Replica {
         }
         let capacity = bounds.map_or(0, |bounds| bounds.reservations_max);
         let open = OpenReservations::from_parts(reservations, capacity, head.reservations_expired)?;
-        let state = State { latest, bounds, shards: Shards::from_parts(shards, shard_hand)?, open };
+        let state =
+            State { latest, bounds, shards: Shards::from_parts(shards, bounds, shard_hand)?, open };
         let cache = IdempotencyCache::from_parts(idempotency, idempotency_hand)?;
         let sessions = Sessions::from_snapshots(sessions)?;
         Ok(Self { state, idempotency: cache, sessions, calls: head.calls })

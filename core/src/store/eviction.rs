@@ -209,7 +209,7 @@ impl Shard {
         best.map(|(_, at)| at)
     }
 
-    fn evict(&mut self, at: u16, now: Now) {
+    pub(super) fn evict(&mut self, at: u16, now: Now) {
         let Some(slot) = self.slots.at(at) else {
             return;
         };

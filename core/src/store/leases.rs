@@ -14,12 +14,12 @@ use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
 #[cfg(test)]
 use crate::lease::defects::{self, Defect};
-use crate::lease::{Grant, LeaseBook, LeaseTotals, Offer, TERM, renewal_interval};
+use crate::lease::{Grant, LeaseBook, LeaseTotals, Offer, renewal_interval};
 use crate::limit::{Algorithm, Mode, Quota};
 use crate::operands::LeaseOp;
 use crate::time::{Now, Wall};
 
-/// Leases of one shard, which has at least 63 siblings.
+/// Leases of one shard.
 pub const LEASES_MAX: usize = 1_024;
 /// Limits for which a shard keeps totals.
 pub const LEASE_TOTALS_MAX: usize = 1_024;
@@ -171,7 +171,8 @@ impl Shard {
         let left = u64::from(peeked.remaining).saturating_sub(reserved + leased.unsettled);
         let is_fixed = quota.algorithm == Algorithm::FixedWindow;
         leased.window_end = is_fixed.then(|| now.epoch.plus(peeked.reset_after));
-        let term = if is_fixed { TERM.min(peeked.reset_after) } else { TERM };
+        let term = lease.renewal.round_trip.unwrap_or_default().term();
+        let term = if is_fixed { term.min(peeked.reset_after) } else { term };
         let tail = match lease.mode {
             _ if is_refused || quota.limit == 0 => u64::MAX,
             Mode::Exact => u64::MAX,
@@ -188,7 +189,9 @@ impl Shard {
         let is_exhausted = peeked.remaining == 0 && quota.penalty_max.is_none();
         let denial = is_exhausted.then(|| copy.charge(quota, Charge::Hits(1), now).retry_after);
         let (interval, reset_after) = (renewal_interval(quota), peeked.reset_after);
-        let (retry_after, counted) = (denial.flatten(), peeked.before);
+        // Replies are replicated state, and older members count only what is in the bucket.
+        let beside = lease.renewal.round_trip.map_or(0, |_| reserved + leased.unsettled);
+        let (retry_after, counted) = (denial.flatten(), peeked.before.saturating_add(beside));
         Grant { held, keep, term, interval, reset_after, retry_after, counted }
     }
 

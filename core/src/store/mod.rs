@@ -25,6 +25,7 @@ mod slots;
 mod snapshot;
 mod stats;
 mod text_arena;
+mod trim;
 
 pub use atomic::{Shards, charge_all_or_none, hold_all_or_none};
 pub use charge_request::{ChargeRequest, KeyText};

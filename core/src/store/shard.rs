@@ -39,7 +39,7 @@ const INDEX_PREALLOC: usize = 4_096;
 const GROWTH_MAX: usize = 4_096;
 
 /// How much a shard may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bounds {
     /// Keys.
     pub keys_max: usize,
@@ -70,7 +70,7 @@ pub struct Slot<'a> {
 /// One part of the store.
 #[derive(Clone, Debug)]
 pub struct Shard {
-    index: HashTable<u16>,
+    pub(super) index: HashTable<u16>,
     pub(super) slots: Slots,
     pub(super) holds: Holds,
     pub(super) leases: Leases,
@@ -310,8 +310,14 @@ impl Shard {
 
     /// Stores the slot of a new key in the next free cell, or appends it.
     pub(super) fn put(&mut self, slot: slots::Slot) {
-        let key = slot.key;
         self.resize(slot.domain, 0, self.cost(&slot));
+        self.place(slot);
+    }
+
+    /// Stores and indexes a slot whose bytes are accounted for.
+    #[inline]
+    pub(super) fn place(&mut self, slot: slots::Slot) {
+        let key = slot.key;
         let at = self.slots.insert(slot);
         let slots = &self.slots;
         let rehash = |at: &u16| slots.at(*at).map_or(0, |slot| slot.key.low());
@@ -333,7 +339,7 @@ impl Shard {
     }
 
     /// Compacts the labels. The full copy is amortized over as many freed bytes.
-    fn compact_texts(&mut self) {
+    pub(super) fn compact_texts(&mut self) {
         let mut moved = TextArena::default();
         for slot in self.slots.iter_mut() {
             // What fitted with holes fits without them.

@@ -10,7 +10,7 @@ use hashbrown::HashTable;
 use crate::key::DomainTag;
 
 /// A tag's number in its shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ShareId(u16);
 
 impl ShareId {

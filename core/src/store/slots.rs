@@ -13,7 +13,7 @@ use crate::key::Key;
 pub(super) const SLOTS_MAX: usize = u16::MAX as usize;
 
 /// Slots in one chunk: just below 4 KiB, of which allocators waste little.
-const CHUNK: usize = 102;
+pub(super) const CHUNK: usize = 102;
 
 /// A bucket and its store metadata.
 #[derive(Clone, Debug)]

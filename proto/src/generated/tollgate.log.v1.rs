@@ -28,7 +28,10 @@ pub struct Session {
 pub struct Call {
     #[prost(message, optional, tag = "1")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    #[prost(oneof = "call::Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(
+        oneof = "call::Command",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
     pub command: ::core::option::Option<call::Command>,
 }
 /// Nested message and enum types in `Call`.
@@ -59,6 +62,8 @@ pub mod call {
         Tick(super::Tick),
         #[prost(message, tag = "13")]
         Renew(super::Renew),
+        #[prost(message, tag = "14")]
+        Resize(super::Resize),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -260,6 +265,14 @@ pub struct Bounds {
     pub bytes_max: u64,
     #[prost(uint64, tag = "3")]
     pub reservations_max: u64,
+}
+/// From feature level 7 on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Resize {
+    #[prost(message, optional, tag = "1")]
+    pub bounds: ::core::option::Option<Bounds>,
+    #[prost(bool, tag = "2")]
+    pub evicts_exhausted: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}

@@ -2950,6 +2950,10 @@ pub struct LeaseRenewal {
     /// How many unspent hits it wants to have. 0 ends the lease, once all are spent or returned.
     #[prost(uint64, tag = "6")]
     pub want: u64,
+    /// How long the holder's renewals take; at most 1 s counts. The grantor adds four times as much to
+    /// the term of 2 s, and to the 250 ms that it waits for its cluster.
+    #[prost(message, optional, tag = "7")]
+    pub round_trip: ::core::option::Option<::prost_types::Duration>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewResponse {
@@ -2986,7 +2990,8 @@ pub struct LeaseGrant {
     /// Present if the limit is exhausted: the holder may deny hits for so long, within the term.
     #[prost(message, optional, tag = "6")]
     pub retry_after: ::core::option::Option<::prost_types::Duration>,
-    /// Hits that count against the limit, as far as they are reported.
+    /// Hits that count against the limit, as far as they are reported. With `round_trip`, they include
+    /// the hits that reservations hold. The client has the limit's `burst` left, less these.
     #[prost(uint64, tag = "7")]
     pub counted: u64,
 }

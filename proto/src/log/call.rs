@@ -96,6 +96,10 @@ impl From<&Command> for Kind {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
             Command::SetBounds(bounds) => Self::SetBounds((*bounds).into()),
+            Command::Resize { bounds, evicts_exhausted } => Self::Resize(wire::Resize {
+                bounds: Some((*bounds).into()),
+                evicts_exhausted: *evicts_exhausted,
+            }),
             Command::Tick => Self::Tick(wire::Tick {}),
         }
     }
@@ -143,6 +147,10 @@ impl TryFrom<Kind> for Command {
                 Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
             }
             Kind::SetBounds(bounds) => Self::SetBounds(bounds.try_into()?),
+            Kind::Resize(message) => Self::Resize {
+                bounds: required("the bounds of a group", message.bounds)?.try_into()?,
+                evicts_exhausted: message.evicts_exhausted,
+            },
             Kind::Tick(wire::Tick {}) => Self::Tick,
         })
     }

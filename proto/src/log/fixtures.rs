@@ -145,7 +145,8 @@ fn command() -> impl Strategy<Value = Command> {
             Command::Reset { keys: all.into_iter().map(|one| one.key).collect() }
         }),
         1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
-            Command::SetBounds(Bounds { keys_max, reservations_max, ..BOUNDS })
+            let bounds = Bounds { keys_max, reservations_max, ..BOUNDS };
+            Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0 }
         }),
         1 => Just(Command::Tick),
     ]

@@ -1,6 +1,6 @@
 //! Converts the messages of the lease protocol.
 
-use tollgate_core::lease::{Grant, LeaseId, Renewal};
+use tollgate_core::lease::{Grant, LeaseId, Renewal, RoundTrip};
 
 use super::{
     FieldError, FieldErrorKind, LeaseGrant, LeaseRenewal, RenewRequest, duration, to_duration,
@@ -22,15 +22,17 @@ pub fn renewals(request: &RenewRequest) -> Result<(), FieldError> {
 
 impl From<Renewal> for LeaseRenewal {
     fn from(renewal: Renewal) -> Self {
-        let Renewal { id: LeaseId { holder, number }, seq, spent, returned, want } = renewal;
-        Self { holder, number, seq, spent, returned, want }
+        let Renewal { id: LeaseId { holder, number }, seq, spent, returned, want, .. } = renewal;
+        let round_trip = renewal.round_trip.map(|round_trip| to_duration(round_trip.length()));
+        Self { holder, number, seq, spent, returned, want, round_trip }
     }
 }
 
 impl From<LeaseRenewal> for Renewal {
     fn from(renewal: LeaseRenewal) -> Self {
-        let LeaseRenewal { holder, number, seq, spent, returned, want } = renewal;
-        Self { id: LeaseId { holder, number }, seq, spent, returned, want }
+        let LeaseRenewal { holder, number, seq, spent, returned, want, round_trip } = renewal;
+        let round_trip = round_trip.and_then(|wire| duration(&wire).ok()).map(RoundTrip::new);
+        Self { id: LeaseId { holder, number }, seq, spent, returned, want, round_trip }
     }
 }
 

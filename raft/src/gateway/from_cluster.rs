@@ -21,6 +21,7 @@ impl Gateway {
         let spec = cluster.spec()?;
         let handle =
             |id| Some(Arc::new(RaftGroupHandle(cluster.group(id)?)) as Arc<dyn GroupHandle>);
+        let node = cluster.clone();
         let parts = GatewayParts {
             me: cluster.id(),
             session: cluster.session(),
@@ -28,6 +29,7 @@ impl Gateway {
             forward: cluster.forwarder()?,
             clock,
             bounds: spec.bounds(),
+            level: Arc::new(move || node.spec().map_or(0, |spec| spec.level())),
             secret: spec.key_secret(),
             denials,
         };

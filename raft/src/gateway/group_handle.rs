@@ -77,7 +77,8 @@ impl std::fmt::Debug for RaftGroupHandle {
 /// Summarizes a replica.
 pub(crate) fn summarize(replica: &Replica) -> GroupSummary {
     GroupSummary {
-        is_bounded: replica.bounds().is_some(),
+        bounds: replica.bounds(),
+        usage: replica.usage(),
         has_expirable: replica.has_expiring_state(),
     }
 }

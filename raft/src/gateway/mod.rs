@@ -10,6 +10,7 @@
 //! queues. The gateway decides nothing: the groups produce outcomes and the caller interprets them.
 
 mod batcher;
+mod capacity;
 pub mod denial_cache;
 mod dispatch;
 mod from_cluster;
@@ -46,7 +47,7 @@ pub use self::queue::QueueBounds;
 pub use self::split::GROUPS_MAX;
 pub use self::stats::{Counter, GatewayStats};
 pub use self::tasks::GatewayTasks;
-use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError};
+use self::traits::{Committed, Forward, GroupHandle, GroupId, ProposeError, ReadLevel};
 use crate::node::ForwardHandler;
 use crate::types::NodeId;
 
@@ -134,8 +135,10 @@ pub struct GatewayParts {
     pub forward: Arc<dyn Forward>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
-    /// A group's capacity, set by its first leader.
+    /// A group's equal part of the store's capacity.
     pub bounds: Bounds,
+    /// Reads the cluster's feature level.
+    pub level: ReadLevel,
     /// The secret for deriving reservation ids.
     pub secret: KeySecret,
     /// The denial cache, invalidated by the groups' state machines.
@@ -247,7 +250,9 @@ impl Gateway {
             Command::Renew { leases } => self.renew(&call, leases, timing).await,
             Command::Reset { keys } => self.forget(&call, keys, timing).await,
             // Only a group's leader sets its bounds and time.
-            Command::SetBounds(_) | Command::Tick => Err(CommandError::Malformed.into()),
+            Command::SetBounds(_) | Command::Resize { .. } | Command::Tick => {
+                Err(CommandError::Malformed.into())
+            }
         }
     }
 

@@ -15,10 +15,11 @@ use futures_util::future::{BoxFuture, Either, FutureExt, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, sleep};
-use tollgate_core::command::{Bounds, Command};
+use tollgate_core::command::Command;
 use tollgate_core::time::Clock;
 use tollgate_proto::log;
 
+use super::capacity::Capacity;
 use super::leader_term::LeaderTerm;
 use super::stats::GatewayStats;
 use super::traits::{Committed, GroupHandle, GroupId, ProposeError};
@@ -35,6 +36,9 @@ const FIRST_GROUP: GroupId = 1;
 
 /// How often a leader checks its leadership, corrects its clock and sweeps expired state.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Trims in one tick: enough for a million keys.
+const TRIMS_MAX: usize = 16;
 
 /// A batch on its way into the log.
 #[derive(Debug)]
@@ -67,7 +71,7 @@ impl ProposalSender {
 pub(super) struct Proposer {
     pub(super) group: Arc<dyn GroupHandle>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) bounds: Bounds,
+    pub(super) capacity: Capacity,
     pub(super) stats: Arc<GatewayStats>,
     pub(super) queue: mpsc::Receiver<Proposal>,
 }
@@ -83,12 +87,18 @@ impl Proposer {
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticker.reset();
         let mut changed = self.group.leader_changed();
-        let (mut waiting, mut is_due) = (Vec::new(), false);
+        let (mut waiting, mut is_due) = (Vec::<Proposal>::new(), false);
+        let (check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);
         let mut linger = pin!(sleep(LINGER));
         loop {
             self.sync_term(&mut leadership, &in_flight);
             if std::mem::take(&mut is_due) || in_flight.is_empty() {
                 for proposal in waiting.drain(..) {
+                    unchecked_bytes += proposal.raw.len();
+                    if unchecked_bytes >= check_bytes {
+                        unchecked_bytes = 0;
+                        self.resize(leadership.as_mut(), 0, &in_flight);
+                    }
                     self.handle(proposal, leadership.as_mut(), &in_flight);
                 }
             }
@@ -130,9 +140,9 @@ impl Proposer {
         let start = |term| LeaderTerm::start(term, last, &*self.clock);
         *leadership = term.map(start);
         if let Some(leadership) = leadership
-            && !self.group.summary().is_bounded
+            && self.group.summary().bounds.is_none()
         {
-            self.propose_internal(leadership, Command::SetBounds(self.bounds), in_flight);
+            self.propose_internal(leadership, Command::SetBounds(self.capacity.part), in_flight);
         }
     }
 
@@ -161,14 +171,25 @@ impl Proposer {
         start_in_order(Box::pin(respond), in_flight);
     }
 
-    /// Once a second, corrects the clock towards the wall clock and sweeps expired state.
+    /// Once a second, corrects the clock towards the wall clock, sweeps expired state, and resizes
+    /// the group.
     fn on_tick(&self, leadership: &mut LeaderTerm, in_flight: &InFlight) {
         leadership.discipline(&*self.clock);
         let summary = self.group.summary();
-        if !summary.is_bounded {
-            self.propose_internal(leadership, Command::SetBounds(self.bounds), in_flight);
+        if summary.bounds.is_none() {
+            self.propose_internal(leadership, Command::SetBounds(self.capacity.part), in_flight);
         } else if summary.has_expirable {
             self.propose_internal(leadership, Command::Tick, in_flight);
+        }
+        self.resize(Some(leadership), summary.usage.trims_due.min(TRIMS_MAX), in_flight);
+    }
+
+    /// Proposes the group's bounds `trims` times, and at least once if they are out of date.
+    fn resize(&self, leadership: Option<&mut LeaderTerm>, trims: usize, in_flight: &InFlight) {
+        let Some(leadership) = leadership else { return };
+        let Some(resize) = self.capacity.resize(self.group.id(), trims > 0) else { return };
+        for command in std::iter::repeat_n(resize, trims.max(1)) {
+            self.propose_internal(leadership, command, in_flight);
         }
     }
 

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use tollgate_core::time::Clock;
 
 use super::batcher::{BatchContext, Batcher};
+use super::capacity::Capacity;
 use super::denial_cache::DenialCache;
 use super::leaderless::LeaderlessTimer;
 use super::proposer::{ProposalSender, Proposer};
@@ -53,7 +54,7 @@ impl GatewayTasks {
         let proposer = Proposer {
             group: Arc::clone(group),
             clock: Arc::clone(&parts.clock),
-            bounds: parts.bounds,
+            capacity: Capacity::new(parts),
             stats: Arc::clone(stats),
             queue: receiver,
         };

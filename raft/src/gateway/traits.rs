@@ -2,10 +2,13 @@
 //!
 //! They are traits so that tests can drive any order of events without a network.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::ChargeOp;
+use tollgate_core::command::{Bounds, ChargeOp};
+use tollgate_core::replica::Usage;
 use tollgate_core::time::{Monotonic, Now};
 
 pub use crate::group::{Committed, GroupId, ProposeError};
@@ -47,11 +50,16 @@ pub trait GroupHandle: Send + Sync + 'static {
 /// A summary of a group's local replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupSummary {
-    /// Whether its bounds are set.
-    pub is_bounded: bool,
+    /// The group's bounds, once they are set.
+    pub bounds: Option<Bounds>,
+    /// How much of them the group uses.
+    pub usage: Usage,
     /// Whether it holds anything that expires.
     pub has_expirable: bool,
 }
+
+/// Reads the cluster's feature level.
+pub type ReadLevel = Arc<dyn Fn() -> u32 + Send + Sync>;
 
 /// Forwards batches to other nodes.
 pub trait Forward: Send + Sync + 'static {

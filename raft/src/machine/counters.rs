@@ -68,6 +68,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
         | Command::Hold { .. }
         | Command::Describe { .. }
         | Command::SetBounds(_)
+        | Command::Resize { .. }
         | Command::Tick => {}
     }
 }

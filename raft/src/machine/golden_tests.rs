@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tollgate_core::command::{Atomicity, Bounds, Call, ChargeOp, Command, HashSlot, LeaseOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::lease::{LeaseId, Renewal};
+use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
 use tollgate_core::limit::{Algorithm, ColdStartMode, Mode, Quota, Window};
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -21,7 +21,8 @@ use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
-    LEVEL_OF_RECORDS, META_GROUP, MetaState, Precondition, RecordWrite,
+    LEVEL_OF_RECORDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, META_GROUP, MetaState, Precondition,
+    RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -81,13 +82,31 @@ fn batches(level: u32) -> Vec<Batch> {
         let lease = |number, seq, spent| {
             let mut op = leveled(number, Charge::Hits(0));
             op.quota.limit = 100;
-            let renewal =
-                Renewal { id: LeaseId { holder: 8, number }, seq, spent, returned: 0, want: 6 };
+            let round_trip = RoundTrip::new(Duration::from_millis(150));
+            let round_trip = (level >= LEVEL_OF_ROUND_TRIPS).then_some(round_trip);
+            let renewal = Renewal {
+                id: LeaseId { holder: 8, number },
+                seq,
+                spent,
+                returned: 0,
+                want: 6,
+                round_trip,
+            };
             LeaseOp { op, mode: Mode::Auto, holder: "a".into(), renewal }
         };
         commands
             .push(Command::Renew { leases: (9..12).map(|number| lease(number, 1, 0)).collect() });
         commands.push(Command::Renew { leases: vec![lease(9, 2, 4)] });
+    }
+    if level >= LEVEL_OF_RESIZING {
+        // All keys are in one shard, which grows, and is then trimmed and compacted.
+        let resize = |keys_max, evicts_exhausted| Command::Resize {
+            bounds: Bounds { keys_max, ..bounds },
+            evicts_exhausted,
+        };
+        let charge = |number: u64| leveled(3 * number, Charge::Hits(number % 10 + 1));
+        commands.extend([resize(9_000, false), each((10..120).map(charge).collect())]);
+        commands.push(resize(64, true));
     }
     let at = |position: usize| {
         let nanos = 1_700_000_000_000_000_000 + position as u64 * 1_000_000;

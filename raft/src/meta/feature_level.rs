@@ -14,7 +14,8 @@
 /// | 4 | some more records, for what must be written even when they are full |
 /// | 5 | noted requests; shares of limits in a full ledger; changes that name their sender |
 /// | 6 | leases |
-pub const LEVEL_MAX: u32 = 6;
+/// | 7 | groups that share the store's capacity; renewals that name their round trip |
+pub const LEVEL_MAX: u32 = 7;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -36,3 +37,9 @@ pub const LEVEL_OF_NOTED_REQUESTS: u32 = 5;
 pub(crate) const LEVEL_OF_CHANGE_SENDERS: u32 = 5;
 /// From here on counter groups grant leases.
 pub const LEVEL_OF_LEASES: u32 = 6;
+
+/// From here on a group may use the capacity that the others leave free.
+pub(crate) const LEVEL_OF_RESIZING: u32 = 7;
+
+/// From here on a renewal names its holder's round trip, which extends the lease's term.
+pub const LEVEL_OF_ROUND_TRIPS: u32 = 7;

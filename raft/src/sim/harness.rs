@@ -304,6 +304,7 @@ impl Harness {
             forward: Arc::new(forward),
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
             bounds: BOUNDS,
+            level: Arc::new(|| crate::meta::LEVEL_MAX),
             secret: KeySecret::new([7; 16]),
             denials,
         };

@@ -19,7 +19,9 @@ use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupStatus};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS};
+use tollgate_raft::meta::{
+    LEVEL_OF_COLD_STARTS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_ROUND_TRIPS,
+};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::decide::{LedgerError, LedgerReply, OpenReservation, ReplicatedStore};
@@ -196,6 +198,11 @@ impl ReplicatedStore for ReplicatedLedger {
             let response = Reply::Granted(vec![Some(Grant::NONE); leases.len()]);
             let reply = LedgerReply { response, at: self.now(), is_replay: false };
             return Box::pin(std::future::ready(Ok(reply)));
+        }
+        if let Command::Renew { leases } = &mut call.command
+            && level < LEVEL_OF_ROUND_TRIPS
+        {
+            leases.iter_mut().for_each(|lease| lease.renewal.round_trip = None);
         }
         if level < LEVEL_OF_NOTED_REQUESTS {
             downgrade(level, &self.secret, &mut call.command);

@@ -107,8 +107,7 @@ fn options(cluster: &Cluster, name: &str, config: &Config) -> anyhow::Result<Nod
         ClusterSecret::new(cluster.secret.as_bytes().to_vec()).context("cluster.secret")?;
     let address =
         |(name, member): (&String, &cluster::Member)| (name.clone(), member.address.clone());
-    // Each group gets an equal part of the node's capacity; shards have their own slack for uneven
-    // spread.
+    // Each group starts with an equal part of the node's capacity; its leader resizes it.
     let groups = usize::try_from(cluster.groups)?;
     let each = |whole: usize| whole.div_ceil(groups);
     Ok(NodeOptions {

@@ -86,10 +86,17 @@ impl Leases {
     /// The same, as a whole decision.
     pub(super) fn decide(&self, check: &Check) -> Option<Decision> {
         self.spend(check, |entry, result, now| {
+            let burst = entry.subject.limit.as_ref().map(|limit| limit.burst);
             let (remaining, retry_after) = match result {
-                TryCheck::Allowed { remaining } => (remaining, None),
+                TryCheck::Allowed { remaining } => {
+                    (burst.map_or(remaining, |burst| entry.slice.remaining(burst)), None)
+                }
                 TryCheck::Denied { retry_after } => (0, Some(retry_after)),
-                TryCheck::Undecided => return None,
+                TryCheck::Undecided => {
+                    let hits = check.request.hits.unwrap_or(1);
+                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX));
+                    return None;
+                }
             };
             let (allowed, limit) = (retry_after.is_none(), entry.subject.limit.clone());
             let reset_after = retry_after.unwrap_or_else(|| entry.slice.reset_after(now));
@@ -110,7 +117,7 @@ impl Leases {
     fn spend<T>(
         &self,
         check: &Check,
-        then: impl FnOnce(&SliceEntry<LeasedSubject>, TryCheck, Monotonic) -> T,
+        then: impl FnOnce(&mut SliceEntry<LeasedSubject>, TryCheck, Monotonic) -> T,
     ) -> Option<T> {
         let (subject, hits) = (check.request.subject.as_ref()?, check.request.hits.unwrap_or(1));
         // Only a node can recognize a repeated check.

@@ -1,7 +1,7 @@
 //! A simulated process that holds a slice, with clocks that drift, step and are suspended.
 
 use super::rng::{Rng, SECOND};
-use crate::lease::{HolderClock, LeaseId, Slice};
+use crate::lease::{HolderClock, LeaseId, RoundTripEstimator, Slice};
 use crate::time::{LogTime, Monotonic, Wall};
 
 pub(super) struct Holder {
@@ -10,6 +10,11 @@ pub(super) struct Holder {
     pub(super) grantor: Option<usize>,
     /// The mean time between its requests.
     pub(super) gap: u64,
+    /// How long a message to or from its grantor takes, at least.
+    pub(super) delay: u64,
+    pub(super) round_trips: RoundTripEstimator,
+    /// The number of the renewal in flight, and the true time at which it was sent.
+    pub(super) in_flight: Option<(u64, u64)>,
     /// Until when it neither runs nor receives.
     pub(super) stopped_until: u64,
     /// Until when it runs, but is cut off.
@@ -34,6 +39,9 @@ impl Holder {
             slice: Slice::new(id, Monotonic::default()),
             grantor,
             gap: SECOND,
+            delay: 0,
+            round_trips: RoundTripEstimator::default(),
+            in_flight: None,
             stopped_until: 0,
             partitioned_until: 0,
             wake_at: u64::MAX,

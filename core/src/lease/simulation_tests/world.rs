@@ -11,7 +11,8 @@ use crate::lease::{Grant, Renewal, Slice, Spend, defects};
 use crate::limit::{Algorithm, Mode, Quota, Unit, Window};
 use crate::time::saturating_nanos;
 
-const RUN: u64 = 30 * SECOND;
+/// What a lost packet adds to a message over a long link.
+const RETRANSMISSION: u64 = 500 * MILLI;
 
 #[derive(Clone, Copy)]
 enum Event {
@@ -19,7 +20,7 @@ enum Event {
     ChangeDemand(usize),
     Wake(usize),
     Resend(usize, Renewal),
-    /// The messages: an exact charge, a renewal, and its reply.
+    /// The messages: an exact charge, a renewal, and its reply or timeout.
     Charge(u64),
     Renewal(usize, Renewal),
     Grant(usize, Renewal, Option<Grant>),
@@ -44,7 +45,10 @@ pub(super) struct World {
     now: u64,
     events: BTreeMap<(u64, u64), Event>,
     scheduled: u64,
+    length: u64,
     has_faults: bool,
+    /// Whether each holder's demand keeps its mean.
+    is_steady: bool,
     quota: Quota,
     ledger: Ledger,
     holders: Vec<Holder>,
@@ -73,7 +77,11 @@ impl World {
         let ledger = Ledger::new(quota, mode, &mut rng);
         let holder = |at: u64| {
             let grantor = (at > 0 && rng.percent(35)).then(|| rng.between(0, at - 1) as usize);
-            Holder::start(grantor, &mut rng, 0)
+            let mut holder = Holder::start(grantor, &mut rng, 0);
+            if has_faults && rng.percent(30) {
+                holder.delay = rng.between(10 * MILLI, 200 * MILLI);
+            }
+            holder
         };
         let holders = (0..3 + seed % 3).map(holder).collect();
         let (truth, ideal, events) = (Oracle::new(quota), Oracle::new(quota), BTreeMap::new());
@@ -83,7 +91,9 @@ impl World {
             now,
             events,
             scheduled,
+            length: 30 * SECOND,
             has_faults,
+            is_steady: false,
             quota,
             ledger,
             holders,
@@ -93,10 +103,26 @@ impl World {
         }
     }
 
+    /// A minute of steady demand, far below the limit, at three holders this far from the ledger.
+    pub(super) fn distant(seed: u64, algorithm: Algorithm, round_trip: u64) -> Self {
+        let mut world = Self::new(seed, algorithm, false);
+        let quota = Quota { algorithm, ..Quota::per_unit(1_000_000, Unit::Hour) };
+        world.holders.truncate(3);
+        for holder in &mut world.holders {
+            (holder.grantor, holder.delay) = (None, round_trip / 2);
+            holder.gap = SECOND / world.rng.between(30, 60);
+        }
+        let ledger = Ledger::new(quota, Mode::Leased, &mut world.rng);
+        let (truth, ideal) = (Oracle::new(quota), Oracle::new(quota));
+        Self { length: 60 * SECOND, is_steady: true, quota, ledger, truth, ideal, ..world }
+    }
+
     /// Runs to the end, or to the first breach.
     pub(super) fn run(mut self) -> Result<Tally, String> {
         for at in 0..self.holders.len() {
-            self.after(0, Event::ChangeDemand(at));
+            if !self.is_steady {
+                self.after(0, Event::ChangeDemand(at));
+            }
             self.after(0, Event::Request(at));
         }
         self.after(SECOND, Event::Tick);
@@ -104,7 +130,8 @@ impl World {
             self.between(0, 3 * SECOND, Event::HolderFault);
             self.between(SECOND, 5 * SECOND, Event::LeaderLost);
         }
-        while let Some(((now, _), event)) = self.events.pop_first().filter(|((at, _), _)| *at < RUN)
+        while let Some(((now, _), event)) =
+            self.events.pop_first().filter(|((at, _), _)| *at < self.length)
         {
             self.now = now;
             self.handle(event).map_err(|breach| format!("at {} ms, {breach}", now / MILLI))?;
@@ -218,9 +245,14 @@ impl World {
                 return;
             }
             if holder.slice.is_due(now) {
-                let renewal = holder.slice.renew(now);
+                let round_trip = holder.round_trips.estimate();
+                let renewal = holder.slice.renew(round_trip, now);
+                holder.in_flight = Some((renewal.seq, self.now));
                 self.send(at, Event::Renewal(at, renewal));
-                self.after(100 * MILLI, Event::Resend(at, renewal));
+                self.after(saturating_nanos(round_trip.timeout()), Event::Grant(at, renewal, None));
+                if self.has_faults {
+                    self.after(100 * MILLI, Event::Resend(at, renewal));
+                }
             }
         }
         self.schedule_wake(at);
@@ -265,6 +297,11 @@ impl World {
             return self.after(wait, Event::Grant(at, renewal, grant));
         }
         if holder.slice.id() == renewal.id {
+            if let Some((_, sent_at)) = holder.in_flight.take_if(|(seq, _)| *seq == renewal.seq) {
+                holder
+                    .round_trips
+                    .record(Duration::from_nanos(self.now - sent_at), grant.is_some());
+            }
             holder.slice.finish(renewal.seq, grant.as_ref(), holder.now(self.now));
             self.schedule_wake(at);
         }
@@ -279,9 +316,9 @@ impl World {
         }
         match self.rng.between(0, 5) {
             0 => {
-                let gap = holder.gap;
+                let (gap, delay) = (holder.gap, holder.delay);
                 *holder = Holder::start(holder.grantor, &mut self.rng, self.now);
-                holder.gap = gap;
+                (holder.gap, holder.delay) = (gap, delay);
             }
             1 => holder.partitioned_until = self.now + length,
             2 => holder.stopped_until = self.now + length,
@@ -304,10 +341,15 @@ impl World {
         }
         // The gateway's sessions execute a doubled charge once.
         let is_doubled = !matches!(message, Event::Charge(_)) && is_faulty(self, 5);
+        let mut delay = self.holders[at].delay;
+        // A message crosses up to two links, which each lose 1 % of their packets.
+        if delay > 0 && self.rng.percent(2) {
+            delay += RETRANSMISSION;
+        }
         for _ in 0..=u8::from(is_doubled) {
             match is_faulty(self, 2) {
-                true => self.between(20 * MILLI, 600 * MILLI, message),
-                false => self.between(MILLI / 10, 2 * MILLI, message),
+                true => self.between(delay + 20 * MILLI, delay + 600 * MILLI, message),
+                false => self.between(delay + MILLI / 10, delay + 2 * MILLI, message),
             }
         }
     }

@@ -126,13 +126,13 @@ fn concurrent_requests_spend_exactly_what_passes(kind: LedgerKind) {
 }
 
 fn a_full_ledger_charges_nothing(kind: LedgerKind) {
-    let bounds = Bounds { keys_max: 256, bytes_max: 1 << 30 };
+    let bounds = Bounds { keys_max: 128, bytes_max: 1 << 30 };
     let names: Vec<String> = (0..200).map(|i| format!("k{i}")).collect();
     let limits: Vec<_> =
         names.iter().map(|name| (&**name, quota(1, Algorithm::FixedWindow))).collect();
     let (_, decider) = decider(kind, bounds, &limits);
     let all: Vec<_> = names.iter().map(|name| &**name).collect();
-    // One key a shard: two hundred of them cannot all find room.
+    // Two hundred keys cannot all find room.
     assert_eq!(check(&decider, &all), Err(DecideError::LedgerFull));
     assert_eq!(decider.totals().keys, 0);
 }

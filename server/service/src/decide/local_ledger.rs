@@ -18,9 +18,13 @@ use tollgate_core::store::{
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
-/// The fewest shards of a ledger. Enough that cores rarely contend, and that a shard whose index
+/// The usual shards of a ledger. Enough that cores rarely contend, and that a shard whose index
 /// must grow keeps its callers waiting for microseconds.
-const SHARDS_MIN: usize = 256;
+const SHARDS_USUAL: usize = 256;
+
+/// The least capacity of a shard. Smaller shards fill so unevenly that the fullest would evict from
+/// a half-empty ledger.
+const SHARD_MIN: Bounds = Bounds { keys_max: 250, bytes_max: 32 << 10 };
 
 /// Maximum shards, which bounds the memory of an empty ledger.
 const SHARDS_MAX: usize = 16_384;
@@ -40,7 +44,10 @@ impl LocalLedger {
     pub fn new(bounds: Bounds, now: Now) -> Self {
         // Half full shards leave room for an uneven spread.
         let needed = bounds.keys_max.div_ceil(Shard::KEYS_MAX / 2);
-        let count = needed.clamp(SHARDS_MIN, SHARDS_MAX).next_power_of_two();
+        let count = needed.clamp(SHARDS_USUAL, SHARDS_MAX).next_power_of_two();
+        let fitting =
+            (bounds.keys_max / SHARD_MIN.keys_max).min(bounds.bytes_max / SHARD_MIN.bytes_max);
+        let count = count.min(fitting).max(1);
         let each = Bounds {
             keys_max: bounds.keys_max.div_ceil(count),
             bytes_max: bounds.bytes_max.div_ceil(count),

@@ -361,7 +361,7 @@ fn charge<'a>(
     now: Now,
 ) -> Result<ChargeResult<'a>, DecideError> {
     let modes = active.responses.modes;
-    let outcomes = if is_atomic(plan) {
+    let mut outcomes = if is_atomic(plan) {
         let passes =
             |outcomes: &[Outcome]| Decision::new(plan, outcomes, modes).overall == Code::Ok;
         ledger.charge_all_or_none(&plan.operations, now, passes)?
@@ -372,6 +372,7 @@ fn charge<'a>(
         }
         outcomes
     };
+    leases::add_slices_to_remaining(plan, &mut outcomes, |key| ledger.held(key, now));
     let decision = Decision::new(plan, &outcomes, modes);
     Ok(ChargeResult { outcomes, decision, now, is_replay: false })
 }

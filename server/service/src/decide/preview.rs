@@ -14,6 +14,7 @@ use tollgate_core::plan::Plan;
 use tollgate_core::store;
 use tollgate_core::time::Now;
 
+use super::leases::add_slices_to_remaining;
 use super::{
     ActiveConfig, CallOptions, DecideError, Decider, Ledger, LocalLedger, ReplicatedStore,
     is_atomic, submit,
@@ -43,13 +44,14 @@ impl Decider {
     ) -> Result<PreviewResult<'a>, DecideError> {
         let mut plan = Plan::new(&active.limits, request);
         plan.ignores_quota_mode = options.is_route;
-        let (current, outcomes) = match &self.ledger {
+        let (current, mut outcomes) = match &self.ledger {
             Ledger::Local(ledger) => preview_local(ledger, &plan, active, self.local_now()),
             Ledger::Replicated(_) if plan.operations.is_empty() => (Vec::new(), Vec::new()),
             Ledger::Replicated(ledger) => {
                 Box::pin(self.preview_replicated(ledger, &plan, active, options)).await?
             }
         };
+        add_slices_to_remaining(&plan, &mut outcomes, |key| self.ledger.held(key, self.now()));
         let decision = Decision::new(&plan, &outcomes, active.responses.modes);
         Ok(PreviewResult { plan, current, decision })
     }

@@ -7,6 +7,7 @@ use tollgate_core::command::{Atomicity, Call, Command, Reply};
 use tollgate_core::decision::{Decision, Modes};
 use tollgate_core::plan::Plan;
 
+use super::leases::add_slices_to_remaining;
 use super::{
     ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, LedgerError, LedgerReply,
     ReplicatedStore, is_atomic,
@@ -49,7 +50,8 @@ impl Decider {
             self.submit(ledger, Command::Charge { charges, atomicity: rule }, options).await;
         match reply.map_err(DecideError::from) {
             Ok(LedgerReply { response: answer, at: now, is_replay: is_repeated }) => {
-                let outcomes = outcomes(answer, plan)?;
+                let mut outcomes = outcomes(answer, plan)?;
+                add_slices_to_remaining(plan, &mut outcomes, |key| ledger.held(key, now));
                 let decision = Decision::new(plan, &outcomes, modes);
                 Ok(ChargeResult { outcomes, decision, now, is_replay: is_repeated })
             }

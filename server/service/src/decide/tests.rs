@@ -81,7 +81,7 @@ fn wall_clock_steps_leave_windows_unchanged(kind: LedgerKind) {
 }
 
 fn full_ledger_is_an_error(kind: LedgerKind) {
-    // One key a shard, each with its limit spent.
+    // Each key has its limit spent.
     let bounds = Bounds { keys_max: 256, bytes_max: 1 << 30 };
     let (_, decider) = decider(kind, active(1, Unit::Day), bounds);
     let results: Vec<_> = (0..4_096).map(|i| check(&decider, &i.to_string())).collect();
@@ -90,6 +90,17 @@ fn full_ledger_is_an_error(kind: LedgerKind) {
     assert_eq!((allowed, refused), (256, 4_096 - 256));
     assert_eq!(decider.totals().keys, 256);
     assert_eq!(decider.totals().stats.refused, 4_096 - 256);
+}
+
+#[test]
+fn small_ledger_evicts_nobody_early() {
+    for keys_max in [1_000, 12_000] {
+        let bounds = Bounds { keys_max, ..LARGE };
+        let (_, decider) = decider(LedgerKind::Local, active(5, Unit::Day), bounds);
+        let keys = keys_max / 4 * 3;
+        assert!((0..keys).all(|i| check(&decider, &i.to_string()).is_ok()));
+        assert_eq!(decider.totals().keys, keys);
+    }
 }
 
 fn ticks_empty_an_idle_ledger(kind: LedgerKind) {

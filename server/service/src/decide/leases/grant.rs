@@ -5,7 +5,7 @@
 
 use tollgate_core::command::{Call, Command, LeaseOp, Reply};
 use tollgate_core::descriptor::Request;
-use tollgate_core::lease::{Grant, INTERVAL_MAX, NAME_BYTES_MAX, Renewal};
+use tollgate_core::lease::{Grant, NAME_BYTES_MAX, Renewal};
 use tollgate_core::limit::Mode;
 use tollgate_core::plan::{Operation, Plan, is_unprintable};
 
@@ -74,7 +74,7 @@ impl Decider {
         grant
     }
 
-    /// Executes renewals; empty if the ledger did not answer within one interval.
+    /// Executes renewals; empty if the ledger did not answer within their holder's timeout.
     pub(super) async fn renew_at_ledger(&self, leases: Vec<LeaseOp>) -> Vec<Option<Grant>> {
         match &self.ledger {
             _ if leases.is_empty() => Vec::new(),
@@ -82,8 +82,11 @@ impl Decider {
                 leases.iter().map(|lease| ledger.renew_lease(lease, self.local_now())).collect()
             }
             Ledger::Replicated(ledger) => {
+                let round_trip = leases.iter().filter_map(|lease| lease.renewal.round_trip).max();
+                let deadline =
+                    self.clock.monotonic().plus(round_trip.unwrap_or_default().timeout());
                 let call = Call { idempotency: None, command: Command::Renew { leases } };
-                match ledger.submit(call, Some(self.clock.monotonic().plus(INTERVAL_MAX))).await {
+                match ledger.submit(call, Some(deadline)).await {
                     Ok(LedgerReply { response: Reply::Granted(grants), .. }) => grants,
                     _ => Vec::new(),
                 }

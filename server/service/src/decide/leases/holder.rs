@@ -13,7 +13,9 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::KeySecret;
-use tollgate_core::lease::{HolderClock, LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
+use tollgate_core::lease::{
+    HolderClock, LeaseId, RoundTripEstimator, SLICES_MAX, SliceEntry, SliceTable, Spend,
+};
 use tollgate_core::limit::{Mode, Quota};
 use tollgate_core::plan::{Item, Operation, Plan};
 use tollgate_core::time::{Clock, Monotonic, Wall};
@@ -30,6 +32,7 @@ pub(crate) struct LeaseHolder {
     pub(super) name: Box<str>,
     /// Wakes the renewer before its next scheduled round.
     pub(super) wake: Notify,
+    pub(super) round_trips: Mutex<RoundTripEstimator>,
     clock: HolderClock,
     secret: KeySecret,
 }
@@ -75,15 +78,12 @@ impl LeaseHolder {
         };
         let (shards, name) = (std::array::from_fn(shard), name.into());
         let clock = HolderClock::new(clock.monotonic(), clock.wall());
-        Self { shards, name, wake: Notify::new(), clock, secret }
+        Self { shards, name, wake: Notify::new(), round_trips: Mutex::default(), clock, secret }
     }
 
     /// Whether slices could decide this plan.
     #[inline]
     pub(crate) fn may_decide(plan: &Plan<'_>) -> bool {
-        let is_leased = |operation: &Operation<'_>| {
-            mode_of(operation) != Mode::Exact && matches!(operation.charge, Charge::Hits(1..))
-        };
         !plan.operations.is_empty() && plan.operations.iter().all(is_leased)
     }
 
@@ -127,11 +127,15 @@ impl LeaseHolder {
         }
         for (operation, outcome) in plan.operations.iter_mut().zip(&outcomes) {
             let table = &mut locked[shard_of(operation)].as_mut()?.table;
-            match find(table, operation) {
-                Some(entry) if is_covered => operation.quota = entry.subject.quota,
-                Some(entry) if !outcome.over => entry.slice.undo(hits_of(operation)),
-                _ => {}
+            let Some(entry) = find(table, operation) else { continue };
+            if is_covered {
+                operation.quota = entry.subject.quota;
+                continue;
             }
+            if !outcome.over {
+                entry.slice.undo(hits_of(operation));
+            }
+            entry.slice.record_exact(hits_of(operation), entry.subject.quota.burst());
         }
         let shard = locked.iter_mut().flatten().next()?;
         *(if is_covered { &mut shard.decided } else { &mut shard.missed }) += 1;
@@ -152,8 +156,8 @@ impl LeaseHolder {
         }
         let outcome = Outcome { before, after: before.saturating_add(hits), reset_after, ..MISSED };
         match spent {
-            Spend::Allowed { remaining } => {
-                let remaining = u32::try_from(remaining).unwrap_or(u32::MAX);
+            Spend::Allowed { .. } => {
+                let remaining = slice.remaining(entry.subject.quota.burst());
                 Some(Outcome { over: false, remaining, ..outcome })
             }
             Spend::Denied { retry_after } => {
@@ -227,6 +231,12 @@ const MISSED: Outcome = Outcome {
     reset_after: std::time::Duration::ZERO,
     retry_after: None,
 };
+
+/// Whether a slice could decide this operation.
+#[inline]
+pub(super) fn is_leased(operation: &Operation<'_>) -> bool {
+    mode_of(operation) != Mode::Exact && matches!(operation.charge, Charge::Hits(1..))
+}
 
 /// A caller's own limit is always exact.
 pub(super) fn mode_of(operation: &Operation<'_>) -> Mode {

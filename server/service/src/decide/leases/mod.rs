@@ -6,10 +6,12 @@
 
 mod grant;
 mod holder;
+mod remaining;
 mod renewer;
 mod report;
 mod spend;
 
 pub(crate) use grant::LeaseRequest;
 pub(super) use holder::LeaseHolder;
+pub(super) use remaining::add_slices_to_remaining;
 pub use report::is_silent;

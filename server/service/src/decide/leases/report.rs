@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tollgate_core::key::DomainTag;
-use tollgate_core::lease::{INTERVAL_MAX, Lease};
+use tollgate_core::lease::{Lease, TERM};
 use tollgate_core::time::Now;
 use tollgate_telemetry::metrics::{self, LimitLeases};
 
@@ -11,7 +11,9 @@ use crate::decide::Decider;
 
 /// Whether a holder has missed two renewals. Its hits are stranded, and will count as spent.
 pub fn is_silent(lease: &Lease, now: Now) -> bool {
-    now.log.since(lease.renewed_at) > INTERVAL_MAX * 3
+    // A distant holder renews less often, and has a longer term.
+    let term = lease.expires_at.since(lease.renewed_at).max(TERM);
+    now.log.since(lease.renewed_at) > term * 3 / 8
 }
 
 impl Decider {

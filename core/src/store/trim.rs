@@ -1,0 +1,74 @@
+//! Shrinks a shard whose capacity has gone to another group.
+//!
+//! Victims follow the rules of `eviction.rs`, but are chosen in one pass, because there are many.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use hashbrown::HashTable;
+
+use super::cold_start::SlotOrigin;
+use super::shard::{Bounds, Shard};
+use super::shares::{Resource, ShareId};
+use super::slots::{CHUNK, FULL};
+use crate::time::Now;
+
+impl Shard {
+    /// Changes the capacity, but not to less than the shard holds: a new key would have to evict
+    /// the whole excess, and would be refused.
+    #[inline]
+    pub(crate) fn approach_bounds(&mut self, bounds: Bounds) {
+        if self.bounds != bounds {
+            self.set_bounds(Bounds {
+                keys_max: bounds.keys_max.max(self.keys().min(self.bounds.keys_max)),
+                bytes_max: bounds.bytes_max.max(self.bytes.min(self.bounds.bytes_max)),
+            });
+        }
+    }
+
+    /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
+    pub(crate) fn trim(&mut self, bounds: Bounds, evicts_exhausted: bool, now: Now) {
+        if self.exceeded(bounds).is_none() {
+            return;
+        }
+        let mut by_limit = BTreeMap::<ShareId, Vec<(Reverse<u8>, u16)>>::new();
+        for at in 0..self.cell_count() {
+            let Some(slot) = self.slots.at(at) else { continue };
+            let fill = if slot.origin == SlotOrigin::AssumedSpent { 0 } else { slot.fill };
+            let victims = by_limit.entry(slot.domain).or_default();
+            if fill < FULL || evicts_exhausted {
+                victims.push((Reverse(fill), at));
+            }
+        }
+        by_limit.values_mut().for_each(|victims| victims.sort_unstable());
+        while let Some(scarce) = self.exceeded(bounds) {
+            let largest = by_limit.iter_mut().max_by_key(|(id, _)| self.domains.used(**id, scarce));
+            let Some((_, at)) = largest.and_then(|(_, victims)| victims.pop()) else { return };
+            self.evict(at, now);
+        }
+    }
+
+    /// Whether enough cells are free for [`Self::compact`] to be worth its copy.
+    pub(crate) fn is_sparse(&self) -> bool {
+        usize::from(self.cell_count()) > self.keys() + self.keys() / 4 + CHUNK
+    }
+
+    /// Frees the unused memory of a sparse shard. Otherwise every group would keep the memory of
+    /// the most keys that it ever had.
+    pub(crate) fn compact(&mut self) {
+        if !self.is_sparse() {
+            return;
+        }
+        let mut old = std::mem::take(&mut self.slots);
+        (self.index, self.hand) = (HashTable::with_capacity(old.occupied()), 0);
+        for slot in (0..old.cell_count()).filter_map(|at| old.remove(at)) {
+            self.place(slot);
+        }
+        self.compact_texts();
+    }
+
+    fn exceeded(&self, bounds: Bounds) -> Option<Resource> {
+        let keys = (self.keys() > bounds.keys_max).then_some(Resource::Keys);
+        keys.or((self.bytes > bounds.bytes_max).then_some(Resource::Bytes))
+    }
+}
