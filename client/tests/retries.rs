@@ -106,7 +106,7 @@ async fn goaway_unprocessed_call_fails_over() {
     assert_eq!(node.calls().len(), 1);
     let mut rejected = rejected;
     drop(client);
-    let one = rejected.wait_for(|count| *count == 1);
+    let one = rejected.wait_for(|count| *count >= 1);
     let _ =
         tokio::time::timeout(TIMEOUT, one).await.expect("the first one was never asked").unwrap();
 }

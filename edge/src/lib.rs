@@ -86,6 +86,6 @@ pub use self::traffic_split::{
 };
 pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, StatusMatch, Transform};
 pub use self::upstream::{
-    Balance, Decoded, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind,
-    ResponseDecoder, ResponseError, RouteBreaker, Service, UpstreamTls,
+    Balance, Decoded, EndpointStatus, GrpcClient, GrpcError, HealthCheck, HealthCheckKind, Node,
+    NodeSettings, ResponseDecoder, ResponseError, RouteBreaker, Service, UpstreamTls, check_nodes,
 };

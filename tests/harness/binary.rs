@@ -38,7 +38,10 @@ pub fn command_for(other: Option<&Path>) -> anyhow::Result<Command> {
 }
 
 /// What `tollgate ARGUMENTS -o json` prints; `command` says of which node.
-pub(crate) fn run_json(command: &mut Command, arguments: &[&str]) -> anyhow::Result<Value> {
+///
+/// # Errors
+/// When the command fails or prints no JSON.
+pub fn run_json(command: &mut Command, arguments: &[&str]) -> anyhow::Result<Value> {
     let output =
         command.args(arguments).args(["-o", "json"]).output().context("cannot run tollgate")?;
     let stderr = String::from_utf8_lossy(&output.stderr);

@@ -39,6 +39,7 @@ pub mod released;
 pub mod rls;
 pub mod seed;
 pub mod skip;
+pub mod slow_link;
 mod socket_owner;
 pub mod startup;
 pub mod terminal;

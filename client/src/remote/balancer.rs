@@ -1,9 +1,11 @@
-//! Least-request load balancing across healthy endpoints.
+//! Least-request load balancing across the nearest healthy endpoints.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use tokio::time::Instant;
+use tollgate_core::traffic::BestNodes;
 
 use super::endpoint::Endpoint;
 
@@ -37,17 +39,41 @@ impl Balancer {
         self.endpoints.get(index)
     }
 
+    /// Starts the health checks that are due.
+    pub(super) fn check_health(&self, now: Instant) {
+        self.endpoints.iter().for_each(|endpoint| endpoint.check_health(now));
+    }
+
+    /// Extends a call's timeout for a fast network to the endpoints that get calls now.
+    pub(super) fn call_timeout(&self, base: Duration) -> Duration {
+        let best = self.best(EndpointSet::default());
+        let nodes = self.endpoints.iter().map(|it| it.node()).filter(|node| best.contains(node));
+        nodes.map(|node| node.call_timeout(base)).max().unwrap_or(base)
+    }
+
+    /// Whether an endpoint is among the nearest that serve.
+    pub(super) fn is_best(&self, index: usize) -> bool {
+        self.get(index).is_some_and(|it| self.best(EndpointSet::default()).contains(it.node()))
+    }
+
+    fn best(&self, tried: EndpointSet) -> BestNodes {
+        let untried = self.endpoints.iter().filter(|it| !tried.contains(it.index()));
+        BestNodes::among(untried.filter(|it| it.ejection().is_none()).map(|it| it.node()))
+    }
+
     /// Picks the next endpoint: healthy before ejected, unresponsive last; then untried, preferred,
-    /// and fewest in flight. Ties go round robin. Probes ejected endpoints that are due.
+    /// serving and nearest, and fewest in flight. Ties go round robin. Probes ejected endpoints
+    /// that are due.
     pub(super) fn pick(
         &self,
         preferred: Option<usize>,
         tried: EndpointSet,
         now: Instant,
     ) -> Option<&Arc<Endpoint>> {
-        let cursor = self.cursor.fetch_add(1, Ordering::Relaxed) % self.endpoints.len().max(1);
+        let best = self.best(tried);
+        let cursor = self.cursor.load(Ordering::Relaxed) % self.endpoints.len().max(1);
         let (after, before) = (self.endpoints.get(cursor..)?, self.endpoints.get(..cursor)?);
-        after.iter().chain(before).min_by_key(|endpoint| {
+        let picked = after.iter().chain(before).min_by_key(|endpoint| {
             let ejected = endpoint.ejection();
             if ejected.is_some_and(|ejected| ejected.until <= now) {
                 endpoint.probe(now);
@@ -55,18 +81,21 @@ impl Balancer {
             let is_silent = ejected.is_some_and(|ejected| ejected.is_silent);
             let index = endpoint.index();
             let is_other = preferred != Some(index);
-            (ejected.is_some(), is_silent, tried.contains(index), is_other, endpoint.in_flight())
-        })
+            let load = (!best.contains(endpoint.node()), endpoint.in_flight());
+            (ejected.is_some(), is_silent, tried.contains(index), is_other, load)
+        })?;
+        // A skipped endpoint loses its turn, or its neighbour would get twice the calls.
+        self.cursor.store(picked.index() + 1, Ordering::Relaxed);
+        Some(picked)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
+    use tollgate_core::traffic::{NodeCheck, NodeState};
     use tonic::transport::Channel;
 
-    use super::super::connection::Connector;
+    use super::super::connection::{Connector, Timers};
     use super::super::failure::Failure;
     use super::*;
     use crate::clock;
@@ -75,7 +104,12 @@ mod tests {
 
     fn balancer(count: usize) -> Balancer {
         let endpoint = |index| {
-            let connector = Connector::new(DEAD_ADDRESS, Channel::from_static(DEAD_ADDRESS), None);
+            let connector = Connector::new(
+                DEAD_ADDRESS,
+                Channel::from_static(DEAD_ADDRESS),
+                None,
+                Timers::default(),
+            );
             Arc::new(Endpoint::new(index, connector))
         };
         Balancer::new((0..count).map(endpoint).collect())
@@ -106,6 +140,22 @@ mod tests {
         });
         assert!((0..5).all(|_| any(&balancer) == 1));
         assert_eq!(chosen(&balancer, Some(2), EndpointSet::default()), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nearest_endpoints_share_calls_evenly() {
+        let balancer = balancer(4);
+        for (endpoint, millis) in balancer.endpoints.iter().zip([300, 80, 1, 2]) {
+            let elapsed = Duration::from_millis(millis);
+            endpoint
+                .node()
+                .record_check(NodeCheck::Responded { state: NodeState::Serving, elapsed });
+        }
+        let timeout = || balancer.call_timeout(Duration::from_secs(1)).as_millis();
+        assert_eq!(([(); 4].map(|()| any(&balancer)), timeout()), ([2, 3, 2, 3], 1_008));
+        assert_eq!(chosen(&balancer, Some(0), EndpointSet::default()), 0);
+        (2..4).for_each(|index| eject(&balancer, index));
+        assert_eq!(([(); 4].map(|()| any(&balancer)), timeout()), ([1; 4], 1_320));
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::balancer::Balancer;
-use super::connection::Connector;
+use super::connection::{Connector, Timers};
 use super::endpoint::Endpoint;
 use super::leases::Renewer;
 use super::retry_budget::SharedRetryBudget;
@@ -62,9 +62,8 @@ pub enum Transport {
 #[must_use]
 pub struct Builder {
     endpoints: Vec<String>,
-    timeout: Duration,
-    connect_timeout: Duration,
-    keep_alive: Duration,
+    timeout: Option<Duration>,
+    timers: Timers,
     token: Option<String>,
     in_flight_max: usize,
     attempts_max: u32,
@@ -80,9 +79,8 @@ impl Default for Builder {
     fn default() -> Self {
         Self {
             endpoints: Vec::new(),
-            timeout: Duration::from_secs(1),
-            connect_timeout: Duration::from_millis(500),
-            keep_alive: Duration::from_secs(10),
+            timeout: None,
+            timers: Timers::default(),
             token: None,
             in_flight_max: 1024,
             attempts_max: 3,
@@ -110,30 +108,35 @@ impl Builder {
         self
     }
 
-    /// Sets the timeout of a call, including retries. Default 1 s; range 1 ms to 1 h. A
+    /// Sets the timeout of a call, including retries. Range 1 ms to 1 h. A
     /// [check](crate::Check::timeout), [ticket](crate::Ticket::timeout) or
     /// [reservation](crate::Reservation::timeout) can override it.
+    ///
+    /// The default is 1 s plus four times the round trip, or four times the recent time of calls
+    /// if that is longer. A call counts as at most 500 ms, and an unmeasured round trip as 300 ms.
     ///
     /// The node receives it as `grpc-timeout`, or as each check's `timeout` in batches and streams.
     /// The client sends nothing after the deadline.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.timeout = Some(timeout);
         self
     }
 
-    /// Sets the timeout for opening a connection. Default 500 ms; range 1 ms to 1 h.
+    /// Sets the timeout for opening a connection. Range 1 ms to 1 h. The default is 500 ms. A
+    /// connection that replaces an unresponsive one gets two round trips more.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout = timeout;
+        self.timers.connect_timeout = Some(timeout);
         self
     }
 
     /// Sets the ping interval of connections with calls in flight. Default 10 s; range 1 ms to 1 h.
-    /// The client closes a connection that does not respond within half the interval.
+    /// The client closes a connection that does not respond within half the interval, but waits at
+    /// least as long as the default of [`Builder::connect_timeout`].
     ///
     /// An open [`Transport::Stream`] counts as a call in flight. Behind a proxy that limits pings
     /// as gRPC servers do, set more than 5 minutes, or the proxy closes an idle stream.
     pub fn keep_alive(mut self, interval: Duration) -> Self {
-        self.keep_alive = interval;
+        self.timers.keep_alive = interval;
         self
     }
 
@@ -230,7 +233,7 @@ impl Builder {
         let endpoints = self.endpoints.iter().enumerate().map(|(index, address)| {
             let target = self.parse_endpoint(address)?;
             let authorization = authorization.clone();
-            let connector = Connector::new(address, target, authorization);
+            let connector = Connector::new(address, target, authorization, self.timers);
             Ok(Arc::new(Endpoint::new(index, connector)))
         });
         let fleet = Balancer::new(endpoints.collect::<Result<_, Error>>()?);
@@ -261,9 +264,10 @@ impl Builder {
         require("endpoints", !self.endpoints.is_empty(), "at least one is needed")?;
         require("endpoints", self.endpoints.len() <= ENDPOINTS_MAX, "at most 64")?;
         let range = Duration::from_millis(1)..=TIMEOUT_MAX;
-        require("timeout", range.contains(&self.timeout), "1 ms to 1 h")?;
-        require("connect_timeout", range.contains(&self.connect_timeout), "1 ms to 1 h")?;
-        require("keep_alive", range.contains(&self.keep_alive), "1 ms to 1 h")?;
+        let fits = |time: Option<Duration>| time.is_none_or(|time| range.contains(&time));
+        require("timeout", fits(self.timeout), "1 ms to 1 h")?;
+        require("connect_timeout", fits(self.timers.connect_timeout), "1 ms to 1 h")?;
+        require("keep_alive", range.contains(&self.timers.keep_alive), "1 ms to 1 h")?;
         let allowed = 1..=IN_FLIGHT_MAX;
         require("in_flight_max", allowed.contains(&self.in_flight_max), "1 to 1 000 000")?;
         require("attempts_max", (1..=10).contains(&self.attempts_max), "1 to 10")?;
@@ -278,9 +282,6 @@ impl Builder {
         let invalid = |error: tonic::transport::Error| misconfigured(address, &error.to_string());
         let endpoint = tonic::transport::Endpoint::from_shared(address.to_owned())
             .map_err(invalid)?
-            .connect_timeout(self.connect_timeout)
-            .http2_keep_alive_interval(self.keep_alive)
-            .keep_alive_timeout(self.keep_alive / 2)
             .tcp_nodelay(true)
             .buffer_size(self.in_flight_max);
         if is_tls { self.secure(endpoint, address) } else { Ok(endpoint) }

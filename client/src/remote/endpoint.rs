@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tollgate_core::traffic::NodeHealth;
 use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tollgate_proto::v1::{PeekRequest, Subject};
 use tonic::transport::Channel;
@@ -12,9 +13,10 @@ use tonic::transport::Channel;
 use super::connection::{Connection, Connector, with_authorization};
 use super::failure::{Failure, Signal};
 use super::health::{Ejection, Health};
+use super::health_check::HealthChecker;
 use crate::clock;
 
-/// An attempt abandoned sooner than this does not affect endpoint health.
+/// An attempt abandoned sooner than this plus a round trip does not affect endpoint health.
 const SILENCE_MIN: Duration = Duration::from_millis(2);
 
 /// One node.
@@ -24,6 +26,7 @@ pub(super) struct Endpoint {
     connector: Arc<Connector>,
     in_flight: AtomicUsize,
     health: Health,
+    checker: HealthChecker,
     /// The subject of the call that last ejected it, if known; probes peek at it.
     subject: Mutex<Option<Subject>>,
 }
@@ -32,7 +35,14 @@ impl Endpoint {
     pub(super) fn new(index: usize, connector: Connector) -> Self {
         let (connector, in_flight) = (Arc::new(connector), AtomicUsize::new(0));
         let (health, subject) = (Health::new(clock::now()), Mutex::default());
-        Self { index, connector, in_flight, health, subject }
+        Self {
+            index,
+            connector,
+            in_flight,
+            health,
+            checker: HealthChecker::new(clock::now()),
+            subject,
+        }
     }
 
     pub(super) fn index(&self) -> usize {
@@ -74,6 +84,16 @@ impl Endpoint {
         Attempt { endpoint: self, subject, call_start, started_at: now, guard: Some(guard) }
     }
 
+    /// The results of the node's health checks.
+    pub(super) fn node(&self) -> &NodeHealth {
+        &self.connector.node
+    }
+
+    /// Checks the node's health in the background, if a check is due.
+    pub(super) fn check_health(&self, now: Instant) {
+        self.checker.start_if_due(&self.connector, now);
+    }
+
     /// Whether and how it is ejected.
     pub(super) fn ejection(&self) -> Option<Ejection> {
         self.health.ejection()
@@ -81,7 +101,7 @@ impl Endpoint {
 
     /// Probes it in the background if it is ejected and its backoff has elapsed.
     pub(super) fn probe(self: &Arc<Self>, now: Instant) {
-        self.health.probe(now, || {
+        self.health.probe(now, self.connector.probe_timeout() * 4, || {
             let subject = self.subject().clone();
             let peek = PeekRequest { subject, hits: Some(0) };
             // Dropping the client stops its probes.
@@ -117,9 +137,13 @@ impl Attempt<'_> {
     /// Records the outcome in the endpoint's health.
     pub(super) fn finish(mut self, failure: Option<&Failure>) {
         self.guard = None;
+        let now = clock::now();
+        if failure.is_none() {
+            self.endpoint.node().record_call(now.saturating_duration_since(self.started_at));
+        }
         match failure.map_or(Signal::Healthy, |failure| failure.signal) {
-            Signal::Healthy => self.endpoint.health.on_success(clock::now()),
-            Signal::Unhealthy => self.note_ejection(self.endpoint.health.on_failure(clock::now())),
+            Signal::Healthy => self.endpoint.health.on_success(now),
+            Signal::Unhealthy => self.note_ejection(self.endpoint.health.on_failure(now)),
             Signal::Timeout => self.on_timeout(),
         }
     }
@@ -129,7 +153,7 @@ impl Attempt<'_> {
         let waited = now.saturating_duration_since(self.started_at);
         // An attempt that got only the tail of the call's time is inconclusive.
         let had_time = waited >= now.saturating_duration_since(self.call_start) / 2;
-        if had_time && waited >= SILENCE_MIN {
+        if had_time && waited >= self.endpoint.node().timeout(SILENCE_MIN, 1) {
             self.note_ejection(self.endpoint.health.on_timeout(self.started_at, now));
         }
     }

@@ -20,9 +20,6 @@ const BACKOFF_BASE: Duration = Duration::from_millis(50);
 /// The longest delay: a recovered node is used again within a second, probe included.
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// How long a probe may take; a slower one is stuck in an idle runtime.
-const PROBE_MAX: Duration = Duration::from_secs(2);
-
 /// The health of an endpoint.
 #[derive(Debug)]
 pub(super) struct Health {
@@ -56,12 +53,13 @@ pub(super) struct Ejection {
 #[derive(Debug)]
 struct Probe {
     task: JoinHandle<()>,
-    started_at: Instant,
+    /// A probe that still runs then is stuck in an idle runtime.
+    deadline: Instant,
 }
 
 impl Probe {
     fn is_finished(&self, now: Instant) -> bool {
-        self.task.is_finished() || now.saturating_duration_since(self.started_at) > PROBE_MAX
+        self.task.is_finished() || now > self.deadline
     }
 }
 
@@ -124,12 +122,17 @@ impl Health {
     }
 
     /// Starts a probe if it is time for one and none is on its way.
-    pub(super) fn probe(&self, now: Instant, start: impl FnOnce() -> JoinHandle<()>) {
+    pub(super) fn probe(
+        &self,
+        now: Instant,
+        time_max: Duration,
+        start: impl FnOnce() -> JoinHandle<()>,
+    ) {
         let mut state = self.state();
         let is_due = state.ejection.is_some_and(|ejection| ejection.until <= now);
         let is_probed = state.probe.as_ref().is_some_and(|probe| !probe.is_finished(now));
         if is_due && !is_probed {
-            state.probe = Some(Probe { task: start(), started_at: now });
+            state.probe = Some(Probe { task: start(), deadline: now + time_max });
         }
     }
 
@@ -173,7 +176,7 @@ mod tests {
     /// Whether a probe would start now.
     fn is_due(health: &Health) -> bool {
         let mut is_due = false;
-        health.probe(clock::now(), || {
+        health.probe(clock::now(), SECOND, || {
             is_due = true;
             tokio::spawn(async {})
         });
@@ -232,9 +235,9 @@ mod tests {
         health.on_failure(clock::now());
         tokio::time::advance(BACKOFF_BASE).await;
         let silence = || tokio::spawn(std::future::pending());
-        health.probe(clock::now(), silence);
+        health.probe(clock::now(), SECOND, silence);
         assert!(!is_due(&health));
-        tokio::time::advance(PROBE_MAX + SECOND).await;
+        tokio::time::advance(SECOND * 2).await;
         assert!(is_due(&health), "as if its runtime stood still");
     }
 

@@ -8,6 +8,7 @@ mod connection;
 mod endpoint;
 mod failure;
 mod health;
+mod health_check;
 mod leases;
 mod protocol_mismatch;
 mod retry;
@@ -47,7 +48,11 @@ use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock,
 ///
 /// # Connections
 ///
-/// Each call uses the endpoint with the fewest calls in flight. Each endpoint has one connection,
+/// While there are calls, the client sends each endpoint a gRPC health check every 500 ms, which
+/// also measures its round trip. It avoids nodes that are draining, unready or cut off from their
+/// cluster. It uses the nearest of the others, and those within a quarter plus 2 ms of that one.
+///
+/// Each call uses the one of these with the fewest in flight. Each endpoint has one connection,
 /// which the first call opens in its own Tokio runtime. The client reconnects when the connection
 /// breaks or that runtime shuts down. If that runtime exists but is not running, calls from other
 /// runtimes fail until a probe has opened a new connection.
@@ -96,7 +101,7 @@ pub struct Client(Arc<Inner>);
 struct Inner {
     balancer: Balancer,
     budget: SharedRetryBudget,
-    timeout: Duration,
+    timeout: Option<Duration>,
     in_flight: AtomicUsize,
     in_flight_max: usize,
     attempts_max: u32,
@@ -290,7 +295,7 @@ type Decisions = DecisionsClient<Channel>;
 
 impl Client {
     fn timeout_of(&self, check: &Check) -> Duration {
-        builder::clamp_timeout(check.timeout.unwrap_or(self.0.timeout))
+        self.0.timeout(check.timeout)
     }
 
     /// Sends one batch call.

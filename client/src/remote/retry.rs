@@ -16,6 +16,9 @@ use super::{Inner, backoff, telemetry};
 use crate::clock;
 use crate::error::{Error, Executed, Reason};
 
+/// The default timeout of a call on a fast network.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
+
 /// The first backoff before retrying the same endpoint; doubles each time.
 const BACKOFF_BASE: Duration = Duration::from_millis(20);
 
@@ -91,8 +94,13 @@ impl Inner {
     {
         let _permit = self.acquire()?;
         let span = telemetry::Call::start(call.operation);
-        let timeout = clamp_timeout(call.timeout.unwrap_or(self.timeout));
+        let timeout = self.timeout(call.timeout);
         let since = clock::now();
+        self.balancer.check_health(since);
+        // A reservation may exist only at its endpoint, whereas a lease can move to a better one.
+        let is_bound = || matches!(call.operation, "commit" | "cancel");
+        let preferred = call.preferred.filter(|index| is_bound() || self.balancer.is_best(*index));
+        let call = Call { preferred, ..call };
         let result = self.run_attempts(call, since, since + timeout, &span, attempt).await;
         let result = result.map_err(|error| match error {
             Error::DeadlineExceeded { executed, .. } => {
@@ -102,6 +110,12 @@ impl Inner {
         });
         span.end(result.as_ref().err());
         result
+    }
+
+    /// The timeout of a call: its own, the builder's, or one that fits the distance.
+    pub(super) fn timeout(&self, own: Option<Duration>) -> Duration {
+        own.or(self.timeout)
+            .map_or_else(|| self.balancer.call_timeout(TIMEOUT_DEFAULT), clamp_timeout)
     }
 
     fn acquire(&self) -> Result<InFlightGuard<'_>, Error> {
@@ -349,7 +363,7 @@ mod tests {
             let failure = Failure::unreachable(endpoint.address());
             if endpoint.index() == 0 { Err(failure) } else { Ok(()) }
         };
-        let call = Call { preferred: Some(0), ..CALL };
+        let call = Call { operation: "commit", preferred: Some(0), ..CALL };
         assert!(client.0.call(call, gone).await.is_ok());
         let attempt = |endpoint: Arc<Endpoint>, _| {
             let unknown = unknown.clone();

@@ -154,6 +154,10 @@ async fn handle(
         headers: parts.headers,
         body: whole.freeze(),
     };
+    // Like a proxy that forwards only the decision API.
+    if call.path.starts_with("/grpc.health.") {
+        return drop(respond.send_response(Status::unimplemented("").into_http(), true));
+    }
     let mut number = 0;
     log.send_modify(|log| {
         number = log.calls.len();

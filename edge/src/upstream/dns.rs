@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
+use tollgate_core::traffic::NodeState;
 use tollgate_runtime::dns::{self, LookupError, Name, OnNotFound};
 use tollgate_runtime::log_throttle::LogThrottle;
 
@@ -67,7 +68,7 @@ async fn refresh_with(
             answered.notified().await;
         }
     };
-    let lookups: Vec<_> = targets.iter().map(|target| target.poll(&answered)).collect();
+    let lookups: Vec<_> = targets.iter().map(|target| target.poll(service, &answered)).collect();
     let (_, ()) = join(join_all(lookups), publish).await;
 }
 
@@ -104,7 +105,7 @@ impl Target<'_> {
     }
 
     /// Looks the name up for ever, independently of the service's other names.
-    async fn poll(&self, answered: &Notify) {
+    async fn poll(&self, service: &Service, answered: &Notify) {
         let Some((name, port)) = &self.name else { return };
         let mut failures = LogThrottle::default();
         loop {
@@ -118,8 +119,21 @@ impl Target<'_> {
             }
             answered.notify_one();
             let has_addresses = name.addresses(*port, OnNotFound::Forget).is_ok();
-            sleep(if has_addresses { REFRESH_INTERVAL } else { RETRY_INTERVAL }).await;
+            for _ in 0..REFRESH_INTERVAL.as_secs() / RETRY_INTERVAL.as_secs() {
+                sleep(RETRY_INTERVAL).await;
+                if !has_addresses || self.is_unreachable_node(service) {
+                    break;
+                }
+            }
         }
+    }
+
+    /// Whether the name is that of a node that may have restarted at another address.
+    fn is_unreachable_node(&self, service: &Service) -> bool {
+        let members = service.members();
+        let mut own = members.endpoints.iter().filter(|one| one.addr.name == *self.configured);
+        service.node_settings.is_some()
+            && own.all(|one| one.node_health.state() == NodeState::Unreachable)
     }
 
     fn log(&self, failures: &LogThrottle, error: &LookupError) {

@@ -1,4 +1,4 @@
-//! The node's own gRPC calls, over the same kind of connections as client requests.
+//! A standalone edge's gRPC calls to its nodes, over the same kind of connections as client requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The gRPC message prefix: compression flag and length.
 const PREFIX: usize = 5;
 
-/// Calls services over gRPC, on one core.
+/// Calls nodes over gRPC, on one core.
 pub struct GrpcClient(Upstreams);
 
 /// Why a call failed.
@@ -43,20 +43,36 @@ impl GrpcClient {
         Self(Upstreams::new(clock))
     }
 
-    /// Makes a unary call within the given time. Retries only if no server processed it.
+    /// Makes a unary call, and retries it only if no node processed it. Later calls avoid a node
+    /// that does not respond, or for whose response `is_failure` holds.
     ///
     /// # Errors
     /// [`GrpcError`].
-    pub async fn call(
+    pub async fn call<R>(
         &self,
         service: &Service,
         path: &'static str,
         metadata: &HeaderMap,
         message: &[u8],
-        time_max: Duration,
-    ) -> Result<Bytes, GrpcError> {
-        let result = self.unary(service, path, metadata, message, time_max);
-        timeout(time_max, result).await.unwrap_or(Err(GrpcError::Unavailable))
+        decode: impl FnOnce(Bytes) -> Option<R>,
+        is_failure: impl FnOnce(&R) -> bool,
+    ) -> Result<R, GrpcError> {
+        let (started, time_max) = (self.0.clock.monotonic(), service.decision_timeout());
+        let mut attempts = AttemptLog::default();
+        let result = self.unary(service, path, metadata, message, time_max, &mut attempts);
+        let result = timeout(time_max, result).await.unwrap_or(Err(GrpcError::Unavailable));
+        let result = result.and_then(|bytes| decode(bytes).ok_or(GrpcError::Unreadable));
+        let (members, address) = (service.members(), attempts.endpoint.as_ref());
+        if let Some(node) = members.endpoints.iter().find(|one| Some(&one.addr.address) == address)
+        {
+            match result.as_ref().map(is_failure) {
+                Ok(false) => node.node_health.record_call(self.0.clock.monotonic().since(started)),
+                Ok(true) | Err(GrpcError::Unavailable) => node.node_health.set_failing(true),
+                // A client can cause these errors, for example with a large request.
+                Err(GrpcError::Status(_) | GrpcError::Unreadable) => {}
+            }
+        }
+        result
     }
 
     async fn unary(
@@ -66,6 +82,7 @@ impl GrpcClient {
         metadata: &HeaderMap,
         message: &[u8],
         response_timeout: Duration,
+        attempts: &mut AttemptLog,
     ) -> Result<Bytes, GrpcError> {
         let mut body = BytesMut::with_capacity(PREFIX + message.len());
         body.put_u8(0);
@@ -83,7 +100,7 @@ impl GrpcClient {
         let call =
             Call { response_timeout: Some(response_timeout), trailers: true, ..Call::new(service) };
         let upload = Upload::from_bytes(body.freeze());
-        let result = self.0.send(&call, &head, &upload, &mut AttemptLog::default()).await;
+        let result = self.0.send(&call, &head, &upload, attempts).await;
         let response = result.map_err(|_: UpstreamError| GrpcError::Unavailable)?;
         let early = grpc_status(response.headers());
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;

@@ -24,6 +24,8 @@ mod jitter;
 mod latency;
 mod load_balancer;
 mod maglev;
+mod node;
+mod node_check;
 mod outlier_detection;
 mod pool;
 mod reload;
@@ -67,6 +69,8 @@ pub use self::health_check::{HealthCheck, HealthCheckKind};
 use self::http1::Http1Connection;
 pub use self::http1::{Decoded, ResponseDecoder, ResponseError};
 pub use self::load_balancer::Balance;
+pub use self::node::{Node, NodeSettings};
+pub use self::node_check::check_nodes;
 use self::pool::{Pools, Reuse};
 pub(crate) use self::request_body::{ReplayBody, Upload};
 pub(crate) use self::response_body::{BodyError, UpstreamBody};
@@ -236,7 +240,7 @@ async fn connect(
     endpoint: &Endpoint,
 ) -> Result<transport::Transport, AttemptError> {
     let open = transport::open(&endpoint.addr, service.tls.as_ref());
-    match timeout(service.connect_timeout, open).await {
+    match timeout(service.connect_timeout_to(endpoint), open).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
         Err(_) => {

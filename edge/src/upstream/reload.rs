@@ -37,6 +37,7 @@ impl Service {
             idle_max: _,
             requests_max: _,
             forwards_interim: _,
+            node_settings: _,
             live: _,
         } = self;
         self.connects_like(other)

@@ -1,15 +1,12 @@
 //! An upstream service: its settings, its endpoints and their runtime state.
 
-use std::io;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::uri::Scheme;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tollgate_core::time::Monotonic;
@@ -21,8 +18,8 @@ use super::endpoint::{Endpoint, EndpointAddr};
 use super::health_check::HealthCheck;
 use super::load_balancer::Balance;
 use super::maglev;
+use super::node::NodeSettings;
 use super::retry_budget::SharedRetryBudget;
-use super::transport::open;
 use crate::protocol::Protocol;
 
 /// The default idle connection timeout.
@@ -71,6 +68,8 @@ pub struct Service {
     pub outliers: Option<OutlierDetection>,
     /// Maximum requests in flight, if bounded.
     pub requests_max: Option<u32>,
+    /// Present if the endpoints are Tollgate's own nodes.
+    pub node_settings: Option<NodeSettings>,
     /// The runtime state, shared with earlier configurations that had the same settings.
     pub(super) live: OnceLock<Arc<ServiceState>>,
 }
@@ -93,8 +92,6 @@ pub(super) struct ServiceState {
     pub(super) budget: SharedRetryBudget,
     /// Requests in flight, counted only if limited.
     requests: Arc<AtomicU32>,
-    /// Counts dedicated connections, to rotate among endpoints.
-    dials: AtomicUsize,
 }
 
 /// An endpoint's current status.
@@ -141,6 +138,7 @@ impl Service {
             ejection: EJECTION,
             outliers: None,
             requests_max: None,
+            node_settings: None,
             live: OnceLock::new(),
         }
     }
@@ -151,40 +149,6 @@ impl Service {
             true => Arc::clone(previous.live()),
             false => Arc::new(ServiceState::new(self, Some(previous))),
         });
-    }
-
-    /// Opens a dedicated long-lived connection, preferring healthy endpoints. Each call starts at
-    /// the next one.
-    ///
-    /// # Errors
-    /// Why the last one that was tried takes no connection.
-    pub async fn dial(&self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
-        self.dial_from(self.live().dials.fetch_add(1, Relaxed)).await
-    }
-
-    /// The same, starting at the endpoint of this number, counted round.
-    ///
-    /// # Errors
-    /// As of [`Self::dial`].
-    pub async fn dial_from(
-        &self,
-        first: usize,
-    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
-        let members = self.members().clone();
-        let first = first % members.endpoints.len().max(1);
-        let endpoints = members.endpoints.iter();
-        let mut endpoints: Vec<_> =
-            endpoints.cycle().skip(first).take(members.endpoints.len()).collect();
-        endpoints.sort_by_key(|endpoint| endpoint.is_down.load(Relaxed));
-        let mut failed = io::Error::from(io::ErrorKind::NotFound);
-        for endpoint in endpoints {
-            match timeout(self.connect_timeout, open(&endpoint.addr, self.tls.as_ref())).await {
-                Ok(Ok(transport)) => return Ok(transport),
-                Ok(Err(error)) => failed = error,
-                Err(_) => failed = io::ErrorKind::TimedOut.into(),
-            }
-        }
-        Err(failed)
     }
 
     /// Its servers.
@@ -262,7 +226,7 @@ impl ServiceState {
         let is_same = previous.is_some_and(|previous| service.connects_like(previous));
         let members = EndpointSet::new(service, &addrs, if is_same { existing } else { &[] });
         let (members, budget) = (ArcSwap::from_pointee(members), SharedRetryBudget::default());
-        Self { members, budget, requests, dials: AtomicUsize::default() }
+        Self { members, budget, requests }
     }
 }
 

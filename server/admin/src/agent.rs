@@ -1,6 +1,11 @@
-//! The admin API of an agent, which has no counters or records of its own.
+//! The admin API of an agent, which has no counters or records of its own, and the view of the
+//! nodes that it shares with a standalone edge.
 
-use tollgate_service::decide::NodeClient;
+use std::sync::Arc;
+
+use tollgate_api::view::NodeView;
+use tollgate_core::traffic::NodeState;
+use tollgate_edge::{Node, Service};
 
 use super::api::Api;
 use super::endpoints::AdminOp;
@@ -29,8 +34,34 @@ impl Api {
         endpoints.map(ToString::to_string).collect()
     }
 
-    /// Why an agent reaches no node.
-    pub(super) fn agent_problem(&self) -> Option<String> {
-        self.decider.nodes().and_then(NodeClient::problem)
+    /// The health of the nodes that this process calls.
+    pub(super) fn node_views(&self) -> Vec<NodeView> {
+        let agent = self.decider.nodes();
+        let service = agent.map(|agent| Arc::clone(agent.service())).or_else(|| self.decided_by());
+        let nodes = service.map(|service| service.nodes()).unwrap_or_default();
+        // A node can share its file with an edge, but checks no nodes.
+        if nodes.iter().all(|node| node.health().state() == NodeState::Unknown) {
+            return Vec::new();
+        }
+        let view = |node: &Node| NodeView {
+            address: node.address().to_owned(),
+            state: node.health().state().name().to_owned(),
+            round_trip_seconds: node.health().round_trip().map(|time| time.as_secs_f64()),
+            in_use: agent
+                .map_or_else(|| node.is_preferred(), |it| it.node().as_ref() == Some(node)),
+        };
+        nodes.iter().map(view).collect()
+    }
+
+    /// Problems between an agent or a standalone edge and its nodes.
+    pub(super) fn caller_problems(&self) -> Vec<String> {
+        match self.decider.nodes() {
+            Some(agent) => agent.problems(),
+            None => self.decided_by().map(|nodes| nodes.timeout_warnings()).unwrap_or_default(),
+        }
+    }
+
+    fn decided_by(&self) -> Option<Arc<Service>> {
+        self.decider.active().authorization.table.decided_by.clone()
     }
 }

@@ -75,7 +75,7 @@ impl Api {
     pub(crate) fn problems(&self) -> Vec<String> {
         match &self.cluster {
             Some(cluster) => cluster.view(false).troubles,
-            None => self.agent_problem().into_iter().collect(),
+            None => self.caller_problems(),
         }
     }
 

@@ -129,6 +129,7 @@ pub(super) fn status(api: &Api) -> Status {
         ),
         edges: api.attached.list().into_iter().map(edge).collect(),
         agent_nodes: api.agent_nodes(),
+        nodes: api.node_views(),
         ledger: LedgerView {
             keys: totals.keys,
             keys_max: api.ledger.keys_max,

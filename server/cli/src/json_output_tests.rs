@@ -309,6 +309,7 @@ fn a_status_has_its_fields() {
         failing_services: Vec::new(),
         edges: Vec::new(),
         agent_nodes: Vec::new(),
+        nodes: Vec::new(),
         ledger,
     };
     let expected = "config config.domains config.failed_at config.failure config.hash \

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use tollgate_api::view::{
-    ConfigView, EdgeView, ListenerView, RouteMismatchView, ServerView, ServiceView, Status, TlsView,
+    ConfigView, EdgeView, ListenerView, NodeView, RouteMismatchView, ServerView, ServiceView,
+    Status, TlsView,
 };
 
 use super::client::{AdminClient, Watch};
@@ -132,6 +133,15 @@ fn failing_text(service: &ServiceView, style: &Style) -> String {
     format!("  service {name}: {} of {servers} servers {word}: {list}{after}\n", out.len())
 }
 
+fn node_text(node: &NodeView, style: &Style) -> String {
+    let tone = if node.state == "serving" { Tone::Good } else { Tone::Bad };
+    let state = style.tone(tone, sanitize(&node.state.replace('_', " ")));
+    let millis = node.round_trip_seconds.map(|seconds| seconds * 1e3);
+    let round_trip = millis.map(|it| format!(", round trip {it:.1}ms")).unwrap_or_default();
+    let in_use = if node.in_use { ", in use" } else { "" };
+    format!("node    {}: {state}{round_trip}{in_use}\n", sanitize(&node.address))
+}
+
 fn pluralize(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {what}{plural}")
@@ -198,6 +208,7 @@ fn text(status: &Status, style: &Style) -> String {
         let line = format!("edge    {name}, version {version}, attached since {since}");
         text.push_str(&(sanitize(&line) + "\n"));
     }
+    status.nodes.iter().for_each(|node| text.push_str(&node_text(node, style)));
     if !status.agent_nodes.is_empty() {
         return text + &format!("agent   of {}\n", sanitize(&status.agent_nodes.join(", ")));
     }

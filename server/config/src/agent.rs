@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use tollgate_api::role::Permission;
 use tollgate_edge::Service;
 
@@ -22,12 +23,23 @@ pub struct Agent {
     pub address: SocketAddr,
     /// A Unix socket that is served instead.
     pub socket: Option<PathBuf>,
+    /// The listener for the JSON API and forward auth.
+    pub(crate) http: AgentHttp,
     /// Where it serves probes and metrics.
     pub admin: SocketAddr,
     /// Whether its callers may lease.
     pub grants_leases: bool,
     /// How long cached records count without contact to a node; `None` for ever.
     pub staleness_max: Option<Duration>,
+}
+
+/// An agent's HTTP listener. The fields are those of [`Listeners`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AgentHttp {
+    pub(crate) address: Option<SocketAddr>,
+    pub(crate) authorizing_proxies: Vec<IpNet>,
+    pub(crate) passes_reserved_headers: bool,
+    pub(crate) certificate_header: Option<Box<str>>,
 }
 
 impl Agent {
@@ -46,6 +58,7 @@ impl PartialEq for Agent {
         self.nodes.endpoints == other.nodes.endpoints
             && self.nodes.tls.is_some() == other.nodes.tls.is_some()
             && self.token == other.token
+            && self.http == other.http
             && (self.address, &self.socket, self.admin)
                 == (other.address, &other.socket, other.admin)
             && (self.grants_leases, self.staleness_max)
@@ -66,7 +79,10 @@ impl Config {
                 .then_some(Permission::Lease)
                 .into_iter()
                 .collect(),
-            http: None,
+            http: agent.http.address,
+            authorizing_proxies: agent.http.authorizing_proxies.clone(),
+            passes_reserved_headers: agent.http.passes_reserved_headers,
+            certificate_header: agent.http.certificate_header.clone(),
             admin: agent.admin,
             ..Self::empty().listeners
         };

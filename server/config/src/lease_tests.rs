@@ -15,6 +15,8 @@ fn lease_errors_name_position_and_cause() {
         ("limits: {a: {rate: 5/s, cold_start: spent, mode: leased}}", "only a fixed window"),
         ("limits: {a: {rate: 5/s, mode: fast}}", "expected `exact`, `leased` or `auto`"),
         ("agent: {address: '0.0.0.0:8081'}", "1:18: agent.address: an agent checks no caller's"),
+        ("agent: {http: {address: '[::]:8080'}}", "agent.http.address: an agent checks no"),
+        ("agent: {http: {address: '127.0.0.1:8081'}}", "is taken by listener `decide`"),
         ("agent: {nodes: [tollgate]}", "agent.nodes[0]"),
         ("agent: {token: tg_secret}", "agent.token: expected `${file:PATH}` or `${env:NAME}`"),
         ("listeners: {decide: {lease_from: [office]}}", "listeners.decide.lease_from[0]"),

@@ -24,9 +24,8 @@ use super::local_decider::{Snapshot, auth_request, denial_response, to_allowed};
 
 const PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
 
-/// Attempts per request. A node that died meanwhile may have charged it; it is then charged twice,
-/// so no limit is exceeded.
-const ATTEMPTS: u32 = 2;
+/// Reasons of denials that show a problem of the node, which another node may not have.
+const NODE_FAILURES: [&str; 5] = ["no_leader", "timed_out", "not_loaded", "removed", "overloaded"];
 
 /// Asks nodes for decisions about requests of the edge's own routes.
 pub(super) struct RemoteDecider {
@@ -50,15 +49,17 @@ impl RemoteDecider {
     ) -> Result<CheckResponse, GrpcError> {
         let message = check_request(request, &self.name).encode_to_vec();
         let metadata = self.local.tracer().call_metadata(request.headers);
-        let (mut result, timeout) =
-            (Err(GrpcError::Unavailable), service.response_timeout / ATTEMPTS);
-        for _ in 0..ATTEMPTS {
-            result = self.caller.call(service, PATH, &metadata, &message, timeout).await;
-            if result != Err(GrpcError::Unavailable) {
-                break;
+        let decode = |bytes| CheckResponse::decode(bytes).ok();
+        let is_failure = |response: &CheckResponse| {
+            metadata_text(response, "reason").is_some_and(|reason| NODE_FAILURES.contains(&reason))
+        };
+        for _ in 0..Service::DECISION_ATTEMPTS {
+            match self.caller.call(service, PATH, &metadata, &message, decode, is_failure).await {
+                Err(GrpcError::Unavailable) => {}
+                result => return result,
             }
         }
-        CheckResponse::decode(result?).map_err(|_| GrpcError::Unreadable)
+        Err(GrpcError::Unavailable)
     }
 }
 
@@ -143,14 +144,8 @@ fn check_request(request: &DecisionRequest<'_>, name: &str) -> CheckRequest {
 
 /// Converts a response. Only status zero with an `ok_response` allows the request.
 fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
-    let code = response.status.map(|status| status.code);
-    let metadata = |name: &str| {
-        let fields = &response.dynamic_metadata.as_ref()?.fields;
-        match fields.get(name)?.kind.as_ref()? {
-            ValueKind::StringValue(text) => Some(text.as_str()),
-            _ => None,
-        }
-    };
+    let code = response.status.as_ref().map(|status| status.code);
+    let metadata = |name: &str| metadata_text(&response, name);
     let [user, client, first] =
         ["user", "client", FIRST_KEY].map(|name| metadata(name).map(Arc::<str>::from));
     let identity = request.identity.iter();
@@ -193,6 +188,13 @@ fn verdict(request: &DecisionRequest<'_>, response: CheckResponse) -> Verdict {
         // Error: The standalone edge cannot interpret the node's response. Check that `decided_by`
         // names Tollgate nodes.
         _ => unavailable(request, "unreadable"),
+    }
+}
+
+fn metadata_text<'a>(response: &'a CheckResponse, name: &str) -> Option<&'a str> {
+    match response.dynamic_metadata.as_ref()?.fields.get(name)?.kind.as_ref()? {
+        ValueKind::StringValue(text) => Some(text),
+        _ => None,
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use tollgate_cluster::{ClusterHandle, ReplicatedLedger};
-use tollgate_config::{BearerToken, Config, Ledger};
+use tollgate_config::{Config, Ledger};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::Bounds;
 use tollgate_core::time::Clock;
@@ -28,15 +28,14 @@ impl Counters {
         role: Role,
         joined: Option<&ClusterHandle>,
         runtime: &tokio::runtime::Runtime,
+        clock: &Arc<dyn Clock>,
     ) -> anyhow::Result<Self> {
         if role != Role::Agent {
             return Ok(joined.map_or(Self::Own, |joined| Self::Cluster(joined.ledger())));
         }
-        let token = config.agent.token.iter().flatten().next().map(BearerToken::header);
-        // Agents start at different nodes, so that their load spreads.
-        let first = getrandom::u32().context("no random bytes")? as usize;
-        let _entered = runtime.enter();
-        Ok(Self::Nodes(NodeClient::new(Arc::clone(&config.agent.nodes), token, first)))
+        let seed = getrandom::u64().context("no random bytes")?;
+        let (runtime, clock) = (runtime.handle().clone(), Arc::clone(clock));
+        Ok(Self::Nodes(NodeClient::new(&config.agent, seed, runtime, clock)))
     }
 }
 

@@ -122,12 +122,13 @@ impl Listeners {
         let api = admin_api(config, &parts);
         let ListenerDeps { decider, health, metrics, state, access, registry, .. } = parts;
         let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
+        let http_native = native.for_listener(at.http_access());
+        let handler = decide_http(config, &decider, http_native, state, Arc::clone(&registry));
         let services = DecideServices { health, native: native.clone(), edges, budget, registry };
         let decide = decide(config, &decider, &access, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
-        let http_native = native.for_listener(at.http_access());
         let http = HttpServer {
-            handler: decide_http(config, &decider, http_native, state),
+            handler,
             bounds: bounds.for_forward_auth(),
             budget,
             acceptor: acceptor("http", &at.http_tls, Protocol::Http1)?,

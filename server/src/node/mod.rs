@@ -101,7 +101,7 @@ pub(crate) fn run(
     let sources = auth_sources(&registry, &runtime, role);
     let active = initial_config(origin.is_loaded().then_some(domains), &config, &sources, &secret);
     let name = node_name(&config, member);
-    let counters = Counters::new(&config, role, joined.as_ref(), &runtime)?;
+    let counters = Counters::new(&config, role, joined.as_ref(), &runtime, &any_clock)?;
     let decider = Arc::new(decider::build(&config, &name, active, secret, counters, any_clock)?);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, joined.as_ref(), &registry, &runtime)?;

@@ -126,7 +126,7 @@ pub(super) async fn serve(
         () = reload.run() => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
-        () = maintain_upstreams(&decider) => {}
+        () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.renew_leases() => {}
         () = records.run() => {}
         result = tls::renew(renewals) => result?,
@@ -172,13 +172,19 @@ fn start_telemetry(
 }
 
 /// Maintains the active configuration's upstream endpoints, or an agent's nodes. Never returns.
-async fn maintain_upstreams(decider: &Decider) {
+async fn maintain_upstreams(decider: &Decider, calls_nodes: bool) {
     let decided_by = decider.nodes().map(|nodes| Arc::clone(nodes.service()));
     let nodes =
         decided_by.is_some().then(|| Arc::new(RouteTable { decided_by, ..RouteTable::default() }));
     let table =
         || nodes.clone().unwrap_or_else(|| Arc::clone(&decider.active().authorization.table));
-    tollgate_edge::maintain(table, Arc::clone(decider.clock())).await;
+    let checks = async {
+        if calls_nodes {
+            tollgate_edge::check_nodes(|| table().decided_by.clone(), Arc::clone(decider.clock()))
+                .await;
+        }
+    };
+    tokio::join!(tollgate_edge::maintain(&table, Arc::clone(decider.clock())), checks);
 }
 
 /// Loads the state of the rollouts, while the names of an edge's nodes are resolved.
@@ -188,11 +194,12 @@ async fn load_rollouts(
     registry: &Arc<Registry>,
     attached: &Arc<AttachedEdges>,
 ) -> LocalBoxFuture<'static, ()> {
+    let calls_nodes = !matches!(role, RolloutRole::Node(_));
     let mut loading = std::pin::pin!(role.load(decider, registry, attached));
     tokio::select! {
         biased;
         task = &mut loading => task,
-        () = maintain_upstreams(decider) => loading.await,
+        () = maintain_upstreams(decider, calls_nodes) => loading.await,
     }
 }
 

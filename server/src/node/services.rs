@@ -41,9 +41,11 @@ pub(super) fn decide_http(
     decider: &Arc<Decider>,
     native: NativeApi,
     state: HealthState,
+    registry: Arc<Registry>,
 ) -> DecideHttp {
     let (statistics, clock) = (decider.statistics(), decider.clock());
-    let authorize = AuthzService::new(Arc::clone(decider), Api::ForwardAuth);
+    let authorize =
+        AuthzService::new(Arc::clone(decider), Api::ForwardAuth).with_registry(registry);
     DecideHttp {
         rate_limit: RateLimit::beside(&native, Api::Json),
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),

@@ -30,8 +30,8 @@ pub use self::keys::{
 pub use self::reservations::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 pub use self::tokens::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 pub use self::traffic::{
-    ChosenView, EdgeView, RolloutChanged, RolloutRow, Rollouts, ServerOutView, ServiceView,
-    VersionView,
+    ChosenView, EdgeView, NodeView, RolloutChanged, RolloutRow, Rollouts, ServerOutView,
+    ServiceView, VersionView,
 };
 
 /// One configured limit.
@@ -215,6 +215,9 @@ pub struct Status {
     /// The nodes that this process calls, if it is an agent. An agent's own counter store is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agent_nodes: Vec<String>,
+    /// The health and distance of each node, if this process is an agent or a standalone edge.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<NodeView>,
     /// The state of the counter store.
     pub ledger: LedgerView,
 }

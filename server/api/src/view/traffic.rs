@@ -150,3 +150,19 @@ pub struct ChosenView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breaker: Option<String>,
 }
+
+/// A node that an agent or a standalone edge can call.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NodeView {
+    /// The address of the node's decide listener.
+    pub address: String,
+    /// `serving`, `unknown` (not checked yet), `failing` (cut off from its cluster, or has just
+    /// failed a call), `not_serving` (draining or unready) or `unreachable`.
+    pub state: String,
+    /// The shortest recent round trip. Absent until the node has responded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_seconds: Option<f64>,
+    /// Whether the node gets calls now.
+    pub in_use: bool,
+}

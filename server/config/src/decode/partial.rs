@@ -54,6 +54,12 @@ impl PartialDocument<'_> {
         entry.is_some() || self.is_reported(&KeyPath::Root.key(section).key(name))
     }
 
+    /// Whether the file has a value under these nested keys, so that no default applies.
+    pub(crate) fn is_set(&self, keys: &[&str]) -> bool {
+        let root = &self.document.root;
+        keys.iter().try_fold(root, |node, key| Some(node.non_null_entry(key)?.1)).is_some()
+    }
+
     /// Like [`Document::locate`], but also returns the path.
     fn locate(&self, key_path: &KeyPath<'_>) -> (String, Position) {
         let mut path = String::new();

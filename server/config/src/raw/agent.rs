@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::RawUpstreamTls;
+use super::{OFF, RawForwardAuth, RawUpstreamTls};
 use crate::quantity::HumanDuration;
 
 /// Settings of the sidecar, `tollgate agent`.
@@ -17,8 +17,8 @@ pub(crate) struct RawAgent {
     ///
     /// An entry can contain `${env:NAME}` and `${file:PATH}`.
     ///
-    /// The agent uses one node at a time. It switches if that node does not respond within 500ms or
-    /// has lost its cluster.
+    /// The agent uses one of the nearest nodes at a time. It switches if that node drains, does not
+    /// respond or has lost its cluster.
     pub(crate) nodes: Vec<String>,
     /// TLS to the nodes. `{}` verifies them with the system's CAs. Without this section, the agent
     /// uses plaintext. Default: none.
@@ -35,6 +35,8 @@ pub(crate) struct RawAgent {
     /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file. Default:
     /// none. Range: at most 107 bytes.
     pub(crate) socket: String,
+    /// The agent's HTTP listener, for the JSON API and forward auth.
+    pub(crate) http: RawAgentHttp,
     /// The agent's admin listener, for probes, metrics and status.
     ///
     /// It rejects commands about counters, API keys and the cluster. Run those against a node.
@@ -47,6 +49,17 @@ pub(crate) struct RawAgent {
     /// After that time, requests with API keys get 503. On an agent, this key replaces
     /// `authorization.max_staleness`.
     pub(crate) max_staleness: HumanDuration,
+}
+
+/// The agent's HTTP listener.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct RawAgentHttp {
+    /// Loopback address and port. `off` disables the listener. Default: `off`.
+    pub(crate) address: String,
+    /// Authorization over HTTP for nginx, Traefik, Caddy and Envoy.
+    pub(crate) forward_auth: RawForwardAuth,
 }
 
 /// The agent's admin listener.
@@ -66,10 +79,18 @@ impl Default for RawAgent {
             token: String::new(),
             address: "127.0.0.1:8081".to_owned(),
             socket: String::new(),
+            http: RawAgentHttp::default(),
             admin: RawAgentAdmin::default(),
             grant_leases: false,
             max_staleness: HumanDuration(Duration::from_secs(2)),
         }
+    }
+}
+
+impl Default for RawAgentHttp {
+    fn default() -> Self {
+        // A sidecar shares its ports with a service, which may use any default.
+        Self { address: OFF.to_owned(), forward_auth: RawForwardAuth::default() }
     }
 }
 

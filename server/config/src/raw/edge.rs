@@ -88,6 +88,10 @@ pub(crate) struct RawEdgeListener {
     ///
     /// Without it, the edge calls the members in `cluster` with a timeout of 2s. That works only if
     /// their decide listeners use plaintext TCP. `tollgate serve` always decides locally.
+    ///
+    /// Default timeouts grow with the round trip to the nodes. A `connect_timeout` or
+    /// `answer_timeout` that the upstream sets applies unchanged. Each of the edge's two attempts
+    /// gets half of `answer_timeout`.
     pub(crate) decided_by: String,
     /// Admin token with the permission `edge`, as `${file:PATH}` or `${env:NAME}`. A standalone
     /// edge uses it to follow rollouts. Default: none.

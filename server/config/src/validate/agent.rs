@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use tollgate_edge::{Protocol, Service};
+use tollgate_edge::{NodeSettings, Protocol, Service};
 
 use super::Validator;
 use super::secret::{check_reference, resolve_token};
+use crate::agent::AgentHttp;
 use crate::document::KeyPath;
 use crate::raw::{self, RawAgent};
 use crate::{Agent, Component};
@@ -21,17 +22,25 @@ impl Validator<'_> {
         };
         let mut nodes = Service::new("nodes", endpoints);
         nodes.protocol = Protocol::Http2;
+        nodes.node_settings = Some(NodeSettings::default());
         nodes.tls = raw
             .tls
             .as_ref()
             .and_then(|tls| self.upstream_tls(&section.key("tls"), tls, Protocol::Http2, base_dir));
-        let address = self.address(&section, &raw.address);
-        if address.is_some_and(|address| !address.ip().to_canonical().is_loopback()) {
-            let message = "an agent checks no caller's credentials, so it listens only on loopback";
-            let issue = self.document.issue(&section.key("address"), message);
-            self.issues.push(issue.with_help("use `127.0.0.1:8081`, or `agent.socket`"));
-        }
+        let address = self.loopback_address(
+            &section,
+            &raw.address,
+            "use `127.0.0.1:8081`, or `agent.socket`",
+        );
         let admin = self.address(&section.key("admin"), &raw.admin.address);
+        let http = self.agent_http(&section.key("http"), raw);
+        for (name, taken) in
+            [("decide", address.filter(|_| raw.socket.is_empty())), ("admin", admin)]
+        {
+            if let Some((http, taken)) = http.address.zip(taken) {
+                self.refuse_overlap(&section.key("http"), http, name, taken);
+            }
+        }
         let token = Some(&*raw.token).filter(|token| !token.is_empty());
         if let Some(Err(message)) = token.map(check_reference) {
             self.issues.push(self.document.issue(&section.key("token"), message));
@@ -45,9 +54,39 @@ impl Validator<'_> {
             token: token.map(|token| resolve_token(token, base_dir)).transpose(),
             address: address.unwrap_or(unused),
             socket: self.socket(&section, &raw.socket, base_dir),
+            http,
             admin: admin.unwrap_or(unused),
             grants_leases: raw.grant_leases,
             staleness_max: (!staleness_max.is_zero()).then_some(staleness_max),
         }
+    }
+
+    fn agent_http(&mut self, section: &KeyPath<'_>, raw: &RawAgent) -> AgentHttp {
+        let address = Some(&*raw.http.address).filter(|text| *text != raw::OFF);
+        let forward_auth = &raw.http.forward_auth;
+        AgentHttp {
+            address: address
+                .and_then(|text| self.loopback_address(section, text, "use `127.0.0.1:8080`")),
+            authorizing_proxies: self
+                .networks(&section.key("forward_auth").key("proxies"), &forward_auth.proxies),
+            passes_reserved_headers: forward_auth.reserved_headers
+                == raw::RawReservedHeaders::Allow,
+            certificate_header: self.certificate_header(section, forward_auth),
+        }
+    }
+
+    fn loopback_address(
+        &mut self,
+        listener: &KeyPath<'_>,
+        text: &str,
+        help: &str,
+    ) -> Option<SocketAddr> {
+        let address = self.address(listener, text);
+        if address.is_some_and(|address| !address.ip().to_canonical().is_loopback()) {
+            let message = "an agent checks no caller's credentials, so it listens only on loopback";
+            self.issues
+                .push(self.document.issue(&listener.key("address"), message).with_help(help));
+        }
+        address
     }
 }

@@ -9,7 +9,9 @@ use std::time::Duration;
 use tollgate_auth::Rule;
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::{Match, Routes};
-use tollgate_edge::{ClientFrom, Protocol, Route, RouteTable, Service, TrustedProxies};
+use tollgate_edge::{
+    ClientFrom, NodeSettings, Protocol, Route, RouteTable, Service, TrustedProxies,
+};
 
 use super::Validator;
 use super::upstreams::Services;
@@ -17,7 +19,7 @@ use crate::Rollout;
 use crate::document::KeyPath;
 use crate::raw::{ROUTES_MAX, RawClientIpSource, RawConfig, RawEdgeListener, RawMember};
 
-/// Timeouts for connecting to a cluster member and for its decision.
+/// Timeouts for connecting to a cluster member and for its decision, on a fast network.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const DECIDE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -30,7 +32,10 @@ impl Validator<'_> {
         tolerated: PathOptions,
         base_dir: &Path,
     ) -> (RouteTable, Arc<[Rollout]>) {
-        let services = self.services(&raw.upstreams, base_dir);
+        let mut services = self.services(&raw.upstreams, base_dir);
+        if let Some(nodes) = services.get_mut(&raw.listeners.edge.decided_by) {
+            Arc::make_mut(nodes).node_settings = Some(self.node_settings(&nodes.name));
+        }
         let rollouts = self.rollouts(raw, &services);
         let section = KeyPath::Root.key("routes");
         let by_id: HashMap<_, _> = routes.iter().map(|pair| (&*pair.1.id, pair)).collect();
@@ -78,6 +83,15 @@ impl Validator<'_> {
         }
         let trusted = self.proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
         TrustedProxies { trusted, client_from }
+    }
+
+    /// The settings that the file states for the upstream of the nodes.
+    fn node_settings(&self, name: &str) -> NodeSettings {
+        let has = |key| self.document.is_set(&["upstreams", name, key]);
+        NodeSettings {
+            has_connect_timeout: has("connect_timeout"),
+            has_answer_timeout: has("answer_timeout"),
+        }
     }
 
     /// The service that a standalone edge calls for decisions.
@@ -129,6 +143,7 @@ fn cluster_service(raw: &RawConfig) -> Option<Service> {
         return None;
     }
     service.protocol = Protocol::Http2;
+    service.node_settings = Some(NodeSettings::default());
     service.connect_timeout = CONNECT_TIMEOUT;
     service.response_timeout = DECIDE_TIMEOUT;
     Some(service)

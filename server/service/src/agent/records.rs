@@ -1,21 +1,22 @@
-//! An agent's poll of its node: a health check that also finds changed records.
+//! An agent's poll of its node: it finds changed records, and moves the agent to the best node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::lease::INTERVAL_MAX;
-use tollgate_proto::agent::{RECORDS_MAX, ReadRecordsRequest};
+use tokio::time::sleep;
+use tollgate_proto::agent::{RECORDS_MAX, ReadRecordsRequest, ReadRecordsResponse};
 use tollgate_registry::Registry;
 use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
 
-use crate::decide::Decider;
+use crate::decide::{Decider, NodeClient, NodeConnection};
 
-/// A node that answers no sooner is left for the next one. It includes connecting.
+/// On a fast network, a node that answers no sooner is left for the next one.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The wait before the next node is tried.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// A node that has had no contact with its cluster for this long is left, too.
+/// A node that has had no contact with its cluster for this long is left, too. The time grows with
+/// that of decisions, because distant members are in contact less often.
 const NODE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Failed polls in a row before that is logged; fewer are a node that goes.
 const FAILURES_LOGGED: u32 = 3;
@@ -36,9 +37,11 @@ impl RecordFollower {
     /// Polls once. After a failure, later calls go to the next node.
     pub async fn poll(&mut self) {
         let Some(nodes) = self.decider.nodes() else { return };
-        let result = self.refresh().await;
+        let Ok(connection) = nodes.connection() else { return };
+        let result = self.refresh(nodes, &connection).await;
         metrics::set_agent_connected(result.is_ok());
         let Err(status) = result else {
+            nodes.node().into_iter().for_each(|node| node.health().set_failing(false));
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
                 // Event: The agent reaches a node again.
@@ -46,7 +49,7 @@ impl RecordFollower {
             }
             return;
         };
-        nodes.reconnect();
+        nodes.leave(&connection);
         self.failures = self.failures.saturating_add(1);
         if self.failures == FAILURES_LOGGED {
             let advice = match status.code() {
@@ -66,32 +69,57 @@ impl RecordFollower {
 
     /// Polls for as long as it is awaited.
     pub async fn run(mut self) {
-        if self.decider.nodes().is_none() {
-            return std::future::pending().await;
-        }
-        loop {
-            let is_moving = (1..=FAILURES_LOGGED).contains(&self.failures);
-            tokio::time::sleep(if is_moving { RETRY_DELAY } else { INTERVAL_MAX }).await;
-            self.poll().await;
-        }
+        let decider = Arc::clone(&self.decider);
+        let Some(nodes) = decider.nodes() else { return std::future::pending().await };
+        let polls = async {
+            loop {
+                // The interval includes the poll, or distance would age the records twice.
+                let interval = sleep(NodeClient::POLL_INTERVAL);
+                self.poll().await;
+                let is_moving = (1..=FAILURES_LOGGED).contains(&self.failures);
+                let pause = if is_moving { sleep(RETRY_DELAY) } else { interval };
+                pause.await;
+            }
+        };
+        tokio::join!(polls, follow_best_node(nodes));
     }
 
-    async fn refresh(&self) -> Result<(), Status> {
-        let Some((nodes, cache)) = self.decider.nodes().zip(self.registry.record_cache()) else {
-            return Ok(());
-        };
+    async fn refresh(&self, nodes: &NodeClient, connection: &NodeConnection) -> Result<(), Status> {
+        let Some(cache) = self.registry.record_cache() else { return Ok(()) };
+        let timeout = connection.node.health().call_timeout(POLL_TIMEOUT);
         let (sent_at, probe) = (self.decider.clock().monotonic(), ReadRecordsRequest::default());
-        let status = nodes.read_records(&probe, POLL_TIMEOUT).await?;
-        let age = Duration::from_nanos(status.age);
-        if age > NODE_AGE_MAX {
-            return Err(Status::unavailable("the node has no contact with its cluster"));
-        }
+        let status = nodes.read_records(&probe, timeout).await?;
+        let age = checked_age(&status, connection)?;
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest { records: records.to_vec() };
-            cache.store(&request, &nodes.read_records(&request, POLL_TIMEOUT).await?);
+            cache.store(&request, &nodes.read_records(&request, timeout).await?);
         }
         self.registry.set_synced(sent_at, age);
         Ok(())
     }
+}
+
+/// Moves to a better node once that has answered a poll, because a node that is cut off from its
+/// cluster still passes health checks. Never returns.
+async fn follow_best_node(nodes: &NodeClient) {
+    loop {
+        sleep(NodeClient::POLL_INTERVAL).await;
+        let Some(better) = nodes.connect_to_better() else { continue };
+        let health = better.node.health();
+        let status = nodes.read_status(&better, health.call_timeout(POLL_TIMEOUT)).await;
+        match status.and_then(|status| checked_age(&status, &better)) {
+            Ok(_) => nodes.switch_to(better),
+            Err(_) => health.set_failing(true),
+        }
+    }
+}
+
+/// The age of a node's records, unless it shows that the node has lost its cluster.
+fn checked_age(status: &ReadRecordsResponse, from: &NodeConnection) -> Result<Duration, Status> {
+    let age = Duration::from_nanos(status.age);
+    if age > from.node.health().call_timeout(NODE_AGE_MAX) {
+        return Err(Status::unavailable("the node has no contact with its cluster"));
+    }
+    Ok(age)
 }

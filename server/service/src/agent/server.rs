@@ -28,7 +28,7 @@ use crate::native::{NativeError, Shared};
 #[derive(Clone)]
 pub struct AgentService {
     shared: Shared,
-    registry: Arc<Registry>,
+    pub(crate) registry: Arc<Registry>,
     listener: ListenerPermissions,
 }
 

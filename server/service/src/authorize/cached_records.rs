@@ -27,8 +27,7 @@ impl AuthzService {
             if missing.records.is_empty() {
                 return verdict;
             }
-            let fetched =
-                nodes.read_records(&missing, self.decider.forward_timeout(deadline)).await;
+            let fetched = nodes.read_records(&missing, nodes.timeout(deadline)).await;
             match fetched.ok().zip(self.registry.as_ref().and_then(|it| it.record_cache())) {
                 Some((response, cache)) => cache.store(&missing, &response),
                 None => break,

@@ -1,26 +1,13 @@
 //! An agent's exact decisions: a node takes them, by its own limits.
 
-use std::time::Duration;
-
 use tollgate_core::descriptor::Request;
 use tollgate_core::plan::Plan;
-use tollgate_core::time::{Monotonic, saturating_nanos};
+use tollgate_core::time::saturating_nanos;
 use tollgate_proto::agent::DecideRequest;
 
-use super::node_client::TIMEOUT_DEFAULT;
 use super::{ActiveConfig, CallOptions, ChargeResult, DecideError, Decider, NodeClient};
 
-/// The part of a caller's time that is kept for answering it, so that `on_unavailable` applies and
-/// not its own failure mode.
-const MARGIN_DIVISOR: u32 = 8;
-
 impl Decider {
-    /// How long an agent may wait for a node.
-    pub(crate) fn forward_timeout(&self, deadline: Option<Monotonic>) -> Duration {
-        let left = deadline.map(|deadline| deadline.since(self.clock.monotonic()));
-        left.map_or(TIMEOUT_DEFAULT, |left| TIMEOUT_DEFAULT.min(left - left / MARGIN_DIVISOR))
-    }
-
     /// Has a node decide. That node counts the decision in its statistics, so there are no outcomes.
     pub(super) async fn charge_at_node<'a>(
         &self,
@@ -30,7 +17,7 @@ impl Decider {
         active: &ActiveConfig,
         options: CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let timeout = self.forward_timeout(options.deadline);
+        let timeout = nodes.timeout(options.deadline);
         // The agent's own permissions must not serve its callers.
         let caller_authorization = request.has_refund_or_override().then(|| {
             let header = options.credential.and_then(|credential| credential.authorization);

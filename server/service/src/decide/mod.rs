@@ -60,7 +60,7 @@ pub(crate) use leases::LeaseRequest;
 pub use leases::is_silent;
 pub use local_ledger::LocalLedger;
 pub use node_client::NodeClient;
-pub(crate) use node_client::transport_error;
+pub(crate) use node_client::{NodeConnection, transport_error};
 pub(crate) use observe::Observation;
 pub use observe::{CallSource, Tightest};
 pub use open_reservations::OpenReservation;

@@ -12,7 +12,8 @@ use http::HeaderValue;
 use tokio::time::{sleep, timeout};
 use tollgate_config::cluster::PeerSecret;
 use tollgate_core::time::Monotonic;
-use tollgate_edge::{RouteTable, Service};
+use tollgate_core::traffic::NodeState;
+use tollgate_edge::{Node, RouteTable, Service};
 use tollgate_proto::edge::edge_message::Kind as FromEdge;
 use tollgate_proto::edge::{Report, Reports};
 use tollgate_registry::{EdgeReport, RolloutRecord, encode_stats};
@@ -21,7 +22,7 @@ use tollgate_telemetry::metrics;
 use tonic::Status;
 
 use super::known_records::KnownRecords;
-use super::node_stream::{EdgeIdentity, NodeStream};
+use super::node_stream::{EdgeIdentity, NodeStream, Opened};
 use crate::decide::Decider;
 use crate::rollouts::{RolloutFollower, collect_reports};
 use crate::upstream_status;
@@ -31,6 +32,10 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay when the file has no rollouts, and no node has taken the edge for a while.
 const IDLE_RECONNECT_DELAY: Duration = Duration::from_secs(30);
+
+/// How long a stream stays at a serving node before it moves to a better one, so that it does not
+/// alternate between two.
+const STAY_MIN: Duration = Duration::from_secs(10);
 
 /// How often the edge checks its rollouts, and the longest gap between reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -50,8 +55,6 @@ pub struct ControlClient {
     edge: EdgeIdentity,
     /// The result of [`Self::load`], until [`Self::run`] takes it.
     loaded: Option<(Arc<Service>, Result<NodeStream, Status>)>,
-    /// Counts the attempts to attach, to rotate among the nodes.
-    attempts: usize,
     records: KnownRecords,
     follower: RolloutFollower,
     /// The last report and its time.
@@ -75,7 +78,6 @@ impl ControlClient {
             decider,
             edge: EdgeIdentity { name, instance: u64::from_ne_bytes(instance), secret, token },
             loaded: None,
-            attempts: 0,
             records: KnownRecords::default(),
             follower: RolloutFollower::default(),
             reported: (Vec::new(), None),
@@ -168,9 +170,17 @@ impl ControlClient {
     /// Opens a stream and applies its first records. An edge with rollouts tries all nodes at once.
     async fn attach(&mut self, nodes: &Arc<Service>) -> Result<NodeStream, Status> {
         let count = if self.table().rollouts.is_empty() { 1 } else { self.node_count(nodes) };
-        let (edge, numbers) = (self.edge.clone(), self.attempts..self.attempts + count);
-        self.attempts += 1;
-        let mut opening = pin!(NodeStream::open_newest(&edge, nodes, numbers));
+        let (edge, ranked) = (self.edge.clone(), nodes.ranked_nodes(self.edge.instance));
+        let mut opening = pin!(async {
+            let mut result = Err(Status::unavailable("no node has an address"));
+            for nodes in ranked.chunks(count) {
+                result = NodeStream::open_newest(&edge, nodes).await;
+                if result.is_ok() {
+                    break;
+                }
+            }
+            result
+        });
         let (stream, records) = loop {
             match timeout(REPORT_INTERVAL, &mut opening).await {
                 Ok(opened) => break opened?,
@@ -178,12 +188,20 @@ impl ControlClient {
                 Err(_) => drop(self.sync_rollouts()),
             }
         };
+        self.on_attached(&stream.node, records);
+        Ok(stream)
+    }
+
+    fn on_attached(&mut self, node: &Node, records: Vec<RolloutRecord>) {
         self.receive(records);
         metrics::set_attached(true);
         // Event: A standalone edge opened its control stream to a node. Both sides log it.
-        tracing::info!(event = "edge_attached", "receiving rollout state from a node");
+        tracing::info!(
+            event = "edge_attached",
+            node = node.address(),
+            "receiving rollout state from a node"
+        );
         self.reported = (Vec::new(), None);
-        Ok(stream)
     }
 
     fn receive(&mut self, records: Vec<RolloutRecord>) {
@@ -192,16 +210,29 @@ impl ControlClient {
         self.follower.follow(&table, self.records.current(now).unwrap_or_default());
     }
 
-    /// Runs one stream and returns why it ended.
+    /// Runs a stream, moves it to better nodes, and returns why it ended.
     async fn exchange(&mut self, nodes: Arc<Service>) -> Result<Infallible, Status> {
         let (mut stream, nodes) = match self.loaded.take() {
             Some((nodes, stream)) => (stream?, nodes),
             None => (self.attach(&nodes).await?, nodes),
         };
+        let (decider, edge) = (Arc::clone(&self.decider), self.edge.clone());
+        let mut better = Box::pin(open_better(&decider, &edge, stream.node.clone()));
         loop {
-            if let Ok(records) = timeout(REPORT_INTERVAL, stream.next_records(&self.edge)).await {
-                self.receive(records?);
-                continue;
+            tokio::select! {
+                records = stream.next_records(&edge) => {
+                    self.receive(records?);
+                    continue;
+                }
+                (next, records) = &mut better => {
+                    // A node that is behind its cluster could undo a rollback.
+                    if next.progress >= stream.progress {
+                        stream = next;
+                        self.on_attached(&stream.node, records);
+                    }
+                    better.set(open_better(&decider, &edge, stream.node.clone()));
+                }
+                () = sleep(REPORT_INTERVAL) => {}
             }
             let now = self.table().decided_by.as_ref().map(|now| now.endpoints.clone());
             if now.as_ref() != Some(&nodes.endpoints) {
@@ -242,5 +273,27 @@ impl ControlClient {
         let reports = seen.iter().map(report).collect();
         self.reported = (seen, Some(now));
         Some(Reports { reports })
+    }
+}
+
+/// Waits until a better node than `current` accepts a stream.
+async fn open_better(decider: &Decider, edge: &EdgeIdentity, current: Node) -> Opened {
+    let mut tried_at = decider.clock().monotonic();
+    loop {
+        sleep(REPORT_INTERVAL).await;
+        let now = decider.clock().monotonic();
+        let is_leaving = current.health().state() >= NodeState::NotServing;
+        let nodes = decider.active().authorization.table.decided_by.clone();
+        let best = nodes.and_then(|nodes| nodes.ranked_nodes(edge.instance).into_iter().next());
+        if let Some(best) = best
+            && best != current
+            && best.health().state() == NodeState::Serving
+            && (is_leaving || now.since(tried_at) >= STAY_MIN)
+        {
+            tried_at = now;
+            if let Ok(opened) = NodeStream::open(edge.clone(), best).await {
+                return opened;
+            }
+        }
     }
 }

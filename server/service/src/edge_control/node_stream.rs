@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use futures_util::stream::{self, FuturesUnordered};
+use futures_util::{StreamExt as _, TryFutureExt as _};
 use http::{HeaderValue, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tollgate_config::cluster::PeerSecret;
-use tollgate_edge::Service;
+use tollgate_edge::Node;
 use tollgate_proto::edge::edge_message::Kind as FromEdge;
 use tollgate_proto::edge::edges_client::EdgesClient;
 use tollgate_proto::edge::node_message::Kind as FromNode;
@@ -21,14 +21,20 @@ use tonic::{Status, Streaming};
 
 use super::challenge::prove;
 
-/// Timeout for connecting, authenticating and the first records.
+/// Timeout for connecting, authenticating and the first records, on a fast network.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Round trips of those steps: TCP, TLS, the challenge, the records and one retransmission.
+const ATTACH_ROUND_TRIPS: u32 = 5;
 
 /// How long other nodes may take after the first has answered. That one may be behind its cluster.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Keep-alive interval and timeout.
-const KEEPALIVE: Duration = Duration::from_secs(2);
+/// The interval between pings.
+const PING_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The timeout of a ping on a fast network.
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Messages that wait to be sent: a node that reads none gets no further ones.
 const MESSAGES_MAX: usize = 4;
@@ -49,6 +55,9 @@ pub(super) struct EdgeIdentity {
 
 /// An authenticated stream to a node.
 pub(super) struct NodeStream {
+    pub(super) node: Node,
+    /// The [`progress`] of the last records.
+    pub(super) progress: u128,
     outgoing: mpsc::Sender<EdgeMessage>,
     incoming: Streaming<NodeMessage>,
 }
@@ -57,23 +66,19 @@ pub(super) struct NodeStream {
 pub(super) type Opened = (NodeStream, Vec<RolloutRecord>);
 
 impl NodeStream {
-    /// Tries the nodes of these numbers at once.
+    /// Tries these nodes at once. Among nodes with equal records, the earliest in the list wins.
     ///
     /// # Errors
     /// The last node's error, if none has sent its records.
-    pub(super) async fn open_newest(
-        edge: &EdgeIdentity,
-        nodes: &Arc<Service>,
-        numbers: impl Iterator<Item = usize>,
-    ) -> Result<Opened, Status> {
-        let attempt = async |number| {
-            let opened = timeout(ATTACH_TIMEOUT, Self::open(edge, nodes, number)).await;
-            opened.map_err(|_| Status::deadline_exceeded("no node has answered in time"))?
-        };
+    pub(super) async fn open_newest(edge: &EdgeIdentity, nodes: &[Node]) -> Result<Opened, Status> {
         let mut attempts = FuturesUnordered::new();
-        for number in numbers {
-            attempts.push(attempt(number));
+        let mut straggler_timeout = STRAGGLER_TIMEOUT;
+        for node in nodes {
+            attempts.push(Self::open(edge.clone(), node.clone()));
+            straggler_timeout =
+                straggler_timeout.max(node.health().timeout(STRAGGLER_TIMEOUT, ATTACH_ROUND_TRIPS));
         }
+        let rank = |it: &Self| (it.progress, nodes.iter().rev().position(|node| *node == it.node));
         let mut failure = Status::unavailable("no node has an address");
         let mut newest = loop {
             match attempts.next().await {
@@ -85,20 +90,23 @@ impl NodeStream {
         let stragglers = async {
             while let Some(result) = attempts.next().await {
                 match result {
-                    Ok(opened) if progress(&opened.1) > progress(&newest.1) => newest = opened,
+                    Ok(opened) if rank(&opened.0) > rank(&newest.0) => newest = opened,
                     Ok(_) | Err(_) => {}
                 }
             }
         };
-        let _ = timeout(STRAGGLER_TIMEOUT, stragglers).await;
+        let _ = timeout(straggler_timeout, stragglers).await;
         Ok(newest)
     }
 
-    async fn open(
-        edge: &EdgeIdentity,
-        nodes: &Arc<Service>,
-        number: usize,
-    ) -> Result<Opened, Status> {
+    /// Opens a stream to one node.
+    pub(super) async fn open(edge: EdgeIdentity, node: Node) -> Result<Opened, Status> {
+        let time_max = node.health().timeout(ATTACH_TIMEOUT, ATTACH_ROUND_TRIPS);
+        let opened = timeout(time_max, Self::attach(&edge, node)).await;
+        opened.map_err(|_| Status::deadline_exceeded("no node has answered in time"))?
+    }
+
+    async fn attach(edge: &EdgeIdentity, node: Node) -> Result<Opened, Status> {
         let (outgoing, mut queue) = mpsc::channel::<EdgeMessage>(MESSAGES_MAX);
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let hello = Hello { name: edge.name.to_string(), version, instance: edge.instance };
@@ -108,9 +116,10 @@ impl NodeStream {
         if let Some(token) = &edge.token {
             call.metadata_mut().as_mut().insert(http::header::AUTHORIZATION, token.clone());
         }
-        let client = EdgesClient::new(connect(nodes, number).await?);
+        let client = EdgesClient::new(connect(node.clone()).await?);
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let mut stream = Self { outgoing, incoming: client.attach(call).await?.into_inner() };
+        let incoming = client.attach(call).await?.into_inner();
+        let mut stream = Self { node, progress: 0, outgoing, incoming };
         let records = stream.next_records(edge).await?;
         Ok((stream, records))
     }
@@ -125,7 +134,9 @@ impl NodeStream {
             match message.ok_or_else(|| Status::unavailable("the node ended the stream"))?.kind {
                 Some(FromNode::Records(records)) => {
                     let read = |one: &Record| RolloutRecord::read(&one.key, &one.value, 0);
-                    return Ok(records.records.iter().filter_map(read).collect());
+                    let records: Vec<_> = records.records.iter().filter_map(read).collect();
+                    self.progress = progress(&records);
+                    return Ok(records);
                 }
                 Some(FromNode::Challenge(challenge)) => {
                     let secret = edge.secret.as_ref().ok_or_else(|| edge.auth_error())?;
@@ -162,20 +173,16 @@ fn send(outgoing: &mpsc::Sender<EdgeMessage>, kind: FromEdge) -> Result<(), Stat
     sent.map_err(|_| Status::unavailable("the node does not read what it is sent"))
 }
 
-/// Connects to the node of this number, or else to a later one that takes connections.
-async fn connect(nodes: &Arc<Service>, number: usize) -> Result<Channel, Status> {
+async fn connect(node: Node) -> Result<Channel, Status> {
     let unavailable = |error: &dyn std::error::Error| Status::unavailable(error.to_string());
-    let nodes = Arc::clone(nodes);
-    let dial = tower::service_fn(move |_: Uri| {
-        let nodes = Arc::clone(&nodes);
-        async move { nodes.dial_from(number).await.map(TokioIo::new) }
-    });
-    // The name means nothing: `dial_from` knows where to go.
+    let ping_timeout = node.health().timeout(PING_TIMEOUT, 2);
+    let dial = tower::service_fn(move |_: Uri| node.clone().dial().map_ok(TokioIo::new));
+    // The name means nothing: `dial` knows where to go.
     let endpoint = Endpoint::from_static("http://nodes");
     // Abandon a hung node: another one has the rollout state.
     let endpoint = endpoint
-        .http2_keep_alive_interval(KEEPALIVE)
-        .keep_alive_timeout(KEEPALIVE)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true);
     endpoint.connect_with_connector(dial).await.map_err(|error| unavailable(&error))
 }

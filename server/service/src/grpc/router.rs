@@ -5,15 +5,18 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use http::{Request, Response};
 use http_body::Body as HttpBody;
+use tollgate_core::traffic::NodeCheck;
 use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
+use tollgate_registry::Registry;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
 use tonic::Status;
@@ -46,6 +49,10 @@ const EDGES: &str = "/tollgate.edge.v1.Edges/";
 const EDGE_MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 const AGENTS: &str = "/tollgate.agent.v1.Agents/";
+
+/// After this time without contact to its cluster, a member tells its callers to prefer others. It
+/// is longer than an election among distant members.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
 /// The native API.
 const NATIVE: &str = "/tollgate.v1.Decisions/";
 
@@ -63,6 +70,7 @@ pub struct Router {
     check_stream: Option<native::EncodedCheckStream>,
     leases: LeasesServer<LeaseService>,
     agents: AgentsServer<AgentService>,
+    registry: Arc<Registry>,
     edges: EdgesServer<edge_control::ControlService>,
     health: HealthServer<HealthService>,
     draining: DrainSignal,
@@ -127,6 +135,7 @@ impl Router {
         let rate_limit = Arc::new(rate_limit);
         let native = DecisionsServer::new(native).max_decoding_message_size(message_bytes_max);
         let leases = LeasesServer::new(leases).max_decoding_message_size(message_bytes_max);
+        let registry = Arc::clone(&agents.registry);
         let agents = AgentsServer::new(agents).max_decoding_message_size(message_bytes_max);
         let edges = EdgesServer::new(edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
         let health = health.max_decoding_message_size(message_bytes_max);
@@ -138,6 +147,7 @@ impl Router {
             check_stream,
             leases,
             agents,
+            registry,
             edges,
             health,
             draining,
@@ -229,8 +239,12 @@ where
         if request.uri().path().starts_with(HEALTH) {
             // A watch of health lives as long as its connection, at most until the drain.
             let (call, draining) = (self.health.call(request), self.draining.clone());
+            let is_cut_off = self.registry.has_store() && self.registry.is_stale(CUT_OFF_AFTER);
             let call = async move {
-                let response = call.await?;
+                let mut response = call.await?;
+                if is_cut_off {
+                    response.headers_mut().insert(NodeCheck::CUT_OFF_HEADER, 1.into());
+                }
                 Ok(response.map(|body| Body::new(DrainBody::new(body, &draining))))
             };
             return RouterFuture { call: Box::pin(call), timer: None };

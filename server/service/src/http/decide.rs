@@ -120,12 +120,14 @@ impl DecideHttp {
         };
         let is_proxy = |address| self.proxies.iter().any(|proxy| network_contains(proxy, address));
         if !address.is_some_and(is_proxy) {
-            let message = "listeners.http.forward_auth.proxies has no such proxy";
+            let message = "listeners.http.forward_auth.proxies has no such proxy (on an agent: \
+                           agent.http.forward_auth.proxies)";
             let access = self.native.access();
             let log = || access.log_forbidden(None, "http", &message);
             call_peer::sync_scope(head.extensions.get().copied(), log);
             // Error: The caller of a forward-auth path is not in
-            // `listeners.http.forward_auth.proxies`.
+            // `listeners.http.forward_auth.proxies`, or an agent's
+            // `agent.http.forward_auth.proxies`.
             return respond::error(StatusCode::FORBIDDEN, "not_a_proxy", message);
         }
         let authorize = self.authorize.for_proxy(form);

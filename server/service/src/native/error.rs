@@ -85,8 +85,13 @@ pub enum NativeError {
     #[error("the stream has ended: the node is draining, or it was idle for too long")]
     StreamEnded,
     /// A node's error, which an agent passes on.
-    #[error("{}", .0.message)]
-    Relayed(Box<CheckError>),
+    #[error("{}", .error.message)]
+    Relayed {
+        /// The node's error.
+        error: Box<CheckError>,
+        /// The field that is wrong, if one is.
+        field: Option<Box<str>>,
+    },
     /// A handler panicked or the node has another bug.
     #[error("internal error")]
     Internal,
@@ -116,7 +121,7 @@ impl NativeError {
             Self::Unavailable { error, .. } => error.reason(),
             Self::OverBudget(_) => "no_room",
             Self::StreamEnded => "stream_ended",
-            Self::Relayed(_) => "relayed",
+            Self::Relayed { .. } => "relayed",
             Self::Internal => "internal",
         }
     }
@@ -141,14 +146,14 @@ impl NativeError {
             | Self::OverBudget(_) => Code::ResourceExhausted,
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::Unavailable { .. } | Self::StreamEnded => Code::Unavailable,
-            Self::Relayed(error) => Code::from_i32(error.code),
+            Self::Relayed { error, .. } => Code::from_i32(error.code),
             Self::Internal => Code::Internal,
         }
     }
 
     /// The HTTP status.
     pub fn http_status(&self) -> StatusCode {
-        if *self == Self::OriginFull {
+        if self.grpc_reason().eq_ignore_ascii_case(Self::OriginFull.reason()) {
             // The node still has capacity for other callers.
             return StatusCode::TOO_MANY_REQUESTS;
         }
@@ -169,6 +174,7 @@ impl NativeError {
         match self {
             Self::Refused(RequestError::Malformed(malformed)) => Some(&malformed.field),
             Self::Unreadable { field, .. } => field.as_deref(),
+            Self::Relayed { field, .. } => field.as_deref(),
             _ => None,
         }
     }
@@ -176,7 +182,7 @@ impl NativeError {
     /// Whether it may have changed something.
     pub fn may_be_executed(&self) -> bool {
         match self {
-            Self::Relayed(error) => error.executed,
+            Self::Relayed { error, .. } => error.executed,
             other => matches!(other, Self::Internal | Self::Unavailable { executed: true, .. }),
         }
     }
@@ -186,7 +192,7 @@ impl NativeError {
         match self {
             // By then all current entries have expired.
             Self::IdempotencyFull => Some(RETENTION),
-            Self::Relayed(error) => duration(error.retry_after.as_ref()?).ok(),
+            Self::Relayed { error, .. } => duration(error.retry_after.as_ref()?).ok(),
             _ => None,
         }
     }
@@ -205,7 +211,7 @@ impl NativeError {
     /// `ErrorInfo.reason`.
     fn grpc_reason(&self) -> String {
         match self {
-            Self::Relayed(error) => error.reason.clone(),
+            Self::Relayed { error, .. } => error.reason.clone(),
             other => other.reason().to_ascii_uppercase(),
         }
     }

@@ -56,15 +56,15 @@ impl NativeApi {
         message: &'a M,
         call: CallContext<'a>,
     ) -> Option<BoxFuture<'a, Result<M::Response, NativeError>>> {
-        let decider = &self.shared.decider;
-        let nodes = decider.nodes()?;
-        let timeout = decider.forward_timeout(call.deadline.map(|Deadline(end)| end));
+        let nodes = self.shared.decider.nodes()?;
+        let timeout = nodes.timeout(call.deadline.map(|Deadline(end)| end));
         let send = move |channel, mut request: Request<M>| {
             request.set_timeout(timeout);
             M::send(channel, request)
         };
         Some(Box::pin(async move {
-            let response = nodes.call(message.clone(), call.authorization, timeout, send).await;
+            let response = nodes.call(message, call.authorization, timeout, send);
+            let response = nodes.measure(response, |_| true).await;
             response.map_err(|status| relayed_error(&status))
         }))
     }
@@ -86,11 +86,13 @@ impl NativeApi {
 /// A node's own error, or why there is none.
 fn relayed_error(status: &Status) -> NativeError {
     let Some(info) = status.get_details_error_info() else { return transport_error(status).into() };
-    NativeError::Relayed(Box::new(CheckError {
+    let violation = status.get_details_bad_request().and_then(|mut it| it.field_violations.pop());
+    let error = Box::new(CheckError {
         code: status.code() as i32,
         reason: info.reason,
         message: status.message().to_owned(),
         executed: info.metadata.get("executed").is_none_or(|executed| executed != "no"),
         retry_after: status.get_details_retry_info().and_then(|it| it.retry_delay).map(to_duration),
-    }))
+    });
+    NativeError::Relayed { error, field: violation.map(|it| it.field.into()) }
 }

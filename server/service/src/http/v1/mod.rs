@@ -241,15 +241,24 @@ fn refuse(failure: &NativeError) -> FullResponse {
         (NativeError::Refused(v1::RequestError::Malformed(malformed)), Some(field)) => {
             format!("{field}: {}", malformed.fault)
         }
+        (NativeError::Relayed { error, field: Some(original) }, Some(field)) => {
+            error.message.replacen(&**original, field, 1)
+        }
         _ => failure.to_string(),
     };
-    let mut body = serde_json::json!({ "error": failure.reason(), "message": message });
+    let reason: &str = match failure {
+        NativeError::Relayed { error, .. } => &error.reason.to_ascii_lowercase(),
+        own => own.reason(),
+    };
+    let mut body = serde_json::json!({ "error": reason, "message": message });
     if let Some(field) = field {
         body["field"] = field.into();
     }
     let mut reply = respond::json(failure.http_status(), body.to_string());
     let headers = reply.headers_mut();
-    if matches!(failure, NativeError::Unauthenticated(_)) {
+    if matches!(failure, NativeError::Unauthenticated(_))
+        || failure.http_status() == StatusCode::UNAUTHORIZED
+    {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
     if let Some(wait) = failure.retry_after() {
